@@ -1,5 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { goEnvironment } from '../kube/images/go-program.ts'
 import { minorOf, versions } from '../kube/versions.ts'
 import type { MirrorStep } from './step.ts'
 
@@ -155,7 +156,7 @@ function goStep(module: GoModule): MirrorStep {
       return ['revision 1', ...files, ...texts, ...module.programs.flatMap(p => [p.name, p.package, ...flags(p)])]
     },
     build: async work => {
-      const env = { GOFLAGS: '', GOTOOLCHAIN: 'local', GOWORK: 'off', CGO_ENABLED: module.cgo ? '1' : '0' }
+      const env = { ...goEnvironment, GOTOOLCHAIN: 'local', CGO_ENABLED: module.cgo ? '1' : '0' }
       for (const [index, program] of module.programs.entries()) {
         let compiled = 0
         const told = `${program.name} (${index + 1} of ${module.programs.length})`

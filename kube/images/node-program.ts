@@ -1,13 +1,10 @@
-import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { AndamioError } from '../../engine/errors.ts'
 import { bundle, bundleParts } from './bundle.ts'
 import { gatherNode, needRuntime, runtimeIdentity } from './node-runtime.ts'
-import type { ImageProgram, ImageSource } from './program.ts'
-import { askTool, runTool } from './tool.ts'
+import type { ImageProgram } from './program.ts'
+import { sums } from './tool.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -31,81 +28,4 @@ export const nodeProgram: ImageProgram = {
   },
 }
 
-/** Names and hashes of files. */
-const sums = (root: string, files: readonly string[]): readonly string[] =>
-  files.map(file => {
-    const sum = createHash('sha256').update(readFileSync(join(root, file)))
-    return `${file} ${sum.digest('hex')}`
-  })
-
 const programIn = (folder: string) => ({ root: project, entry: relative(project, join(folder, 'main.ts')) })
-
-/** Without paths, symbols and build ids: the same sources and compiler give the same bytes. */
-const reproducible = ['-trimpath', '-buildvcs=false', '-ldflags=-s -w -buildid=']
-
-/**
- * A Go program, compiled statically into the build context. It is a module of its own, and has the last part of its name;
- * or a package in a module's folder, and has the name of its own folder. That package may also be another project's, named
- * as a `tool` in go.mod.
- */
-export const goProgram: ImageProgram = {
-  isIn: (folder, files) =>
-    files.includes('go.mod') || (isPackage(folder) && (files.includes('main.go') || toolIn(folder) !== undefined)),
-  result: folder => (isPackage(folder) ? basename(folder) : moduleName(folder)),
-  leavesOut: path => path.endsWith('_test.go'),
-  identity: folder => (isPackage(folder) ? sums(dirname(folder), goSources(dirname(folder))) : []),
-  needs: needGo,
-  async build(source, into) {
-    await needGo(source)
-    const [os = '', arch = ''] = source.platform.split('/')
-    await runTool(
-      'go',
-      [
-        'build',
-        ...reproducible,
-        '-mod=readonly',
-        '-o',
-        join(into, goProgram.result(source.folder)),
-        toolIn(source.folder) ?? '.',
-      ],
-      {
-        cwd: source.folder,
-        timeoutSeconds: 600,
-        env: { CGO_ENABLED: '0', GOOS: os, GOARCH: arch, GOFLAGS: '', GOWORK: 'off' },
-      },
-    )
-  },
-}
-
-/** Whether the module's go.mod is in the folder above, where other programs may share its packages. */
-const isPackage = (folder: string): boolean =>
-  !existsSync(join(folder, 'go.mod')) && existsSync(join(dirname(folder), 'go.mod'))
-
-/** Package of another project that the go.mod in the folder above names for this folder. */
-const toolIn = (folder: string): string | undefined => {
-  if (!isPackage(folder)) return undefined
-  const tool = new RegExp(`^(?:tool )?\\s*([\\w.-]+/\\S+/${basename(folder)})$`, 'm')
-  return tool.exec(readFileSync(join(dirname(folder), 'go.mod'), 'utf8'))?.[1]
-}
-
-const goSources = (module: string): readonly string[] =>
-  readdirSync(module, { recursive: true, encoding: 'utf8' })
-    .filter(path => /(\.go|^go\.(mod|sum))$/.test(path) && !goProgram.leavesOut(path))
-    .sort()
-
-function moduleName(folder: string): string {
-  const module = /^module\s+(\S+)/m.exec(readFileSync(join(folder, 'go.mod'), 'utf8'))?.[1]
-  if (!module) throw new TypeError(`${join(folder, 'go.mod')} names no module`)
-  return module.split('/').at(-1) ?? module
-}
-
-async function needGo({ name }: ImageSource): Promise<void> {
-  const answer = await askTool('go', ['version'], { timeoutSeconds: 20 })
-  if (answer.code === 0) return
-  throw new AndamioError({
-    code: 'go-missing',
-    message: `The image ${name} contains a Go program, and Go is not installed here.`,
-    cause: answer.stderr.trim(),
-    next: 'Install Go 1.25 or newer (https://go.dev/dl) so that `go version` works, and run again.',
-  })
-}

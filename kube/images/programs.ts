@@ -1,4 +1,5 @@
-import { goProgram, nodeProgram } from './node-program.ts'
+import { goProgram } from './go-program.ts'
+import { nodeProgram } from './node-program.ts'
 import type { ImageProgram } from './program.ts'
 
 const kinds: readonly ImageProgram[] = [goProgram, nodeProgram]

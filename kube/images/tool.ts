@@ -1,4 +1,7 @@
 import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { lastLines } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
@@ -54,3 +57,10 @@ export async function runTool(program: string, args: readonly string[], options:
     next: 'Run that command to see its whole output, fix the cause, and run up again.',
   })
 }
+
+/** Names and hashes of files. */
+export const sums = (root: string, files: readonly string[]): readonly string[] =>
+  files.map(file => {
+    const sum = createHash('sha256').update(readFileSync(join(root, file)))
+    return `${file} ${sum.digest('hex')}`
+  })
