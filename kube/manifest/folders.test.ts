@@ -34,12 +34,18 @@ test('waits before the next file, but not before those of an independent folder'
     )
   const [one, two] = ['a/10-one.yaml is ready', 'a/20-two.yaml is ready']
   expect(order('a')).toEqual(['manifest', one, 'manifest', two])
-  expect(order({ name: 'a', apart: 'a' }, { name: 'b', apart: 'b' })).toEqual([
+  expect(order({ name: 'a', ignores: ['b'] }, { name: 'b', ignores: ['a'] })).toEqual([
     ...['manifest', 'manifest', one, 'manifest', 'b/10-one.yaml is ready', 'manifest', two, 'b/20-two.yaml is ready'],
   ])
-  expect(order({ name: 'a', apart: 'a' }, 'c')).toEqual([
+  expect(order({ name: 'a', ignores: ['b'] }, 'c')).toEqual([
     ...['manifest', one, 'manifest', 'c/10-one.yaml is ready', 'manifest', two, 'manifest', 'c/20-two.yaml is ready'],
   ])
+})
+
+test('does not wait for an object whose annotation says so', () => {
+  write('a', '10-a.yaml', 'apiVersion: v1\nkind: Pod\nmetadata: {name: x, annotations: {andamio.dev/wait: "false"}}\n')
+  const { resources } = manifestsOf({ lab: 'lab', folders: ['a'], data: {}, readyLimitSeconds: 60, root })
+  expect(resources.map(({ kind }) => kind)).toEqual(['manifest'])
 })
 
 test('refuses a file without a number', () => {

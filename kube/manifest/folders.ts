@@ -28,19 +28,21 @@ interface Folders {
 
 /**
  * Resources for the files of these folders, in order, and the objects that they name. A file is applied after the objects
- * of earlier files are ready, except for those of folders that are independent.
+ * of earlier files are ready, unless its folder does not depend on theirs.
  */
 export function manifestsOf({ lab, folders, data, readyLimitSeconds, root = manifestsRoot }: Folders): {
   readonly resources: readonly AnyResource[]
   readonly refs: readonly ObjectRef[]
 } {
-  const files = manifestFiles(root, folders, data).map(file => ({ file, refs: file.outline().map(placed).map(refOf) }))
+  const files = manifestFiles(root, folders, data).map(file => {
+    const objects = file.outline().map(placed)
+    return { file, refs: objects.map(refOf), awaited: objects.filter(isAwaited).map(refOf) }
+  })
   const definitions = files.flatMap(({ refs }) => refs).filter(({ kind }) => kind === 'CustomResourceDefinition')
   /** Each wait comes before the next file that depends on the objects, or at the end. */
-  const waits = files.flatMap(({ file, refs }, index) => {
-    const awaited = refs.filter(({ kind }) => isAwaited(kind))
+  const waits = files.flatMap(({ file, awaited }, index) => {
     if (awaited.length === 0 || readyLimitSeconds === undefined) return []
-    const next = files.slice(index + 1).find(later => !areIndependent(file, later.file))
+    const next = files.slice(index + 1).find(later => !later.file.ignores.includes(file.folder))
     return [{ before: next?.file, ready: manifestReady(file.name, awaited, readyLimitSeconds) }]
   })
   const waitsBefore = (file?: ManifestFile): readonly AnyResource[] =>
@@ -61,9 +63,6 @@ export function manifestsOf({ lab, folders, data, readyLimitSeconds, root = mani
   resources.push(...waitsBefore())
   return { resources, refs: files.flatMap(({ refs }) => refs) }
 }
-
-const areIndependent = ({ apart: one }: ManifestFile, { apart: other }: ManifestFile): boolean =>
-  one !== undefined && other !== undefined && one !== other
 
 /** Definitions of its API group: a definition's name is `plural.group`. */
 const definitionsOf = ({ apiVersion }: ObjectRef, definitions: readonly ObjectRef[]): readonly Ref[] =>
@@ -90,7 +89,7 @@ interface ManifestFile {
   /** Name in messages: `probe/20-volume.yaml`. */
   readonly name: string
   readonly folder: string
-  readonly apart: string | undefined
+  readonly ignores: readonly string[]
   /** Rendered with placeholders for unknown values, so that the objects' names are known in advance. */
   outline(): readonly AnyObject[]
   /** Late until all values that it needs are known. */
@@ -103,8 +102,8 @@ type ManifestFolder =
   | {
       readonly name: string
       readonly path?: string
-      /** Name of a set of folders that does not depend on any other such set. */
-      readonly apart?: string | undefined
+      /** Folders whose objects need not be ready before its files are applied. */
+      readonly ignores?: readonly string[]
     }
 
 /** Files of all these folders, sorted by file name only: `NN-` is one sequence across folders. */
@@ -114,10 +113,15 @@ export function manifestFiles(
   data: TemplateData,
 ): readonly ManifestFile[] {
   const files = folders.flatMap(folder => {
-    const { name, path: elsewhere, apart } = typeof folder === 'string' ? { name: folder } : folder
+    const { name, path: elsewhere, ignores = [] } = typeof folder === 'string' ? { name: folder } : folder
     const path = elsewhere ?? join(root, name)
     const place = elsewhere ?? join('manifests', name)
-    return namesIn(path, place).map(file => ({ folder: name, apart, path: join(path, file), place: join(place, file) }))
+    return namesIn(path, place).map(file => ({
+      folder: name,
+      ignores,
+      path: join(path, file),
+      place: join(place, file),
+    }))
   })
   files.sort(
     (one, other) => compareNames(basename(one.path), basename(other.path)) || compareNames(one.path, other.path),
@@ -159,20 +163,25 @@ function readFolder(path: string, folder: string): readonly string[] {
  * Passes a file only the values that it names, as `it.NAME`, so that an unknown value delays only files that need it.
  */
 function manifestFile(
-  { folder, apart, path, place }: Pick<ManifestFile, 'folder' | 'apart'> & { readonly path: string; place: string },
+  { folder, ignores, path, place }: Pick<ManifestFile, 'folder' | 'ignores'> & { readonly path: string; place: string },
   text: string,
   all: TemplateData,
 ): ManifestFile {
   const name = `${folder}/${basename(path)}`
   const data = Object.fromEntries(Object.entries(all).filter(([key]) => new RegExp(`\\bit\\.${key}\\b`).test(text)))
+  // Every object of the file asks for it, and parsing takes far longer than rendering.
+  let parsed: { readonly text: string; readonly objects: readonly AnyObject[] } | undefined
   const renderNow = (values: TemplateData): readonly AnyObject[] | Late<unknown> => {
     const content = render(text, values, name)
-    return content instanceof Late && content.value === undefined ? content : parseManifest(textOf(content), place)
+    if (content instanceof Late && content.value === undefined) return content
+    const rendered = textOf(content)
+    if (parsed?.text !== rendered) parsed = { text: rendered, objects: parseManifest(rendered, place) }
+    return parsed.objects
   }
   return {
     name,
     folder,
-    apart,
+    ignores,
     outline: () => renderNow(withStandIns(data) as TemplateData) as readonly AnyObject[],
     objects: () => renderNow(data),
   }

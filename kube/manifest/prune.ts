@@ -1,6 +1,6 @@
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { builtIn, type ServedKind } from '../api/kinds.ts'
+import { builtIn, builtInKind, type ServedKind } from '../api/kinds.ts'
 import { type AnyObject, type KubeObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -27,6 +27,10 @@ type Leftover = {
 /** Kinds whose deletion may delete data: deleted last, in this order, and only on request. */
 const holdingData = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace', 'CustomResourceDefinition']
 const goneLimitSeconds = 120
+
+/** Custom resources go first: their finalizers need a controller, which may be about to go, too. */
+const waveOf = (object: ObjectRef): string =>
+  holdingData.includes(object.kind) ? object.kind : builtInKind(object) ? 'built in' : 'custom'
 
 /**
  * Deletes objects that we have applied and that are no longer in our files. They are found by their label only, so
@@ -59,8 +63,8 @@ export function pruned({ lab, elsewhere, keep, data }: Prune): Resource<readonly
       (is.is === 'present' ? is.state : []).map(left => ({ attribute: showRef(left), before: 'applied', after: null })),
     async apply(on, is) {
       const left = is.is === 'present' ? is.state : []
-      for (const wave of [undefined, ...holdingData]) {
-        const going = left.filter(({ kind }) => (wave === undefined ? !holdingData.includes(kind) : kind === wave))
+      for (const wave of ['custom', 'built in', ...holdingData]) {
+        const going = left.filter(object => waveOf(object) === wave)
         await Promise.all(going.map(object => on.delete(object, object.uid)))
         await gone(on, going)
       }

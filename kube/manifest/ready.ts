@@ -105,8 +105,9 @@ export function standing(object: AnyObject): Readiness {
   return missing === undefined ? ready : { ready: false, why: missing }
 }
 
-/** Kinds to wait for; all others are ready as soon as they exist. */
-export const isAwaited = (kind: string): boolean => kind in rules || !builtInWithoutRule.has(kind)
+/** Objects to wait for; all others are ready as soon as they exist, or their annotation says so. */
+export const isAwaited = ({ kind, metadata }: AnyObject): boolean =>
+  !builtInWithoutRule.has(kind) && metadata.annotations?.['andamio.dev/wait'] !== 'false'
 
 /** Returns what is missing, if anything. */
 type Rule = (spec: Fields, status: Fields) => string | undefined

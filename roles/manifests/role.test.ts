@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest'
+import gitops from '../gitops/system.ts'
+import policies from '../policies/system.ts'
 import { names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
+import { systemsFact } from '../system.ts'
+import volumes from '../volumes/system.ts'
 import { manifests } from './role.ts'
 
 test('applies files in the order of their names, waits for each, and prunes objects that no file has', () => {
@@ -29,4 +33,16 @@ test('prunes nothing with --limit', () => {
   const view = { ...viewOf({ host: 'cluster' }), asked: { limited: true, takeOver: false, pruneData: false } }
   const resources = manifests.resources({ ...manifests.vars }, view)
   expect(names(resources)).not.toContain('manifests-pruned demo')
+})
+
+test('a system waits for those that it requires, and for no other', () => {
+  const facts = { [systemsFact]: [gitops, policies, volumes] }
+  const others = { gitops: { installed: true }, policies: { installed: true } }
+  const order = names(resourcesOf(manifests, { host: 'cluster', vars: { folders: [] }, facts, others }))
+  const wanted = [
+    'manifest-ready volumes/10-volumes.yaml',
+    'manifest Deployment gitops/git',
+    'manifest-ready policies/12-policies.yaml',
+  ]
+  expect(order.filter(name => wanted.includes(name))).toEqual(wanted)
 })

@@ -58,19 +58,20 @@ export function manifestObjects(view: RoleView): readonly AnyObject[] {
   return manifestFiles(manifestsRoot, foldersIn(folders, view), data).flatMap(file => file.outline())
 }
 
+/** The files of a system wait for its own, for those of the systems that it requires, and for those of no system. */
 function foldersIn(folders: readonly string[], view: RoleView) {
   const systems = systemsOf(view)
-  // Systems that need no other one: their files do not wait for those of the rest.
-  const required = new Set(systems.flatMap(({ system }) => system.requires ?? []))
-  const names = systems.filter(({ system }) => !system.requires?.length).map(({ system }) => system.name)
-  const alone = new Set(names.filter(name => !required.has(name)))
-  const apartOf = (name: string) => (alone.has(name) ? name : undefined)
-  return [
-    ...folders.map(name => ({ name, apart: apartOf(name) })),
-    ...systems.flatMap(({ system, use }) =>
-      foldersOf(system, use).map(folder => ({ ...folder, apart: apartOf(system.name) })),
-    ),
+  const byName = new Map(systems.map(({ system }) => [system.name, system]))
+  const needs = (name: string): readonly string[] => [name, ...(byName.get(name)?.requires ?? []).flatMap(needs)]
+  const all = [
+    // `probe` is both a folder of the variable and a system.
+    ...folders.map(name => ({ name, system: byName.get(name)?.name })),
+    ...systems.flatMap(({ system, use }) => foldersOf(system, use).map(folder => ({ ...folder, system: system.name }))),
   ]
+  return all.map(({ system, ...folder }) => {
+    const others = system ? all.filter(other => other.system && !needs(system).includes(other.system)) : []
+    return { ...folder, ignores: others.map(({ name }) => name).filter(name => name !== folder.name) }
+  })
 }
 
 /** Values for templates. */
