@@ -1,9 +1,10 @@
 FROM debian:13-slim
 RUN apt-get update \
-  && apt-get install -y --no-install-recommends rabbitmq-server \
+  && apt-get install -y --no-install-recommends e2fsprogs rabbitmq-server \
   && rm -rf /var/lib/apt/lists/* \
   && rabbitmq-plugins enable --offline rabbitmq_management rabbitmq_prometheus
 COPY rabbitmq.conf /etc/rabbitmq/
+COPY start.sh /usr/local/bin/
 # The queues belong to the node of this name, so it must not change with the pod's.
 ENV RABBITMQ_NODENAME=rabbit@localhost \
   RABBITMQ_MNESIA_BASE=/data \
@@ -16,5 +17,4 @@ ENV RABBITMQ_NODENAME=rabbit@localhost \
   HOME=/tmp
 USER 10001:10001
 EXPOSE 5672 15672 15692
-# Debian's own start script insists on the user rabbitmq.
-CMD ["/usr/lib/rabbitmq/bin/rabbitmq-server"]
+CMD ["start.sh"]
