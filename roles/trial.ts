@@ -3,15 +3,13 @@ import type { Run } from '../engine/play/run.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
 import type { ClusterWriter } from '../kube/api/writer.ts'
-import { until, writerOf } from '../kube/checks/cluster-reader.ts'
+import { until, untilGone, writerOf } from '../kube/checks/cluster-reader.ts'
+import { limitSeconds } from '../kube/checks/namespace.ts'
 import { kubectlOf } from '../kube/checks/scene.ts'
 import { imageContext } from '../kube/images/context.ts'
 import { imagePlace, imageReference } from '../kube/images/image.ts'
 import { podTroubles } from '../kube/nodes/pods-ready.ts'
 import { images } from './images/role.ts'
-
-/** Seconds until new pods run, or a deleted namespace is gone. */
-const limitSeconds = 300
 
 export const trialNamespace = (name: string): string => `verify-${name}`
 
@@ -54,12 +52,8 @@ export class Trial {
     )
   }
 
-  async end(): Promise<void> {
-    const namespace = { ...itself, name: this.namespace }
-    await this.writer.delete(namespace)
-    await this.until(`namespace ${this.namespace} to be gone`, async () =>
-      (await this.writer.get(namespace)) ? 'it is being deleted' : undefined,
-    )
+  end(): Promise<void> {
+    return untilGone(this.run, { ...itself, name: this.namespace })
   }
 
   /** Waits until nothing is missing, and returns the seconds it took. */
@@ -107,10 +101,8 @@ export class Trial {
     })
   }
 
-  async deletePod(name: string): Promise<void> {
-    const pod = this.ref(pods, name)
-    await this.writer.delete(pod)
-    await this.until(`pod ${name} to be gone`, async () => ((await this.writer.get(pod)) ? 'it ends' : undefined))
+  deletePod(name: string): Promise<void> {
+    return untilGone(this.run, this.ref(pods, name))
   }
 
   /** Waits until all pods that have the label run, at least one. */

@@ -3,7 +3,7 @@ import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
-import type { AnyObject } from '../api/objects.ts'
+import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
@@ -56,6 +56,15 @@ export async function until(
     told = missing
     await pause(1000, undefined, { signal: run.signal }).catch(() => undefined)
   }
+}
+
+/** Deletes an object if it exists, and waits for its finalizers. */
+export async function untilGone(run: Run, ref: ObjectRef): Promise<void> {
+  const writer = await writerOf(run)
+  await writer.delete(ref)
+  await until(run, `${showRef(ref)} to be gone`, 300, async () =>
+    (await writer.get(ref)) ? 'it is being deleted' : undefined,
+  )
 }
 
 interface Bound extends AnyObject {

@@ -13,8 +13,8 @@ const settleSeconds = 600
 export const canStart = (run: Run): boolean => !run.provider.hostsStay
 
 /** Powers a host off without a clean shutdown, and waits until its provider reports it as stopped. */
-export async function stopHost(run: Run, host: string): Promise<void> {
-  await lastWords(run, host, 'systemctl poweroff --force')
+export async function stopHost(run: Run, host: string, command = 'systemctl poweroff --force'): Promise<void> {
+  await lastWords(run, host, command)
   await until(run, `${host} to stop`, stopSeconds, async () => {
     await run.find()
     const is = run.found.get(host)?.is
@@ -24,6 +24,15 @@ export async function stopHost(run: Run, host: string): Promise<void> {
 
 /** Starts the stopped hosts, as `up` does. */
 export const startHosts = (run: Run): Promise<void> => hosts().perform(run)
+
+/** Stops a host as a power failure does, and starts it again: its programs get no signal, and unsynced data is lost. */
+export async function cutPower(run: Run, host: string): Promise<void> {
+  try {
+    await stopHost(run, host, 'poweroff --force --no-sync')
+  } finally {
+    await startHosts(run)
+  }
+}
 
 /** Reboots hosts, all at once, and waits for them. */
 export async function rebootHosts(run: Run, names: readonly string[]): Promise<void> {

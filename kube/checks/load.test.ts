@@ -8,7 +8,7 @@ import { setTimeout } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { describeLoad, underLoad } from './load.ts'
+import { describeLoad, noneLost, underLoad } from './load.ts'
 
 const run = { signal: new AbortController().signal } as Run
 let server: Server
@@ -79,4 +79,17 @@ it('ends with the error of the action, and takes an answer for a failure if its 
   const { requests, failures } = await underLoad(run, { ...request, answered }, () => got(2))
   expect(failures).toEqual(new Map([['still old', requests]]))
   await expect(underLoad(run, request, () => Promise.reject(new Error('no rollout')))).rejects.toThrow('no rollout')
+})
+
+it('counts a write as lost if it is missing, or if a later one got its number', () => {
+  const writes = (...acknowledged: string[]) => ({
+    requests: 3,
+    failed: 0,
+    failures: new Map(),
+    pauseSeconds: 0,
+    acknowledged,
+  })
+  expect(noneLost(writes('1', '2'), ['1', '2', '3'])).toContain('2 acknowledged, 0 lost')
+  expect(() => noneLost(writes('1', '2'), ['1'])).toThrow('1 lost')
+  expect(() => noneLost(writes('1', '2', '2'), ['1', '2'])).toThrow('1 lost')
 })

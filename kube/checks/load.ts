@@ -1,5 +1,7 @@
 import { setInterval } from 'node:timers/promises'
+import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { until } from './cluster-reader.ts'
 import { ask, reason, type Way, wordsOf } from './http.ts'
 
 interface Request extends Way {
@@ -60,6 +62,41 @@ export async function underLoad(run: Run, request: Request, act: () => Promise<u
   }
   const failed = [...failures.values()].reduce((sum, count) => sum + count, 0)
   return { requests: sent.length, failed, failures, pauseSeconds: pause / 1000 }
+}
+
+type Writes = Load & { readonly acknowledged: readonly string[] }
+
+/**
+ * Writes before, during and after an accident. `idOf` reads from an answer what was acknowledged, for the caller to look
+ * for afterwards.
+ */
+export async function underWrites(
+  run: Run,
+  { idOf, ...request }: Omit<Request, 'answered'> & { idOf(answer: string): string },
+  accident: () => Promise<unknown>,
+): Promise<Writes> {
+  const acknowledged: string[] = []
+  const more = (enough = acknowledged.length + 8) =>
+    until(run, 'writes to be acknowledged', 600, async () =>
+      acknowledged.length < enough ? 'too few so far' : undefined,
+    )
+  const answered = (answer: string): void => void acknowledged.push(idOf(answer))
+  const load = await underLoad(run, { method: 'POST', ...request, answered }, async () => {
+    await more()
+    await accident()
+    await more()
+  })
+  return { ...load, acknowledged }
+}
+
+/** Describes the writes. The check fails unless each acknowledged one is among those that were kept. */
+export function noneLost(writes: Writes, kept: readonly string[]): string {
+  const unclaimed = new Set(kept)
+  // A database that has lost a row may give its number to a later one.
+  const lost = writes.acknowledged.filter(id => !unclaimed.delete(id))
+  const saw = `${describeLoad(writes)}; ${writes.acknowledged.length} acknowledged, ${lost.length} lost`
+  expect(lost.length === 0, saw)
+  return saw
 }
 
 /** Sends one request, and returns the kind of its failure. */

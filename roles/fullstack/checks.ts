@@ -1,20 +1,21 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { AnyObject, KindRef, ObjectRef, Pod } from '../../kube/api/objects.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
+import { canStart, cutPower, settled } from '../../kube/checks/hosts.ts'
 import { ask, wordsOf } from '../../kube/checks/http.ts'
-import { describeLoad, underLoad } from '../../kube/checks/load.ts'
-import { followed, kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import { describeLoad, noneLost, underLoad, underWrites } from '../../kube/checks/load.ts'
+import { kindOf, limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
+import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
-import { siteOf } from '../ingress/checks.ts'
+import { siteOf, workerBesides } from '../ingress/checks.ts'
 import type { CheckedLab } from '../system.ts'
 import { inTrial } from '../trial.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
 const namespace = 'fullstack'
-/** Seconds until new pods run, on a lab of small hosts. */
-const limitSeconds = 300
+const notebook = new Namespace(namespace)
 
 interface Entry {
   readonly number: number
@@ -39,7 +40,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
       withEntry(run, async ({ text }) => {
         const first = await read(run, text)
         const second = await read(run, text)
-        await inPod(run, 'deployment/redis', 'valkey-cli', 'flushall')
+        await notebook.exec(run, 'deployment/redis', 'valkey-cli', 'flushall')
         const third = await read(run, text)
         const sources = [first, second, third].map(({ from }) => from).join(', ')
         const alike = new Set([first, second, third].map(({ entries }) => JSON.stringify(entries))).size === 1
@@ -66,7 +67,10 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     async look(run) {
       const script = `for (const name of ['postgres', 'redis'])
         console.log(name, (await require('node:dns/promises').lookup(name)).address)`
-      return (await inPod(run, 'deployment/api', 'node', '-e', `(async () => { ${script} })()`)).replace('\n', ', ')
+      return (await notebook.exec(run, 'deployment/api', 'node', '-e', `(async () => { ${script} })()`)).replace(
+        '\n',
+        ', ',
+      )
     },
   },
   {
@@ -87,10 +91,12 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   { id: 'S5-G2', title: 'A backup is restored into an empty database', look: backupRestored },
 ]
 
-export const disruptiveChecks = ({ vars: { replicas } }: Lab): readonly Check[] => [
-  databaseKilled,
+export const disruptiveChecks = ({ run, vars: { replicas } }: Lab): readonly Check[] => [
   rolledOut,
   scaledUp(replicas),
+  replicaKilled,
+  databaseKilled,
+  ...(canStart(run) ? [powerFailure] : []),
 ]
 
 export const demo = ({ run }: Lab): readonly Check[] => {
@@ -101,38 +107,41 @@ export const demo = ({ run }: Lab): readonly Check[] => {
   ]
 }
 
-/** F2: the pod ends without notice, as by a power failure, while somebody writes. */
+const replicaKilled: Check = {
+  id: 'S5-F-pod',
+  title: 'A replica is killed under load, and no acknowledged entry is lost',
+  async look(run) {
+    const [victim] = await notebook.pods(run, 'api')
+    expect(victim !== undefined, 'there is no replica')
+    return whileWriting(run, () => notebook.kill(run, victim.metadata.name))
+  },
+}
+
 const databaseKilled: Check = {
   id: 'S5-F2',
   title: 'The database is killed under load, and no acknowledged entry is lost',
+  look: run => whileWriting(run, () => notebook.replacePod(run, 'postgres-0')),
+}
+
+const powerFailure: Check = {
+  id: 'S5-F-node',
+  title: 'The worker of the database loses power under load, and no acknowledged entry is lost',
   async look(run) {
-    const text = `verify ${new Date().toISOString()}`
-    const acknowledged: number[] = []
-    const { url, ...way } = await siteOf(run, 'fullstack')
-    const request = { ...way, method: 'POST', url: `${url}api/entries`, body: JSON.stringify({ text }) } as const
-    const answered = (answer: string): void => void acknowledged.push(JSON.parse(answer).number)
-    const load = await underLoad(run, { ...request, answered, rate: 5, limitMs: 60_000 }, async () => {
-      await until(run, 'the first entries', 60, async () => (acknowledged.length > 5 ? undefined : 'none is written'))
-      const [before] = await podsOf(run, 'postgres')
-      expect(before !== undefined, 'there is no pod of the database')
-      await kubectlOf(run, ['-n', namespace, 'delete', 'pod', before.metadata.name, '--force', '--grace-period=0'])
-      const written = acknowledged.length
-      await until(run, 'entries in the new pod', limitSeconds, async () => {
-        const [pod] = await podsOf(run, 'postgres')
-        if (!pod || pod.metadata.uid === before.metadata.uid) return 'the old pod is still there'
-        const { ready, why } = podReadiness(pod)
-        if (!ready) return why
-        return acknowledged.length > written + 5 ? undefined : 'nothing is written yet'
-      })
-    })
-    const kept = new Set((await sql(run, 'notebook', `SELECT number FROM entries WHERE text = '${text}'`)).split('\n'))
-    const lost = acknowledged.filter(number => !kept.has(String(number)))
-    await sql(run, 'notebook', `DELETE FROM entries WHERE text = '${text}'`)
-    await inPod(run, 'deployment/redis', 'valkey-cli', 'flushall')
-    const saw = `${describeLoad(load)}; ${acknowledged.length} acknowledged, ${lost.length} lost`
-    expect(lost.length === 0, saw)
-    return saw
+    const worker = await notebook.nodeOf(run, 'postgres-0')
+    const accident = () => cutPower(run, worker).then(() => settled(run))
+    return `${worker}: ${await whileWriting(run, accident, workerBesides(run, worker))}`
   },
+}
+
+/** Writes entries through a worker during an accident. The check fails unless the database has all acknowledged ones. */
+async function whileWriting(run: Run, accident: () => Promise<unknown>, worker?: string): Promise<string> {
+  const text = `verify ${new Date().toISOString()}`
+  const { url, ...way } = await siteOf(run, 'fullstack', worker)
+  const request = { ...way, url: `${url}api/entries`, body: JSON.stringify({ text }), rate: 5, limitMs: 60_000 }
+  const load = await underWrites(run, { ...request, idOf: answer => String(JSON.parse(answer).number) }, accident)
+  const kept = await sql(run, 'notebook', `DELETE FROM entries WHERE text = '${text}' RETURNING number`)
+  await notebook.exec(run, 'deployment/redis', 'valkey-cli', 'flushall')
+  return noneLost(load, kept.split('\n'))
 }
 
 const rolledOut: Check = {
@@ -141,13 +150,13 @@ const rolledOut: Check = {
   async look(run) {
     const writer = await writerOf(run)
     const { url, ...way } = await siteOf(run, 'fullstack')
-    const before = new Set((await podsOf(run, 'api')).map(({ metadata }) => metadata.name))
+    const before = new Set((await notebook.pods(run, 'api')).map(({ metadata }) => metadata.name))
     // An answer that takes long is none that fails: the hosts of a lab are small.
     const load = await underLoad(run, { url, ...way, limitMs: 60_000 }, async () => {
       const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() }
-      await writer.patch(refOf('Deployment', 'api'), { spec: { template: { metadata: { annotations } } } })
+      await writer.patch(notebook.ref('Deployment', 'api'), { spec: { template: { metadata: { annotations } } } })
       await until(run, 'new replicas', limitSeconds, async () => {
-        const pods = await podsOf(run, 'api')
+        const pods = await notebook.pods(run, 'api')
         const old = pods.filter(({ metadata }) => before.has(metadata.name))
         const ready = pods.filter(pod => podReadiness(pod).ready)
         return old.length === 0 && ready.length >= before.size
@@ -168,7 +177,7 @@ const scaledUp = (replicas: number): Check => ({
     let seconds = 0
     const load = await underLoad(run, { url, ...way, rate: 60, limitMs: 30_000 }, async () => {
       seconds = await until(run, 'more replicas', limitSeconds, async () => {
-        const ready = (await podsOf(run, 'api')).filter(pod => podReadiness(pod).ready)
+        const ready = (await notebook.pods(run, 'api')).filter(pod => podReadiness(pod).ready)
         return ready.length > replicas ? undefined : `${ready.length} replicas`
       })
     })
@@ -180,7 +189,9 @@ const scaledUp = (replicas: number): Check => ({
 /** F4: looks for the password wherever people or programs without access to Secrets could read it. */
 async function passwordHidden(run: Run): Promise<string> {
   const reader = await clusterOf(run)
-  const secret = (await reader.get(refOf('Secret', 'db-credentials'))) as { data?: Record<string, string> } | undefined
+  const secret = (await reader.get(notebook.ref('Secret', 'db-credentials'))) as
+    | { data?: Record<string, string> }
+    | undefined
   const password = secret?.data?.PGPASSWORD
   expect(password !== undefined, 'there is no password in the Secret db-credentials')
   const forms = [password, Buffer.from(password, 'base64').toString()]
@@ -188,7 +199,7 @@ async function passwordHidden(run: Run): Promise<string> {
   for (const kind of ['ConfigMap', 'Pod', 'Deployment', 'StatefulSet', 'CronJob'])
     for (const object of await reader.list<AnyObject>(kindOf(kind), { namespace }))
       places.set(`${kind} ${object.metadata.name}`, JSON.stringify(object))
-  for (const pod of await podsOf(run))
+  for (const pod of await notebook.pods(run))
     for (const { name } of pod.status.containerStatuses ?? [])
       places.set(`log of ${pod.metadata.name}`, await reader.logs(namespace, pod.metadata.name, name, 10_000))
   const found = [...places].filter(([, text]) => forms.some(form => text.includes(form))).map(([place]) => place)
@@ -199,31 +210,13 @@ async function passwordHidden(run: Run): Promise<string> {
 /** G2: runs the nightly job now, and then the one that restores its newest file. */
 async function backupRestored(run: Run): Promise<string> {
   return withEntry(run, async ({ number, text }) => {
-    const saw = [await runJob(run, 'backup'), await runJob(run, 'restore')]
+    const saw: string[] = []
+    for (const job of ['backup', 'restore']) saw.push((await notebook.runJob(run, `verify-${job}`, job)).log)
     const restored = await sql(run, 'restored', `SELECT text FROM entries WHERE number = ${number}`)
     await sql(run, 'notebook', 'DROP DATABASE restored')
     expect(restored === text, `entry ${number} is ${JSON.stringify(restored)} in the restored database`)
     return saw.join('; ')
   })
-}
-
-/** Runs the job of a CronJob once, and returns the last line of its log. */
-async function runJob(run: Run, name: string): Promise<string> {
-  const job = refOf('Job', `verify-${name}`)
-  const writer = await writerOf(run)
-  await writer.delete(job)
-  await until(run, `${job.name} to be gone`, 60, async () => ((await writer.get(job)) ? 'it is there' : undefined))
-  await kubectlOf(run, ['-n', namespace, 'create', 'job', `--from=cronjob/${name}`, job.name])
-  try {
-    await until(run, job.name, limitSeconds, async () => {
-      const { status } = (await writer.get(job)) as unknown as { status?: { succeeded?: number; failed?: number } }
-      expect(!status?.failed, `${job.name} has failed: kubectl -n ${namespace} logs job/${job.name}`)
-      return status?.succeeded ? undefined : 'it runs'
-    })
-    return (await kubectlOf(run, ['-n', namespace, 'logs', `job/${job.name}`, '--tail=1'])).trim()
-  } finally {
-    await writer.delete(job)
-  }
 }
 
 /** Calls `look` with a new entry, and deletes it afterwards. */
@@ -254,17 +247,5 @@ async function read(run: Run, words: string) {
   return { entries, from: answer.headers['x-read-from'], servedBy: String(answer.headers['x-served-by']) }
 }
 
-const inPod = (run: Run, pod: string, ...command: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['-n', namespace, 'exec', pod, '--', ...command])
-
 const sql = (run: Run, database: string, command: string): Promise<string> =>
-  inPod(run, 'postgres-0', 'psql', '-At', '-d', database, '-c', command)
-
-const versions: Readonly<Record<string, string>> = {
-  ...{ Deployment: 'apps/v1', StatefulSet: 'apps/v1', Job: 'batch/v1', CronJob: 'batch/v1' },
-}
-const kindOf = (kind: string): KindRef => ({ apiVersion: versions[kind] ?? 'v1', kind })
-const refOf = (kind: string, name: string): ObjectRef => ({ ...kindOf(kind), name, namespace })
-
-const podsOf = async (run: Run, app?: string): Promise<readonly Pod[]> =>
-  (await clusterOf(run)).list<Pod>(kindOf('Pod'), { namespace, ...(app && { labelSelector: `app=${app}` }) })
+  notebook.exec(run, 'postgres-0', 'psql', '-At', '-d', database, '-c', command)

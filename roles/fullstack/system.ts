@@ -1,4 +1,5 @@
 import { usageError } from '../../engine/errors.ts'
+import { domainOf } from '../ingress/browser.ts'
 import { defineSystem } from '../system.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
@@ -13,7 +14,7 @@ export default defineSystem({
     replicas: 0,
   },
   requires: ['volumes', 'ingress', 'metrics', 'policies'],
-  use({ replicas }) {
+  use({ replicas }, view) {
     if (replicas === 0) return undefined
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > most) throw wrongReplicas(replicas)
     return {
@@ -22,9 +23,10 @@ export default defineSystem({
       data: { replicas, most },
       credentials: { certificate: [], tokens: ['database'] },
       needs: { workers: 1, storage: true },
-      disturbs: 'This deletes pods of the notebook, its database too, and sends load until more replicas run.',
+      disturbs:
+        "This kills pods of the notebook, cuts the power of its database's worker, and sends load until more replicas run.",
       shows: 'The demo writes into the notebook, and deletes its database pod.',
-      next: () => 'https://fullstack.lab.test for the lab notebook',
+      next: () => `https://fullstack.${domainOf(view)} for the lab notebook`,
     }
   },
   checks,

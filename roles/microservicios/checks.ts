@@ -1,21 +1,20 @@
 import { json } from 'node:stream/consumers'
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { quote } from '../../engine/shell/quote.ts'
-import type { ObjectRef, Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
+import { canStart, cutPower, settled } from '../../kube/checks/hosts.ts'
 import { ask } from '../../kube/checks/http.ts'
-import { describeLoad, underLoad } from '../../kube/checks/load.ts'
+import { describeLoad, underWrites } from '../../kube/checks/load.ts'
+import { limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
 import { onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
-import { siteOf } from '../ingress/checks.ts'
+import { siteOf, workerBesides } from '../ingress/checks.ts'
 import type { CheckedLab } from '../system.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number; readonly workers: number }>
 
 const namespace = 'microservicios'
-/** Seconds until killed or additional pods run, and until orders are ready. */
-const limitSeconds = 300
+const bakery = new Namespace(namespace)
 
 /** An order, as the shop answers. */
 interface Order {
@@ -45,7 +44,7 @@ export const checks = (): readonly Check[] => [
   },
 ]
 
-export const disruptiveChecks = ({ vars: { workers } }: Lab): readonly Check[] => [
+export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Check[] => [
   {
     id: 'S5-M2',
     title: 'Without workers, orders are still accepted, and wait',
@@ -57,7 +56,7 @@ export const disruptiveChecks = ({ vars: { workers } }: Lab): readonly Check[] =
     async look(run) {
       const { id } = await order(run, 'cake')
       const victim = await untilBaking(run, id)
-      await kill(run, victim)
+      await bakery.kill(run, victim)
       const [made] = await untilReady(run, [id])
       expect((made?.tries ?? 0) > 1, `order ${id} was ready before ${victim} was killed`)
       return `${victim} killed with order ${id}; begun ${made?.tries} times, ready once, by ${made?.worker}`
@@ -66,21 +65,21 @@ export const disruptiveChecks = ({ vars: { workers } }: Lab): readonly Check[] =
   {
     id: 'S5-M4',
     title: 'The broker is killed, and the orders in its queue are still there',
-    look: run => withoutWorkers(run, workers, () => kill(run, 'rabbitmq-0')),
+    look: run => withoutWorkers(run, workers, () => bakery.kill(run, 'rabbitmq-0')),
   },
   {
     id: 'S5-M5',
     title: 'A rush of orders starts more workers, and leaves the order service as it is',
     async look(run) {
-      const before = await podsOf(run, 'order-service')
+      const before = await bakery.pods(run, 'order-service')
       const orders = await Promise.all(Array.from({ length: 30 }, () => order(run, 'cake')))
       let most = 0
       await until(run, 'more workers', limitSeconds, async () => {
-        most = (await podsOf(run, 'worker')).length
+        most = (await bakery.pods(run, 'worker')).length
         return most > workers ? undefined : `${most} workers`
       })
       await untilReady(run, orders.map(idOf))
-      const after = await podsOf(run, 'order-service')
+      const after = await bakery.pods(run, 'order-service')
       expect(after.length < most, `${after.length} pods take orders, ${most} bake`)
       return `${orders.length} orders: ${most} workers instead of ${workers}; ${before.length} pods take orders, then ${after.length}`
     },
@@ -89,34 +88,41 @@ export const disruptiveChecks = ({ vars: { workers } }: Lab): readonly Check[] =
     id: 'S5-M-kills',
     title: 'A worker, a pod of the order service and the broker are killed under load, and no accepted order is lost',
     async look(run) {
-      const accepted: string[] = []
       const told: string[] = []
-      const answered = (text: string) => void accepted.push((JSON.parse(text) as Order).id)
-      const more = async (count: number) => {
-        const enough = accepted.length + count
-        await until(run, 'orders', limitSeconds, async () =>
-          accepted.length < enough ? `${accepted.length} of ${enough} are accepted` : undefined,
-        )
-      }
       for (const app of ['worker', 'order-service', 'rabbitmq']) {
-        const { url, ...way } = await siteOf(run, 'orders')
-        const request = { ...way, method: 'POST', url: `${url}orders`, body: '{"item":"croissant"}' } as const
-        // The shop itself gives up after 10 s.
-        const load = await underLoad(run, { ...request, rate: 4, limitMs: 15_000, answered }, async () => {
-          await more(8)
-          const [victim] = await podsOf(run, app)
+        const saw = await whileOrdering(run, async () => {
+          const victim = (await bakery.pods(run, app)).find(pod => podReadiness(pod).ready)
           expect(victim !== undefined, `there is no pod ${app}`)
-          await kill(run, victim.metadata.name)
-          await more(8)
+          await bakery.kill(run, victim.metadata.name)
         })
-        told.push(`${app}: ${describeLoad(load)}`)
+        told.push(`${app}: ${saw}`)
       }
-      const made = await untilReady(run, accepted)
-      const again = made.filter(({ tries = 0 }) => tries > 1).length
-      return `${told.join('; ')}; all ${made.length} accepted orders are ready once, ${again} of them were begun again`
+      return told.join('; ')
     },
   },
+  ...(canStart(run) ? [powerFailure] : []),
 ]
+
+const powerFailure: Check = {
+  id: 'S5-M-node',
+  title: 'The worker of the broker loses power under load, and no accepted order is lost',
+  async look(run) {
+    const worker = await bakery.nodeOf(run, 'rabbitmq-0')
+    const accident = () => cutPower(run, worker).then(() => settled(run))
+    return `${worker}: ${await whileOrdering(run, accident, workerBesides(run, worker))}`
+  },
+}
+
+/** Orders through a worker during an accident. The check fails unless all accepted orders get ready. */
+async function whileOrdering(run: Run, accident: () => Promise<unknown>, worker?: string): Promise<string> {
+  const { url, ...way } = await siteOf(run, 'orders', worker)
+  // The shop itself gives up after 10 s.
+  const request = { ...way, url: `${url}orders`, body: '{"item":"croissant"}', rate: 2, limitMs: 15_000 }
+  const load = await underWrites(run, { ...request, idOf: answer => idOf(JSON.parse(answer)) }, accident)
+  const made = await untilReady(run, load.acknowledged)
+  const again = made.filter(({ tries = 0 }) => tries > 1).length
+  return `${describeLoad(load)}, all ${made.length} accepted orders are ready, ${again} were begun again`
+}
 
 export const demo = ({ run }: Lab): readonly Check[] => [
   scene('S5-M1', 'One order, from the counter to the shelf', async () => {
@@ -139,13 +145,13 @@ export const demo = ({ run }: Lab): readonly Check[] => [
     const { id } = await order(run, 'cake')
     const victim = await untilBaking(run, id)
     printed(run, `${victim} bakes order ${id}, and is killed`)
-    await kill(run, victim)
+    await bakery.kill(run, victim)
     const [made] = await untilReady(run, [id])
     printed(run, JSON.stringify(made))
   }),
   scene('S5-M4', 'The broker is killed while twenty orders wait', async () => {
     const orders = await Promise.all(Array.from({ length: 20 }, () => order(run, 'cake')))
-    await Promise.all([kill(run, 'rabbitmq-0'), watched(run, orders)])
+    await Promise.all([bakery.kill(run, 'rabbitmq-0'), watched(run, orders)])
     printed(run, `all ${orders.length} orders are ready`)
   }),
 ]
@@ -173,7 +179,7 @@ async function watched(run: Run, orders: readonly Order[]): Promise<void> {
   let told = ''
   await until(run, 'the orders', limitSeconds, async () => {
     const { waiting, baking, ready } = await shop<Shelves>(run, 'GET', 'orders')
-    const workers = (await podsOf(run, 'worker')).length
+    const workers = (await bakery.pods(run, 'worker')).length
     const line = `${waiting.count} in the queue, ${baking.count} in the oven, ${ready.count} ready; ${workers} workers`
     if (line !== told) printed(run, line)
     told = line
@@ -221,38 +227,12 @@ async function untilBaking(run: Run, id: string): Promise<string> {
   return worker
 }
 
-const podsOf = async (run: Run, app: string): Promise<readonly Pod[]> =>
-  (await clusterOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector: `app=${app}` })
-
-const workload: ObjectRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'worker', namespace }
-
 async function scaleWorkers(run: Run, replicas: number): Promise<void> {
-  await (await writerOf(run)).patch(workload, { spec: { replicas } })
+  await (await writerOf(run)).patch(bakery.ref('Deployment', 'worker'), { spec: { replicas } })
   await until(run, `${replicas} workers`, limitSeconds, async () => {
-    const pods = await podsOf(run, 'worker')
+    const pods = await bakery.pods(run, 'worker')
     const ready = pods.filter(pod => podReadiness(pod).ready)
     const done = replicas === 0 ? pods.length === 0 : ready.length >= replicas
     return done ? undefined : `${ready.length} of ${pods.length} are ready`
-  })
-}
-
-/** Kills the program of a pod, which gets no signal that it could handle, and waits until the kubelet has restarted it. */
-async function kill(run: Run, name: string): Promise<void> {
-  const reader = await clusterOf(run)
-  const look = () => reader.get<Pod>({ apiVersion: 'v1', kind: 'Pod', name, namespace })
-  const pod = await look()
-  const [container] = pod?.status.containerStatuses ?? []
-  const id = container?.containerID?.replace('containerd://', '')
-  expect(pod?.spec.nodeName !== undefined && id !== undefined, `${name} does not run`)
-  const { connection } = await run.session(pod.spec.nodeName)
-  const stdin = `ctr --namespace k8s.io task kill --signal SIGKILL ${quote(id)}`
-  const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60, signal: run.signal })
-  expect(code === 0, `${name} was not killed: ${stderr.trim()}`)
-  await until(run, `${name} to run again`, limitSeconds, async () => {
-    const now = await look()
-    const restarts = now?.status.containerStatuses?.[0]?.restartCount ?? 0
-    if (now && restarts === container?.restartCount) return 'it has not ended yet'
-    // Workers that are not needed any more do not come back.
-    return !now || podReadiness(now).ready ? undefined : podReadiness(now).why
   })
 }

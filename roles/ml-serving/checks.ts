@@ -1,8 +1,9 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { AnyObject, KubeObject, ObjectRef, Pod } from '../../kube/api/objects.ts'
+import type { AnyObject, KubeObject, Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { describeLoad, type Load, underLoad } from '../../kube/checks/load.ts'
+import { Namespace } from '../../kube/checks/namespace.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
 import { siteOf } from '../ingress/checks.ts'
 import type { CheckedLab } from '../system.ts'
@@ -10,6 +11,7 @@ import type { CheckedLab } from '../system.ts'
 type Lab = CheckedLab<{ readonly replicas: number }>
 
 const namespace = 'ml-serving'
+const serving = new Namespace(namespace)
 /** Seconds until pods have loaded their model, on a lab of small hosts. */
 const limitSeconds = 180
 /** Seconds within which load must have raised the number of replicas. */
@@ -21,7 +23,7 @@ export const checks = (): readonly Check[] => [
     title: 'A model server gets no requests before its model is loaded, and answers afterwards',
     async look(run) {
       const writer = await writerOf(run)
-      const extra = ref('Pod', 'tf-serving-verify')
+      const extra = serving.ref('Pod', 'tf-serving-verify')
       await writer.create(likeOthers(await deployment(run), extra.name))
       try {
         let lookedWhileLoading = 0
@@ -83,7 +85,7 @@ export const disruptiveChecks = ({ vars: { replicas } }: Lab): readonly Check[] 
           const before = await podsOf(run, app)
           const [victim] = before
           expect(victim !== undefined, `there is no pod of ${app}`)
-          await writer.delete(ref('Pod', victim.metadata.name))
+          await writer.delete(serving.ref('Pod', victim.metadata.name))
           lost.push(victim.metadata.name)
           const old = new Set(before.map(({ metadata }) => metadata.uid))
           await until(run, `another pod of ${app}`, limitSeconds, async () => {
@@ -101,7 +103,7 @@ export const disruptiveChecks = ({ vars: { replicas } }: Lab): readonly Check[] 
     title: 'A model that does not exist is never served, and the old one still is',
     async look(run) {
       const writer = await writerOf(run)
-      const target = ref('Deployment', 'tf-serving')
+      const target = serving.ref('Deployment', 'tf-serving')
       const before = await deployment(run)
       const old = new Set((await podsOf(run, 'tf-serving')).map(({ metadata }) => metadata.name))
       const news = async () => (await podsOf(run, 'tf-serving')).filter(({ metadata }) => !old.has(metadata.name))
@@ -165,13 +167,6 @@ const seven = Array.from({ length: 28 }, (_, y) =>
   }),
 )
 
-const ref = (kind: 'Pod' | 'Deployment', name: string): ObjectRef => ({
-  apiVersion: kind === 'Pod' ? 'v1' : 'apps/v1',
-  kind,
-  name,
-  namespace,
-})
-
 interface Deployment extends KubeObject {
   readonly spec: { readonly template: Template }
 }
@@ -179,11 +174,7 @@ interface Template {
   readonly spec: { readonly containers: readonly { readonly env?: readonly { readonly name: string }[] }[] }
 }
 
-async function deployment(run: Run): Promise<Deployment> {
-  const found = await (await clusterOf(run)).get<Deployment>(ref('Deployment', 'tf-serving'))
-  expect(found !== undefined, 'there is no Deployment tf-serving')
-  return found
-}
+const deployment = (run: Run): Promise<Deployment> => serving.get(run, 'Deployment', 'tf-serving')
 
 const withModel = ({ spec: { template } }: Deployment, model: string) => {
   const containers = template.spec.containers.map(({ env = [], ...rest }) => ({
@@ -202,13 +193,9 @@ const likeOthers = ({ spec: { template } }: Deployment, name: string): AnyObject
     spec: template.spec,
   }) as unknown as AnyObject
 
-async function podsOf(run: Run, app: string): Promise<readonly Pod[]> {
-  const pods = await (await clusterOf(run)).list<Pod>(
-    { apiVersion: 'v1', kind: 'Pod' },
-    { namespace, labelSelector: `app=${app}` },
-  )
-  return pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined)
-}
+/** Without those that are ending. */
+const podsOf = async (run: Run, app: string): Promise<readonly Pod[]> =>
+  (await serving.pods(run, app)).filter(({ metadata }) => metadata.deletionTimestamp === undefined)
 
 interface EndpointSlice extends KubeObject {
   readonly endpoints: readonly {

@@ -1,0 +1,122 @@
+import { expect } from '../../engine/play/checks.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Json } from '../../engine/report/events.ts'
+import { quote } from '../../engine/shell/quote.ts'
+import { builtIn } from '../api/kinds.ts'
+import { type KindRef, type KubeObject, type ObjectRef, type Pod, showRef } from '../api/objects.ts'
+import { podReadiness } from '../nodes/readiness.ts'
+import { clusterOf, until, untilGone, writerOf } from './cluster-reader.ts'
+import { kubectlOf } from './scene.ts'
+
+/** Seconds until new pods run, on a lab of small hosts. */
+export const limitSeconds = 300
+
+export interface CronJob extends KubeObject {
+  readonly spec: { readonly schedule: string; readonly jobTemplate: { readonly spec: JobSpec } }
+}
+export interface Job extends KubeObject {
+  readonly status?: { readonly startTime?: string; readonly succeeded?: number; readonly failed?: number }
+}
+type JobSpec = { readonly template: { readonly spec: { readonly containers: readonly Record<string, Json>[] } } }
+
+/** A kind of Kubernetes itself, by its name. */
+export function kindOf(kind: string): KindRef {
+  const found = builtIn.find(known => known.kind === kind)
+  if (!found) throw new TypeError(`${kind} is not a built-in kind`)
+  return { apiVersion: found.apiVersion, kind }
+}
+
+export function withCommand({ template, ...spec }: JobSpec, command: readonly string[]): JobSpec {
+  const containers = template.spec.containers.map(container => ({ ...container, command }))
+  return { ...spec, template: { ...template, spec: { ...template.spec, containers } } }
+}
+
+/** The namespace of a system, as its checks use it. Its pods have the label `app`. */
+export class Namespace {
+  readonly name: string
+
+  constructor(name: string) {
+    this.name = name
+  }
+
+  ref(kind: string, name: string): ObjectRef {
+    return { ...kindOf(kind), name, namespace: this.name }
+  }
+
+  /** The check fails if the object does not exist. */
+  async get<T extends KubeObject>(run: Run, kind: string, name: string): Promise<T> {
+    const ref = this.ref(kind, name)
+    const found = await (await clusterOf(run)).get<T>(ref)
+    expect(found !== undefined, `there is no ${showRef(ref)}`, 'Run up.')
+    return found
+  }
+
+  /** Pods with this label `app`, or all. */
+  async pods(run: Run, app?: string): Promise<readonly Pod[]> {
+    const where = { namespace: this.name, ...(app && { labelSelector: `app=${app}` }) }
+    return (await clusterOf(run)).list<Pod>(kindOf('Pod'), where)
+  }
+
+  async nodeOf(run: Run, pod: string): Promise<string> {
+    const { nodeName } = (await this.get<Pod>(run, 'Pod', pod)).spec
+    expect(nodeName !== undefined, `${pod} has no node`)
+    return nodeName
+  }
+
+  /** Output of a command in a pod, or in one of a workload: `deployment/api`. */
+  exec(run: Run, pod: string, ...command: readonly string[]): Promise<string> {
+    return kubectlOf(run, ['-n', this.name, 'exec', pod, '--', ...command], limitSeconds)
+  }
+
+  /** Deletes a pod of a StatefulSet without a grace period, and waits until its successor is ready. */
+  async replacePod(run: Run, name: string): Promise<void> {
+    const before = await this.get<Pod>(run, 'Pod', name)
+    await kubectlOf(run, ['-n', this.name, 'delete', 'pod', name, '--force', '--grace-period=0'])
+    await until(run, `a new pod ${name}`, limitSeconds, async () => {
+      const pod = await (await clusterOf(run)).get<Pod>(this.ref('Pod', name))
+      if (!pod || pod.metadata.uid === before.metadata.uid) return 'there is none yet'
+      return podReadiness(pod).why || undefined
+    })
+  }
+
+  /** Sends SIGKILL to the program of a pod, and waits until the kubelet has restarted it. */
+  async kill(run: Run, name: string): Promise<void> {
+    const pod = await this.get<Pod>(run, 'Pod', name)
+    const [container] = pod.status.containerStatuses ?? []
+    const id = container?.containerID?.replace('containerd://', '')
+    expect(pod.spec.nodeName !== undefined && id !== undefined, `${name} does not run`)
+    const { connection } = await run.session(pod.spec.nodeName)
+    const stdin = `ctr --namespace k8s.io task kill --signal SIGKILL ${quote(id)}`
+    const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60, signal: run.signal })
+    expect(code === 0, `${name} was not killed: ${stderr.trim()}`)
+    await until(run, `${name} to run again`, limitSeconds, async () => {
+      const now = await (await clusterOf(run)).get<Pod>(this.ref('Pod', name))
+      // An autoscaler may have removed it meanwhile.
+      if (!now) return undefined
+      if (now.status.containerStatuses?.[0]?.restartCount === container?.restartCount) return 'it has not ended yet'
+      return podReadiness(now).why || undefined
+    })
+  }
+
+  /** Runs the Job of a CronJob once, under this name, and returns the last line of its log. */
+  async runJob(run: Run, name: string, cronJob: string, command?: readonly string[]) {
+    const writer = await writerOf(run)
+    const [job, namespace] = [this.ref('Job', name), this.name]
+    const planned = (await this.get<CronJob>(run, 'CronJob', cronJob)).spec.jobTemplate.spec
+    const spec = command ? withCommand(planned, command) : planned
+    await untilGone(run, job)
+    await writer.create({ ...kindOf('Job'), metadata: { name, namespace }, spec })
+    const log = () => kubectlOf(run, ['-n', namespace, 'logs', `job/${name}`, '--tail=1'])
+    try {
+      await until(run, name, limitSeconds, async () => {
+        const { status } = await this.get<Job>(run, 'Job', name)
+        if (status?.failed) expect(false, `${name} has failed: ${await log()}`)
+        return status?.succeeded ? undefined : 'it runs'
+      })
+      const [pod] = await writer.list<Pod>(kindOf('Pod'), { namespace, labelSelector: `job-name=${name}` })
+      return { log: await log(), restarts: pod?.status.containerStatuses?.[0]?.restartCount ?? 0 }
+    } finally {
+      await writer.delete(job)
+    }
+  }
+}
