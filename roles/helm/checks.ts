@@ -11,7 +11,7 @@ const release = 'verify'
 const patience = ['--wait', '--timeout', '4m']
 
 /** Output of a command of Helm in its pod; the check fails if the command does. */
-const helm = (run: Run, ...words: readonly string[]): Promise<string> =>
+export const helm = (run: Run, ...words: readonly string[]): Promise<string> =>
   kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...words], 300)
 
 export const checks = ({ run }: CheckedLab): readonly Check[] =>

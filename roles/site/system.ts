@@ -2,6 +2,7 @@ import { usageError } from '../../engine/errors.ts'
 import { domainOf } from '../ingress/browser.ts'
 import { defineSystem } from '../system.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
+import { chartChecks } from './second-site.ts'
 
 export default defineSystem({
   name: 'site',
@@ -20,13 +21,14 @@ export default defineSystem({
       data: { replicas },
       credentials: { certificate: [], tokens: ['database', 'administrator'] },
       needs: { workers: 1, storage: true },
-      disturbs: "This deletes the site's database pod while entries are written.",
+      disturbs:
+        "This deletes the site's database pod, cuts the power of its worker and restarts the load balancer, while entries are written.",
       shows: 'The demo deletes the database pod of the site while it writes entries.',
       next: () =>
         `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`: \`kubectl -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
     }
   },
-  checks,
+  checks: lab => [...checks(lab), ...chartChecks(lab)],
   disruptiveChecks,
   demo,
 })

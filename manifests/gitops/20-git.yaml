@@ -1,3 +1,8 @@
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: gitops
+---
 # The first commit of the repository.
 apiVersion: v1
 kind: ConfigMap
@@ -83,7 +88,7 @@ spec:
       labels:
         app: git
     spec:
-      serviceAccountName: gitops
+      automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -94,16 +99,10 @@ spec:
       containers:
         - name: git
           image: <%= it.image('gitops') %>
-          env:
-            - name: ORIGIN
-              value: <%= JSON.stringify(it.gitops.origin) %>
-            # Each time takes 3 seconds of a small host's processor.
-            - name: SECONDS_BETWEEN
-              value: "120"
-          startupProbe:
-            exec:
-              command: [test, -d, /srv/git/lab.git]
-            failureThreshold: 30
+          readinessProbe:
+            tcpSocket:
+              port: 8080
+            timeoutSeconds: 5
           resources:
             requests:
               cpu: 10m
@@ -122,9 +121,6 @@ spec:
               mountPath: /tmp
             - name: first-commit
               mountPath: /first-commit
-            - name: kubectl
-              mountPath: /usr/local/bin/kubectl
-              readOnly: true
       volumes:
         - name: repositories
           persistentVolumeClaim:
@@ -134,8 +130,15 @@ spec:
         - name: first-commit
           configMap:
             name: first-commit
-        # The node's own, which has the cluster's version.
-        - name: kubectl
-          hostPath:
-            path: /usr/bin/kubectl
-            type: File
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: git
+  namespace: gitops
+spec:
+  selector:
+    app: git
+  ports:
+    - port: 80
+      targetPort: 8080
