@@ -10,7 +10,7 @@ RUN curl -fsSLo package.zip https://conda.anaconda.org/conda-forge/linux-64/$PAC
 
 FROM debian:13-slim
 COPY --from=program /helm /usr/local/bin/helm
-# Built beside this file before the image is (see kube/images/node-program.ts).
+# Built beside this file before the image is (see kube/images/go-program.ts).
 COPY charts-server /usr/local/bin/charts-server
 COPY charts /charts
 # Helm keeps its repositories and downloads in a volume of the pod. Without --namespace, it works in `dev`.

@@ -1,4 +1,4 @@
-# MetalLB's own program, built beside this file before the image is (see kube/images/node-program.ts).
+# MetalLB's own program, built beside this file before the image is (see kube/images/go-program.ts).
 FROM scratch
 COPY controller /controller
 ENTRYPOINT ["/controller"]

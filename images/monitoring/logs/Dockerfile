@@ -1,4 +1,4 @@
-# The program is built beside this file before the image is (see kube/images/node-program.ts).
+# The program is built beside this file before the image is (see kube/images/go-program.ts).
 FROM scratch
 COPY logs /logs
 ENTRYPOINT ["/logs"]
