@@ -12,10 +12,12 @@ const about = {
       flags: '--disturb',
       help: 'include disruptive checks: delete pods, stop a worker, restart all workers; asks first',
     },
+    { flags: '--id <ids>', help: 'run only these checks, separated by commas' },
   ],
   examples: [
     '                    every check, with what it saw',
     'raft                those of one system',
+    '--id S1-A1,S1-A8    single checks',
     '--junit junit.xml   also as a report for a CI',
     '--disturb           include disruptive checks',
   ],
@@ -25,6 +27,7 @@ const about = {
 }
 
 await playbook('verify', about, ({ needCluster, confirmDisturbing, verifyLab }, { extra, args }) => {
-  const choice = { disturb: extra.disturb === true, system: args.system || undefined }
+  const ids = typeof extra.id === 'string' ? extra.id.split(',').map(id => id.trim()) : undefined
+  const choice = { ids, disturb: extra.disturb === true, system: args.system || undefined }
   return [...(choice.disturb ? [confirmDisturbing(choice)] : []), needCluster(), verifyLab(choice)]
 })

@@ -57,6 +57,8 @@ export interface CheckedLab<V extends Vars = Vars> {
   readonly vars: Resolved<V>
   /** Keeps what was created on the lab: `demo --keep`. */
   readonly keep: boolean
+  /** Ids of the only checks that will run: `verify --id`. */
+  readonly ids?: readonly string[] | undefined
   /** Called after the last check, whatever the results. */
   atEnd(work: () => Promise<void>): void
 }

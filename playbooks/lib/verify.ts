@@ -3,6 +3,7 @@ import { type Check, checks, expect } from '../../engine/play/checks.ts'
 import { askName } from '../../engine/play/confirm.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
+import { didYouMean } from '../../engine/suggest.ts'
 import { nodesAndPods } from '../../kube/checks/nodes.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { chosenSystems, numbered, withLab } from './lab-systems.ts'
@@ -49,10 +50,12 @@ interface Choice {
   readonly disturb: boolean
   /** Name of the only system to check; all of them and the lab itself without it. */
   readonly system?: string | undefined
+  /** Ids of the only checks to run. */
+  readonly ids?: readonly string[] | undefined
 }
 
 /** The acceptance checks of the lab and its systems. */
-export const verifyLab = ({ disturb, system: name }: Choice): Step => ({
+export const verifyLab = ({ disturb, system: name, ids }: Choice): Step => ({
   title,
   roles: [],
   groups: [],
@@ -60,13 +63,27 @@ export const verifyLab = ({ disturb, system: name }: Choice): Step => ({
     withLab(run, false, async labFor => {
       const list = name === undefined ? [...ofTheLab] : []
       for (const { system, use } of chosenSystems(run, name)) {
-        const lab = labFor(system)
+        const lab = { ...labFor(system), ids }
         const disruptive = disturb && use.disturbs !== undefined ? await system.disruptiveChecks?.(lab) : []
         list.push(...numbered(system, [...((await system.checks?.(lab)) ?? []), ...(disruptive ?? [])]))
       }
-      await checks(title, byNumber(list)).perform(run)
+      await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
     }),
 })
+
+/** Throws `check-unknown` for an id that none of the checks has. */
+export function withIds(list: readonly Check[], ids: readonly string[]): readonly Check[] {
+  const known = list.map(({ id }) => id)
+  const unknown = ids.find(id => !known.includes(id))
+  if (unknown === undefined) return list.filter(({ id }) => ids.includes(id))
+  throw usageError({
+    code: 'check-unknown',
+    message: `This run has no check ${JSON.stringify(unknown)}`,
+    place: '--id',
+    cause: 'A check needs its system on the lab, and a disruptive one needs --disturb.',
+    next: didYouMean(unknown, known, 'there are'),
+  })
+}
 
 /** Sorts `S1-A9-5MB` before `S1-A10`. Checks with the same number, or without one, keep their order. */
 export function byNumber(list: readonly Check[]): readonly Check[] {

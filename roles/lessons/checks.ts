@@ -7,7 +7,7 @@ import { cluster } from './checks/cluster.ts'
 import { health } from './checks/health.ts'
 import { kinds, type Lesson, namespace, podLike } from './checks/lesson.ts'
 import { placement } from './checks/placement.ts'
-import { removeAll, storage, volumesOf } from './checks/storage.ts'
+import { newVolume, removeAll, storage, volumesOf } from './checks/storage.ts'
 import { workloads } from './checks/workloads.ts'
 
 const together: readonly Lesson[] = [...cluster, ...workloads, ...health, ...placement, ...storage]
@@ -16,7 +16,7 @@ const together: readonly Lesson[] = [...cluster, ...workloads, ...health, ...pla
  * The checks work in a namespace of their own, so that they leave alone what students do in `lessons`. All begin with the
  * first one: they mostly wait, for pods to start and for probes to fail.
  */
-export const checks = ({ run, atEnd }: CheckedLab): readonly Check[] => {
+export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
   let begun: Promise<Trial> | undefined
   const trialOf = (): Promise<Trial> => (begun ??= begin())
   async function begin(): Promise<Trial> {
@@ -32,10 +32,11 @@ export const checks = ({ run, atEnd }: CheckedLab): readonly Check[] => {
     await podLike(trial, 'web', 'page')
     return trial
   }
+  const chosen = together.filter(({ id }) => ids?.includes(id) ?? true)
   let results: Map<Lesson, Promise<string>> | undefined
   const resultOf = async (lesson: Lesson): Promise<string> => {
     const trial = await trialOf()
-    results ??= new Map(together.map(one => [one, begunNow(one.look(trial))]))
+    results ??= new Map(chosen.map(one => [one, begunNow(one.look(trial))]))
     return results.get(lesson) ?? lesson.look(trial)
   }
   return [
@@ -45,6 +46,7 @@ export const checks = ({ run, atEnd }: CheckedLab): readonly Check[] => {
       title: 'With a namespace goes all that is in it, and the volumes of its claims',
       async look() {
         const trial = await trialOf()
+        await newVolume(trial, 'last')
         const pods = await trial.writer.list(kinds.pod, { namespace: trial.namespace })
         const volumes = await volumesOf(trial)
         const seconds = await removeAll(trial)

@@ -15,8 +15,10 @@ export default defineSystem({
           credentials: { certificate: [], tokens: ['password'] },
           storage: { shared: 'lessons' },
           needs: { workers: 1, storage: true },
+          shows: 'The demo tries each lesson in a namespace of its own.',
           next: () => '`kubectl -n lessons get all` for the lessons of docs/lessons.md',
         }
       : undefined,
   checks,
+  demo: checks,
 })

@@ -1,4 +1,5 @@
 import type { Check } from '../../engine/play/checks.ts'
+import type { Run } from '../../engine/play/run.ts'
 import type { KubeObject } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { inTrial, type Trial } from '../trial.ts'
@@ -32,22 +33,25 @@ export const usage: Check = {
 const shown = ({ cpu, memory }: Usage['usage']): string =>
   `${Math.round(Number.parseInt(cpu, 10) / 1e6)}m ${Math.round(Number.parseInt(memory, 10) / 1024)}Mi`
 
-/** A Deployment grows under load, up to the limit of its autoscaler, and shrinks afterwards. */
-export const autoscaling: Check = {
-  id: 'S5-08',
-  title: 'An autoscaler adds replicas under load, and removes them afterwards (S3-34)',
-  look: run =>
-    inTrial(run, 'metrics', async trial => {
-      await deploy(trial)
-      // Small, as the lab may have work to do: a twentieth of a processor is several times what the pods ask for.
-      const load = trial.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
-      await trial.create(pod, 'load', { spec: load.spec })
-      const grown = await untilReplicas(trial, most)
-      await trial.deletePod('load')
-      const shrunk = await untilReplicas(trial, 1)
-      return `1 -> ${most} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
-    }),
+/** One experiment for both lists of capabilities that ask for it. */
+export function autoscaling(): readonly Check[] {
+  let saw: Promise<string> | undefined
+  const title = 'An autoscaler adds replicas under load, and removes them afterwards'
+  return ['S5-08', 'S3-34'].map(id => ({ id, title, look: run => (saw ??= grownAndShrunk(run)) }))
 }
+
+/** A Deployment grows under load, up to the limit of its autoscaler, and shrinks afterwards. */
+const grownAndShrunk = (run: Run): Promise<string> =>
+  inTrial(run, 'metrics', async trial => {
+    await deploy(trial)
+    // Small, as the lab may have work to do: a twentieth of a processor is several times what the pods ask for.
+    const load = trial.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
+    await trial.create(pod, 'load', { spec: load.spec })
+    const grown = await untilReplicas(trial, most)
+    await trial.deletePod('load')
+    const shrunk = await untilReplicas(trial, 1)
+    return `1 -> ${most} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
+  })
 
 async function deploy(trial: Trial): Promise<void> {
   const selector = { app: 'busy' }

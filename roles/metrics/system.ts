@@ -14,5 +14,5 @@ export default defineSystem({
           next: () => '`kubectl top nodes` for the use of processors and memory',
         }
       : undefined,
-  checks: () => [usage, autoscaling],
+  checks: () => [usage, ...autoscaling()],
 })

@@ -1,23 +1,64 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { KubeObject, ObjectRef, Pod } from '../../kube/api/objects.ts'
+import type { KubeObject, Pod } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { canStart, settled, startHosts, stopHost } from '../../kube/checks/hosts.ts'
+import { Namespace } from '../../kube/checks/namespace.ts'
+import { nodesAndPods } from '../../kube/checks/nodes.ts'
 import { followed, kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import { imageContext } from '../../kube/images/context.ts'
+import { imagePlace, imageReference } from '../../kube/images/image.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
+import { images } from '../images/role.ts'
 import type { CheckedLab } from '../system.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
 const namespace = 'default'
+const store = new Namespace(namespace)
 const replicaName = (index: number): string => `raft-${index}`
 /** Seconds until deleted replicas run again. */
 const limitSeconds = 300
 /** Longest time without an answered write while a leader is replaced, as on a lab of small hosts. */
 const mostPause = 10
 
+type PodWithImages = Pod & { readonly spec: { readonly containers: readonly { readonly image: string }[] } }
+interface Service extends KubeObject {
+  readonly spec: { readonly clusterIP: string; readonly ports: readonly { readonly port: number }[] }
+}
+
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
+  {
+    id: 'S2-B1',
+    title: "Server and client run from the registry's images of the present sources",
+    async look(run) {
+      const { platform, ...place } = run.view(sharedTarget).varsOf(images)
+      const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
+        const wanted = imageReference(imageContext(folder, platform), imagePlace(place))
+        const pod = await store.get<PodWithImages>(run, 'Pod', name)
+        const image = pod.spec.containers[0]?.image
+        expect(image === wanted, `${name} has ${image}, not ${wanted}`, 'Run up.')
+        expect(pod.status.phase === 'Running', `${name} is ${pod.status.phase}`)
+        return `${name}: ${image}`
+      })
+      return (await Promise.all(seen)).join(', ')
+    },
+  },
+  {
+    id: 'S2-B2',
+    title: 'The hosts of all nodes and of the registry run',
+    async look({ lab, found, provider }) {
+      const saw = lab.hosts.map(({ name }) => `${name} ${found.get(name)?.is}`).join(', ')
+      expect(
+        lab.hosts.every(({ name }) => found.get(name)?.is === 'running'),
+        saw,
+      )
+      return `${provider.name}: ${saw}`
+    },
+  },
+  { ...nodesAndPods, id: 'S2-B3' },
   {
     id: 'S2-B4',
     title: 'All replicas and the client run',
@@ -34,6 +75,16 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
         told.join(', '),
       )
       return told.join(', ')
+    },
+  },
+  {
+    id: 'S2-B5',
+    title: 'The replicas have a headless Service',
+    async look(run) {
+      const { clusterIP, ports } = (await store.get<Service>(run, 'Service', 'raft')).spec
+      const saw = `Service raft: address ${clusterIP}, port ${ports.map(({ port }) => port).join(', ')}`
+      expect(clusterIP === 'None' && ports.some(({ port }) => port === 6000), saw)
+      return saw
     },
   },
   {
@@ -88,7 +139,7 @@ const leaderLost = ({ vars: { replicas } }: Lab): Check => ({
       const keys = await ask(run, ['list', 'load/'])
       return keys.startsWith('0 keys') ? 'nothing is written yet' : undefined
     })
-    await writer.delete(podRef(leader))
+    await writer.delete(store.ref('Pod', leader))
     const { writes, pause, lost } = JSON.parse(await load) as { writes: number; pause: number; lost: number }
     const saw = `${leader} deleted; ${writes} writes, the longest pause ${pause.toFixed(1)} s, ${lost} lost`
     expect(lost === 0 && pause <= mostPause, saw)
@@ -132,7 +183,7 @@ const allReplaced = ({ vars: { replicas } }: Lab): Check => ({
     const [key, value] = ['verify/replaced', new Date().toISOString()]
     await ask(run, ['put', key, value])
     const before = await podsOf(run, 'app=raft')
-    for (const { metadata } of before) await writer.delete(podRef(metadata.name), metadata.uid)
+    for (const { metadata } of before) await writer.delete(store.ref('Pod', metadata.name), metadata.uid)
     await untilReady(run, replicas, before)
     const alike = await untilAlike(run, replicas)
     const now = await ask(run, ['get', key])
@@ -207,16 +258,13 @@ async function untilAlike(run: Run, replicas: number): Promise<string> {
   return saw
 }
 
-const podRef = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'Pod', name, namespace })
-const statefulSet: ObjectRef = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'raft', namespace }
-
 async function podsOf(run: Run, labelSelector = 'app in (raft, cliente)'): Promise<readonly Pod[]> {
   const reader = await clusterOf(run)
   return reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector })
 }
 
 async function scale(run: Run, writer: ClusterWriter, replicas: number): Promise<void> {
-  await writer.patch(statefulSet, { spec: { replicas } })
+  await writer.patch(store.ref('StatefulSet', 'raft'), { spec: { replicas } })
   await until(run, `${replicas} replicas`, limitSeconds, async () => {
     const { length } = await podsOf(run, 'app=raft')
     return length === replicas ? undefined : `${length} pods are there`

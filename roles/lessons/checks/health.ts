@@ -3,7 +3,7 @@ import type { ContainerStatus, KubeObject, Pod } from '../../../kube/api/objects
 import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
 import { podStanding } from '../../../kube/nodes/readiness.ts'
 import type { Trial } from '../../trial.ts'
-import { kinds, type Lesson, namespace, podLike, shortly } from './lesson.ts'
+import { kinds, type Lesson, namespace, podLike, shared, shortly } from './lesson.ts'
 
 /** File that makes a `patient` well, in terms of its probes. */
 const well = '/state/well'
@@ -18,37 +18,55 @@ interface Event extends KubeObject {
   readonly message?: string
 }
 
+const slowStart = shared(async trial => {
+  const selector = { app: 'patient' }
+  await trial.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
+  // Without the init container that makes it well, it does not get ready.
+  await podLike(trial, 'patient', 'patient')
+  await untilRestarted(trial, 0)
+  const { startedAt = '', finishedAt = '' } = (await patientIn(trial)).lastState?.terminated ?? {}
+  const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
+  // Five failures, one every three seconds, the first one at once; times are in whole seconds.
+  expect(ran >= 11, `restarted after ${ran} s`)
+  await trial.inPod('patient', 'write', well, 'yes')
+  await untilServing(trial, true)
+  return `not started: restarted after ${ran} s`
+})
+
+const notReady = shared(async trial => {
+  await slowStart(trial)
+  const { restartCount } = await patientIn(trial)
+  await trial.inPod('patient', 'remove', well)
+  const out = await untilServing(trial, false)
+  await trial.inPod('patient', 'write', well, 'yes')
+  const back = await untilServing(trial, true)
+  const { restartCount: after } = await patientIn(trial)
+  expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
+  return `not ready: out of its Service after ${shortly(out)}, back after ${shortly(back)}, not restarted`
+})
+
+const hanging = shared(async trial => {
+  await notReady(trial)
+  const { restartCount } = await patientIn(trial)
+  await trial.writer.askPod(trial.namespace, 'patient', 8080, '/hang')
+  const hung = await untilRestarted(trial, restartCount)
+  await untilServing(trial, true)
+  return `hung: restarted after ${shortly(hung)}`
+})
+
 export const health: readonly Lesson[] = [
+  { id: 'S3-24', title: 'A startup probe gives a slow container its time, and no more', look: slowStart },
+  { id: 'S3-26', title: 'A readiness probe takes a pod out of its Service, without a restart', look: notReady },
+  { id: 'S3-25', title: 'A liveness probe restarts a container that hangs', look: hanging },
+  {
+    id: 'S3-27',
+    title: 'Probes ask by command, HTTP and TCP',
+    look: trial => hanging(trial).then(() => failedProbes(trial)),
+  },
   {
     id: 'S5-11',
-    title: 'Probes by command, HTTP and TCP: each failure has its own effect (S3-24, S3-25, S3-26, S3-27)',
-    async look(trial) {
-      const selector = { app: 'patient' }
-      await trial.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
-      // Without the init container that makes it well, it does not get ready.
-      await podLike(trial, 'patient', 'patient')
-      await untilRestarted(trial, 0)
-      const { startedAt = '', finishedAt = '' } = (await patientIn(trial)).lastState?.terminated ?? {}
-      const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
-      // Five failures, one every three seconds, the first one at once; times are in whole seconds.
-      expect(ran >= 11, `restarted after ${ran} s`)
-      await trial.inPod('patient', 'write', well, 'yes')
-      await untilServing(trial, true)
-
-      const { restartCount } = await patientIn(trial)
-      await trial.inPod('patient', 'remove', well)
-      const out = await untilServing(trial, false)
-      await trial.inPod('patient', 'write', well, 'yes')
-      const back = await untilServing(trial, true)
-      const { restartCount: after } = await patientIn(trial)
-      expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
-
-      await trial.writer.askPod(trial.namespace, 'patient', 8080, '/hang')
-      const hung = await untilRestarted(trial, after)
-      await untilServing(trial, true)
-      await expectEvents(trial)
-      return `not started: restarted after ${ran} s; not ready: out of its Service after ${shortly(out)}, back after ${shortly(back)}, not restarted; hung: restarted after ${shortly(hung)}`
-    },
+    title: 'The failure of each probe has its own effect',
+    look: async trial => (await Promise.all([slowStart, notReady, hanging].map(part => part(trial)))).join('; '),
   },
   {
     id: 'S3-28',
@@ -118,13 +136,15 @@ const untilServing = (trial: Trial, wanted: boolean): Promise<number> =>
     return ready === wanted ? undefined : `it is ${ready ? 'in' : 'out'}`
   })
 
-async function expectEvents({ writer, namespace }: Trial): Promise<void> {
+async function failedProbes({ writer, namespace }: Trial): Promise<string> {
   const fieldSelector = 'reason=Unhealthy'
   const events = await writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
-  for (const [probe, cause] of Object.entries(failures)) {
+  const told = Object.entries(failures).map(([probe, cause]) => {
     const isReported = events.some(
       ({ message = '' }) => message.startsWith(`${probe} probe`) && message.includes(cause),
     )
     expect(isReported, `no event says that a ${probe.toLowerCase()} probe failed with "${cause}"`)
-  }
+    return `${probe} probe: ${cause}`
+  })
+  return `events say: ${told.join('; ')}`
 }

@@ -11,6 +11,16 @@ export interface Lesson {
   look(trial: Trial): Promise<string>
 }
 
+/** One experiment for several lessons: the first one starts it, and all get its result. */
+export function shared<T>(experiment: (trial: Trial) => Promise<T>): (trial: Trial) => Promise<T> {
+  const results = new WeakMap<Trial, Promise<T>>()
+  return trial => {
+    const result = results.get(trial) ?? experiment(trial)
+    results.set(trial, result)
+    return result
+  }
+}
+
 /** Namespace of what students see. */
 export const namespace = 'lessons'
 

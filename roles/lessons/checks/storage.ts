@@ -60,6 +60,12 @@ async function untilBound(trial: Trial, name: string): Promise<string> {
   return volume
 }
 
+/** Claims a shared volume and returns its name. Claims of the other classes would wait for a pod. */
+export async function newVolume(trial: Trial, name: string): Promise<string> {
+  await claim(trial, name, 'lento-compartido', 'ReadWriteMany')
+  return untilBound(trial, name)
+}
+
 export const storage: readonly Lesson[] = [
   {
     id: 'S3-01',
@@ -101,17 +107,24 @@ export const storage: readonly Lesson[] = [
   },
   {
     id: 'S3-03',
-    title: 'A claim alone gets a volume: its class names the program that makes it (S3-04)',
+    title: 'A claim alone gets a volume',
     async look(trial) {
-      const classes = await trial.writer.list<StorageClass>({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass' })
-      const told = ['rapidito', 'lento', 'lento-compartido'].map(
-        name => `${name} by ${classes.find(({ metadata }) => metadata.name === name)?.provisioner}`,
-      )
-      // The other two wait for a pod, because their volumes are on the disk of its node.
-      await claim(trial, 'alone', 'lento-compartido', 'ReadWriteMany')
-      const name = await untilBound(trial, 'alone')
+      const name = await newVolume(trial, 'alone')
       const volume = await trial.writer.get<Volume>({ ...kinds.volume, name })
-      return `${told.join(', ')}; a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
+      return `a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
+    },
+  },
+  {
+    id: 'S3-04',
+    title: 'Each storage class names its provisioner',
+    async look({ writer }) {
+      const classes = await writer.list<StorageClass>({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass' })
+      const told = ['rapidito', 'lento', 'lento-compartido'].map(name => {
+        const found = classes.find(({ metadata }) => metadata.name === name)
+        expect(found !== undefined, `there is no class ${name}`)
+        return `${name} by ${found.provisioner}`
+      })
+      return told.join(', ')
     },
   },
   {

@@ -1,34 +1,44 @@
 import { expect } from '../../../engine/play/checks.ts'
 import { type Pod, refOf } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/nodes/readiness.ts'
-import { kinds, type Lesson, namespace, nodesOf, shortly, specOf, untilPods } from './lesson.ts'
+import { kinds, type Lesson, namespace, nodesOf, shared, shortly, specOf, untilPods } from './lesson.ts'
 
 const most = 4
 
+const scaled = shared(async trial => {
+  const spec = await specOf(trial, kinds.deployment, 'web')
+  await trial.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
+  await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: most } })
+  return untilPods(trial, 'web', most)
+})
+
+const healed = shared(async trial => {
+  const pods = await scaled(trial)
+  const [victim = ''] = pods.map(({ metadata }) => metadata.name)
+  await trial.writer.delete(trial.ref(kinds.pod, victim))
+  let successor: Pod | undefined
+  const seconds = await trial.until('another pod', async () => {
+    const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
+    successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
+    return successor ? undefined : 'there is none yet'
+  })
+  // Leaves its room to the checks that still wait for pods.
+  await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
+  return `1 -> ${most} pods; ${successor?.metadata.name} was there ${shortly(seconds)} after ${victim} was deleted`
+})
+
 export const workloads: readonly Lesson[] = [
+  { id: 'S3-18', title: 'A Deployment keeps the wanted number of pods', look: healed },
+  { id: 'S5-02', title: 'A deleted pod of a Deployment is replaced', look: healed },
   {
-    id: 'S5-02',
-    title: 'A Deployment keeps the wanted number of pods, on different nodes (S3-18, S3-32)',
+    id: 'S3-32',
+    title: 'Pods of a Deployment avoid each other, and share a node only if they must',
     async look(trial) {
       const workers = trial.run.lab.groups.get('workers') ?? []
-      const spec = await specOf(trial, kinds.deployment, 'web')
-      await trial.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
-      await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: most } })
-      const pods = await untilPods(trial, 'web', most)
-      const nodes = nodesOf(pods)
-      expect(nodes.length === Math.min(most, workers.length), `${most} pods on ${nodes.join(', ')}`)
-
-      const [victim = ''] = pods.map(({ metadata }) => metadata.name)
-      await trial.writer.delete(trial.ref(kinds.pod, victim))
-      let successor: Pod | undefined
-      const seconds = await trial.until('another pod', async () => {
-        const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
-        successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
-        return successor ? undefined : 'there is none yet'
-      })
-      // Leaves its room to the checks that still wait for pods.
-      await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
-      return `1 -> ${most} pods on ${nodes.join(', ')}; ${successor?.metadata.name} was there ${shortly(seconds)} after ${victim} was deleted`
+      const nodes = nodesOf(await scaled(trial))
+      const saw = `${most} pods on ${nodes.join(', ')}`
+      expect(nodes.length === Math.min(most, workers.length), saw)
+      return saw
     },
   },
   {
