@@ -182,6 +182,14 @@ describe('refuses', () => {
     ])
   })
 
+  it('a full disk', async () => {
+    // The daemon passes on Go's text for ENOSPC.
+    standIn.fails = { when: /^create/, stderr: 'Error response from daemon: no space left on device' }
+    await expect(convergeHere((await provider({ cp: {} })).create())).rejects.toMatchObject({
+      failure: { code: 'tool-failed', next: expect.stringContaining('docker system df') },
+    })
+  })
+
   it('a port in use', async () => {
     const stderr =
       'Error response from daemon: driver failed programming external connectivity on endpoint andamio-test-cp: Bind for 127.0.0.1:8080 failed: port is already allocated'

@@ -1,0 +1,48 @@
+/**
+ * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
+ * the disruptive ones. Needs root. `npm run e2e:stacks [-- SYSTEM...]`; each takes 10 to 20 minutes.
+ */
+import { $ } from 'zx'
+import { adminConfPath } from '../kube/api/cluster.ts'
+import { figure, holds, proof, prove } from './e2e/proof.ts'
+import { project } from './e2e/run-playbook.ts'
+import { systemsLab } from './e2e/systems-lab.ts'
+
+const installed = { installed: true }
+const stacks: Readonly<Record<string, object>> = {
+  fullstack: { fullstack: { replicas: 2 }, helm: installed },
+  microservicios: { microservicios: { replicas: 2 } },
+  'ml-serving': { 'ml-serving': { replicas: 2 } },
+  rollouts: { rollouts: installed },
+}
+/** Stays from one stack to the next. */
+const platform = { volumes: installed, ingress: installed, metrics: installed, policies: installed }
+
+const given = process.argv.slice(2)
+for (const name of given) holds(name in stacks, `${name} is one of ${Object.keys(stacks).join(', ')}`)
+const lab = await systemsLab('local')
+
+/** MiB that the pods of a namespace use. */
+async function memoryOf(namespace: string): Promise<number> {
+  const top = ['sudo', 'kubectl', '--kubeconfig', adminConfPath, '-n', namespace, 'top', 'pods', '--no-headers']
+  const here = $({ cwd: project, env: { ...process.env, ...lab.env } })
+  const { stdout } = await here`node playbooks/ssh.mjs --inventory ${lab.inventory} cp -- ${top}`
+  return [...stdout.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
+}
+
+async function steps(): Promise<void> {
+  await prove('up builds the default lab with what all stacks need', async () => {
+    await lab.describe({ vars: platform })
+    figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
+  })
+  for (const name of given.length > 0 ? given : Object.keys(stacks))
+    await prove(`up installs ${name}, and verify checks it`, async () => {
+      await lab.describe({ vars: { ...platform, ...stacks[name] } })
+      figure(`${name}: up`, await lab.converge(name), { atMost: 15 }, 'min')
+      if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
+      await lab.verify(name, '--disturb')
+      figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
+    })
+}
+
+await proof('application stacks', steps, lab.remove)
