@@ -54,6 +54,12 @@ it('removes a name that the lab has no more, except in a run for some of its hos
   expect(await readFile(path, 'utf8')).toContain('10.0.0.12 b.lab.test\n')
 })
 
+it('predicts no change without names, although the addresses are not known yet', async () => {
+  await writeFile(path, '')
+  const addresses = new Late<readonly string[]>('addresses', () => undefined)
+  expect(await converge(hostNames({ lab: 'one', names: [], addresses, keep: false, path }))).toEqual([])
+})
+
 it('changes nothing if this user may not write the file', async () => {
   // The kernel refuses to write this one, to root as well.
   path = '/proc/sys/kernel/osrelease'

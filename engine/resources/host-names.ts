@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { access, constants, open, readFile } from 'node:fs/promises'
-import type { Late } from '../resource/late.ts'
+import { Late } from '../resource/late.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { compare, removal } from './content.ts'
 
@@ -23,12 +23,13 @@ type Lines = { readonly lines: readonly string[]; readonly writable: boolean }
  * may not write the file, nothing changes.
  */
 export function hostNames({ lab, names, addresses, keep, path = hostsFile }: HostNames): Resource<Lines, undefined> {
-  const wish = (found: readonly string[]) =>
-    addresses.map(all => {
-      const kept = keep ? found.flatMap(line => line.split(' ').slice(1)) : []
-      const sorted = [...new Set([...kept, ...names])].sort()
-      return sorted.length === 0 ? [] : all.map(address => [address, ...sorted].join(' '))
-    })
+  const wish = (found: readonly string[]): Late<readonly string[]> => {
+    const kept = keep ? found.flatMap(line => line.split(' ').slice(1)) : []
+    const sorted = [...new Set([...kept, ...names])].sort()
+    // Without names there are no lines, which a check knows before the hosts have addresses.
+    if (sorted.length === 0) return new Late(addresses.what, () => [])
+    return addresses.map(all => all.map(address => [address, ...sorted].join(' ')))
+  }
   return {
     kind: 'host-names',
     id: path,
