@@ -10,7 +10,11 @@ data:
       "name": "flannel",
       "cniVersion": "0.3.1",
       "plugins": [
-        { "type": "flannel", "delegate": { "hairpinMode": true, "isDefaultGateway": true } },
+        {
+          "type": "flannel",
+          "subnetFile": "/var/lib/cni/flannel-node/subnet.env",
+          "delegate": { "hairpinMode": true, "isDefaultGateway": true }
+        },
         { "type": "portmap", "capabilities": { "portMappings": true } }
       ]
     }

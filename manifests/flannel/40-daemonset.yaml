@@ -104,9 +104,11 @@ spec:
             - name: xtables-lock
               mountPath: /run/xtables.lock
       volumes:
+        # On the disk. Without the file, every pod of a restarted node would fail to get an address, again and again, and
+        # leave Flannel little processor time to write it.
         - name: run
           hostPath:
-            path: /run/flannel
+            path: /var/lib/cni/flannel-node
             type: DirectoryOrCreate
         - name: plugins
           hostPath:
