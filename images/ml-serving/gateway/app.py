@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Annotated
 
 from fastapi import FastAPI
-from fastapi.responses import FileResponse, JSONResponse
+from fastapi.responses import HTMLResponse, JSONResponse
 from pydantic import BaseModel, Field
 
 MODEL = os.environ.get("MODEL_NAME", "digits")
@@ -17,6 +17,8 @@ SERVERS = os.environ.get("MODEL_SERVERS", "tf-serving:8501")
 PATIENCE_SECONDS = 10
 # A server that is gone does not answer at all. Another one is near, and answers at once.
 CONNECT_SECONDS = 1
+# The readiness probe asks for it. Reading a file would wait for a thread, behind all predictions.
+PAGE = Path(__file__).with_name("page.html").read_bytes()
 
 app = FastAPI(title="Handwritten digits")
 
@@ -38,7 +40,7 @@ class Answer(BaseModel):
 
 @app.get("/", include_in_schema=False)
 async def page():
-    return FileResponse(Path(__file__).with_name("page.html"))
+    return HTMLResponse(PAGE)
 
 
 @app.post("/predict", responses={503: {"description": "No model server answers"}})
