@@ -36,8 +36,8 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
 type Missing = string | undefined
 
 /**
- * Polls every second until nothing is missing, and returns the seconds it took. The check fails with the last missing
- * part. An API that is temporarily unavailable is waited for too.
+ * Polls until nothing is missing, and returns the seconds it took: every second, and up to every five in a long wait. The
+ * check fails with the last missing part. An API that is temporarily unavailable is waited for too.
  */
 export async function until(
   run: Run,
@@ -54,7 +54,9 @@ export async function until(
     expect(seconds() < limitSeconds && !run.signal.aborted, `${missing}, after ${Math.round(seconds())} s`)
     if (missing !== told) run.reach().waiting('cluster', what, limitSeconds, missing)
     told = missing
-    await pause(1000, undefined, { signal: run.signal }).catch(() => undefined)
+    await pause(Math.min(Math.max(1, seconds() / 15), 5) * 1000, undefined, { signal: run.signal }).catch(
+      () => undefined,
+    )
   }
 }
 

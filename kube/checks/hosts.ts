@@ -49,8 +49,10 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
 export async function settled(run: Run): Promise<number> {
   const nodes = run.lab.groups.get('cluster') ?? []
   const reader = await clusterOf(run)
+  let boots: ReadonlyMap<string, Boot> = new Map()
   return until(run, 'nodes and pods', settleSeconds, async () => {
-    const boots = await bootsOf(run, nodes)
+    // A question every second would take a tenth of the processor that a host needs to start its pods.
+    if (boots.size < nodes.length) boots = await bootsOf(run, nodes)
     const silent = nodes.filter(node => !boots.has(node))
     if (silent.length > 0) return `${silent.join(', ')} does not answer`
     const [there, pods] = await Promise.all([

@@ -6,6 +6,7 @@ import { builtIn } from '../api/kinds.ts'
 import { type KindRef, type KubeObject, type ObjectRef, type Pod, showRef } from '../api/objects.ts'
 import { podReadiness } from '../nodes/readiness.ts'
 import { clusterOf, until, untilGone, writerOf } from './cluster-reader.ts'
+import { describeLoad, underLoad } from './load.ts'
 import { kubectlOf } from './scene.ts'
 
 /** Seconds until new pods run, on a lab of small hosts. */
@@ -16,6 +17,10 @@ export interface CronJob extends KubeObject {
 }
 export interface Job extends KubeObject {
   readonly status?: { readonly startTime?: string; readonly succeeded?: number; readonly failed?: number }
+}
+interface Autoscaler extends KubeObject {
+  readonly spec: { readonly maxReplicas: number }
+  readonly status: { readonly desiredReplicas: number }
 }
 type JobSpec = { readonly template: { readonly spec: { readonly containers: readonly Record<string, Json>[] } } }
 
@@ -96,6 +101,31 @@ export class Namespace {
       if (now.status.containerStatuses?.[0]?.restartCount === container?.restartCount) return 'it has not ended yet'
       return podReadiness(now).why || undefined
     })
+  }
+
+  /** Sends load until the autoscaler of this name has added a ready pod. The check fails if a request does. */
+  async grownUnder(
+    run: Run,
+    app: string,
+    request: Parameters<typeof underLoad>[1],
+    mostSeconds: number,
+  ): Promise<string> {
+    let [before, after, seconds] = [0, 0, 0]
+    // Earlier load may have added replicas, which stay for five minutes.
+    await until(run, `the autoscaler of ${app} to have room`, 600, async () => {
+      const { spec, status } = await this.get<Autoscaler>(run, 'HorizontalPodAutoscaler', app)
+      before = status.desiredReplicas
+      return before > 0 && before < spec.maxReplicas ? undefined : `it wants ${before} of at most ${spec.maxReplicas}`
+    })
+    const load = await underLoad(run, request, async () => {
+      seconds = await until(run, 'more replicas', mostSeconds, async () => {
+        after = (await this.pods(run, app)).filter(pod => podReadiness(pod).ready).length
+        return after > before ? undefined : `${after} replicas`
+      })
+    })
+    const saw = `${before} -> ${after} replicas after ${seconds.toFixed(0)} s; ${describeLoad(load)}`
+    expect(load.requests > 0 && load.failed === 0, saw)
+    return saw
   }
 
   /** Runs the Job of a CronJob once, under this name, and returns the last line of its log. */

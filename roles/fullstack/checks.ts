@@ -91,9 +91,9 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   { id: 'S5-G2', title: 'A backup is restored into an empty database', look: backupRestored },
 ]
 
-export const disruptiveChecks = ({ run, vars: { replicas } }: Lab): readonly Check[] => [
+export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
+  scaledUp,
   rolledOut,
-  scaledUp(replicas),
   replicaKilled,
   databaseKilled,
   ...(canStart(run) ? [powerFailure] : []),
@@ -169,22 +169,12 @@ const rolledOut: Check = {
   },
 }
 
-const scaledUp = (replicas: number): Check => ({
+const scaledUp: Check = {
   id: 'S5-G4',
   title: 'Load adds replicas, and no request fails',
-  async look(run) {
-    const { url, ...way } = await siteOf(run, 'fullstack')
-    let seconds = 0
-    const load = await underLoad(run, { url, ...way, rate: 60, limitMs: 30_000 }, async () => {
-      seconds = await until(run, 'more replicas', limitSeconds, async () => {
-        const ready = (await notebook.pods(run, 'api')).filter(pod => podReadiness(pod).ready)
-        return ready.length > replicas ? undefined : `${ready.length} replicas`
-      })
-    })
-    expect(load.failed === 0, describeLoad(load))
-    return `more than ${replicas} replicas after ${seconds.toFixed(0)} s; ${describeLoad(load)}`
-  },
-})
+  look: async run =>
+    notebook.grownUnder(run, 'api', { ...(await siteOf(run, 'fullstack')), rate: 30, limitMs: 30_000 }, limitSeconds),
+}
 
 /** F4: looks for the password wherever people or programs without access to Secrets could read it. */
 async function passwordHidden(run: Run): Promise<string> {

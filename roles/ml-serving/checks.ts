@@ -6,9 +6,6 @@ import { describeLoad, type Load, underLoad } from '../../kube/checks/load.ts'
 import { Namespace } from '../../kube/checks/namespace.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
 import { siteOf } from '../ingress/checks.ts'
-import type { CheckedLab } from '../system.ts'
-
-type Lab = CheckedLab<{ readonly replicas: number }>
 
 const namespace = 'ml-serving'
 const serving = new Namespace(namespace)
@@ -57,22 +54,12 @@ export const checks = (): readonly Check[] => [
   },
 ]
 
-export const disruptiveChecks = ({ vars: { replicas } }: Lab): readonly Check[] => [
+export const disruptiveChecks = (): readonly Check[] => [
   {
     id: 'S5-L2',
     title: 'Under load there are more model servers within two minutes, and no request fails',
-    async look(run) {
-      let seconds = 0
-      let grown = 0
-      const raised = async () => {
-        seconds = await until(run, 'more replicas', scaleSeconds, async () => {
-          grown = (await podsOf(run, 'tf-serving')).filter(pod => podReadiness(pod).ready).length
-          return grown > replicas ? undefined : `${grown} replicas`
-        })
-      }
-      const load = await underLoad(run, { ...(await predictions(run)), rate: 40 }, raised)
-      return fine(load, `${grown} instead of ${replicas} replicas after ${Math.round(seconds)} s`)
-    },
+    look: async run =>
+      serving.grownUnder(run, 'tf-serving', { ...(await predictions(run)), rate: 20, limitMs: 30_000 }, scaleSeconds),
   },
   {
     id: 'S5-L3',
