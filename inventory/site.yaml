@@ -11,7 +11,7 @@ groups:
   cluster: { children: [control-plane, workers] }
 vars:
   control-plane: { ignorePreflightErrors: [NumCPU] }
-  ingress: { domain: mi-cluster.com }
+  ingress: { domain: mi-cluster.com, nodePort: 30080 }
   # The way of a request: name server, load balancer, any node, ingress controller.
   name-server: { installed: true }
   load-balancer: { installed: true }

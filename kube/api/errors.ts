@@ -65,9 +65,9 @@ export const isCertificateError = (error: unknown): boolean =>
 
 /** The API refuses a Service because its NodePort is in use. */
 export const isPortTaken = (error: unknown): error is ApiRefusal =>
-  error instanceof ApiRefusal &&
-  error.status === 422 &&
-  /provided port is already allocated/.test(error.failure.cause ?? '')
+  error instanceof ApiRefusal && error.status === 422 && namesTakenPort(error.failure.cause ?? '')
+
+export const namesTakenPort = (cause: string): boolean => cause.includes('provided port is already allocated')
 
 /** Whether another Service in this list has one of the NodePorts that this one wants. */
 export function isHeldByAnother(wanted: AnyObject, services: readonly AnyObject[]): boolean {

@@ -5,7 +5,7 @@ import { Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, present, type Ref, type Resource } from '../../engine/resource/resource.ts'
 import { secretDigest } from '../../engine/shell/secret.ts'
 import { cluster } from '../api/cluster.ts'
-import { ApiRefusal } from '../api/errors.ts'
+import { ApiRefusal, namesTakenPort } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -140,7 +140,9 @@ const refusal = (ref: ObjectRef, file: string, cause: string): Failure => ({
   message: `The cluster refuses ${showRef(ref)}`,
   place: `manifests/${file}`,
   cause,
-  next: 'Correct the manifest. To change an immutable field, delete the object first if that is safe.',
+  next: namesTakenPort(cause)
+    ? 'Choose another NodePort, or delete the Service that has this one: `kubectl get services -A` shows it.'
+    : 'Correct the manifest. To change an immutable field, delete the object first if that is safe.',
 })
 
 /** An object as YAML for diffs, without the API server's own fields, and with hashes in place of a Secret's data. */

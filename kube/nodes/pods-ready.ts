@@ -93,13 +93,15 @@ async function lastLine(reader: ClusterReader, { metadata }: Pod, container: str
   return log.trim() === '' ? undefined : shortened(log.trim())
 }
 
-async function lastWarning(reader: ClusterReader, { metadata }: Pod): Promise<string | undefined> {
+async function lastWarning(reader: ClusterReader, { metadata, spec }: Pod): Promise<string | undefined> {
   const { namespace, name, uid } = metadata
   if (namespace === undefined) return undefined
   const fieldSelector = `involvedObject.name=${name},involvedObject.uid=${uid},type=Warning`
   const events = await reader.list<PodEvent>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
   const when = ({ lastTimestamp, eventTime }: PodEvent) => Date.parse(lastTimestamp ?? eventTime ?? '') || 0
-  const last = events.toSorted((a, b) => when(a) - when(b)).at(-1)
+  // A pod with a node has overcome what kept it from being scheduled.
+  const current = events.filter(({ reason }) => reason !== 'FailedScheduling' || spec.nodeName === undefined)
+  const last = current.toSorted((a, b) => when(a) - when(b)).at(-1)
   return last?.message === undefined ? undefined : shortened(last.message.trim())
 }
 

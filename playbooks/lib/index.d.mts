@@ -1210,11 +1210,14 @@ interface Choice {
   readonly disturb: boolean;
   /** Name of the only system to check; all of them and the lab itself without it. */
   readonly system?: string | undefined;
+  /** Ids of the only checks to run. */
+  readonly ids?: readonly string[] | undefined;
 }
 /** The acceptance checks of the lab and its systems. */
 declare const verifyLab: ({
   disturb,
-  system: name
+  system: name,
+  ids
 }: Choice) => Step;
 /** Asks before disruptive checks. Throws a usage error if there are none, or if the answer is no. */
 declare const confirmDisturbing: ({

@@ -120,7 +120,7 @@ export const whatNow = (): Step => ({
       `${commandFor(run.lab, 'status')} for what is there`,
       `${commandFor(run.lab, 'kubeconfig')} for kubectl`,
     ]
-    run.emit({ type: 'notice', level: 'info', text: `Next: ${[...ways, ...ofSystems(run)].join('; ')}.` })
+    run.emit({ type: 'notice', level: 'info', text: ['Next:', ...ways, ...ofSystems(run)].join('\n') })
   },
 })
 

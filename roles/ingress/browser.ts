@@ -13,6 +13,8 @@ export const vars = {
   installed: false,
   /** All names of the lab end with it. */
   domain: 'lab.test',
+  /** For HTTP. 30080 is free on a lab without the system `probe`. */
+  nodePort: 30083,
 }
 
 export const domainOf = (view: RoleView): string => view.varsOf({ name: 'ingress', vars }).domain
@@ -61,5 +63,5 @@ export function wayIn(view: RoleView): string {
   return [
     `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/platform.md)`,
     ...(missing.length === 0 ? [] : [`add this line to ${hostsFile}: ${address} ${missing.join(' ')}`]),
-  ].join('; ')
+  ].join('\n')
 }

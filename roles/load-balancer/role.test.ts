@@ -5,7 +5,7 @@ import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.
 import { loadBalancer, nodePorts } from './role.ts'
 
 const on = { installed: true }
-const withoutProbe = { manifests: { folders: [] } }
+const withoutProbe = { ingress: { nodePort: 30080 } }
 const lab = {
   host: 'nfs',
   vars: on,
@@ -30,7 +30,8 @@ test('a HAProxy that the lab has not installed is left alone', () => {
   expect([removal?.id, others]).toEqual(['/etc/haproxy/lab', []])
 })
 
-test('the ingress controller leaves the port 30080 to the probe', () => {
+test('the ingress controller keeps its port when the probe goes, unless its variable names another', () => {
+  expect(nodePorts(viewOf({ host: 'nfs', others: { manifests: { folders: [] } } })).http).toBe(30083)
   expect(nodePorts(viewOf({ host: 'nfs' })).http).toBe(30083)
   expect(nodePorts(viewOf(lab)).http).toBe(30080)
 })

@@ -6,15 +6,14 @@ import { directory } from '../../engine/resources/directory.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
-import { manifests } from '../manifests/role.ts'
-import { probe } from '../probe/transfers.ts'
+import { vars as ingressVars } from '../ingress/browser.ts'
 
 /** Port of the page that shows which nodes answer. */
 export const statePort = 8404
 
-/** Ports at which every node leads to the ingress controller. The probe has had 30080 in every release. */
+/** Ports at which every node leads to the ingress controller. */
 export const nodePorts = (view: RoleView): { readonly http: number; readonly https: number } => ({
-  http: view.varsOf(manifests).folders.includes(probe.folder) ? 30083 : 30080,
+  http: view.varsOf({ name: 'ingress', vars: ingressVars }).nodePort,
   https: 30443,
 })
 

@@ -25,7 +25,7 @@ export default defineSystem({
         "This deletes the site's database pod, cuts the power of its worker and restarts the load balancer, while entries are written.",
       shows: 'The demo deletes the database pod of the site while it writes entries.',
       next: () =>
-        `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`: \`kubectl -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
+        `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`:\n\`kubectl -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
     }
   },
   checks: lab => [...checks(lab), ...chartChecks(lab)],
