@@ -5,11 +5,11 @@ import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.
 import { loadBalancer, nodePorts } from './role.ts'
 
 const on = { installed: true }
-const withoutProbe = { ingress: { nodePort: 30080 } }
+const withoutProbe = {}
 const lab = {
   host: 'nfs',
   vars: on,
-  others: { ...withoutProbe, 'load-balancer': on, ingress: { domain: 'demo.test' } },
+  others: { ...withoutProbe, 'load-balancer': on, ingress: { nodePort: 30080, domain: 'demo.test' } },
 }
 
 test('HAProxy starts with settings that name every node', () => {
