@@ -10,11 +10,7 @@ data:
       "name": "flannel",
       "cniVersion": "0.3.1",
       "plugins": [
-        {
-          "type": "flannel",
-          "subnetFile": "/var/lib/cni/flannel-node/subnet.env",
-          "delegate": { "hairpinMode": true, "isDefaultGateway": true }
-        },
+        { "type": "flannel", "delegate": { "hairpinMode": true, "isDefaultGateway": true } },
         { "type": "portmap", "capabilities": { "portMappings": true } }
       ]
     }

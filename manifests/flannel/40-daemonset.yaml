@@ -104,11 +104,9 @@ spec:
             - name: xtables-lock
               mountPath: /run/xtables.lock
       volumes:
-        # On the disk. Without the file, every pod of a restarted node would fail to get an address, again and again, and
-        # leave Flannel little processor time to write it.
         - name: run
           hostPath:
-            path: /var/lib/cni/flannel-node
+            path: /run/flannel
             type: DirectoryOrCreate
         - name: plugins
           hostPath:
