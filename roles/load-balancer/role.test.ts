@@ -5,11 +5,10 @@ import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.
 import { loadBalancer, nodePorts } from './role.ts'
 
 const on = { installed: true }
-const withoutProbe = {}
 const lab = {
   host: 'nfs',
   vars: on,
-  others: { ...withoutProbe, 'load-balancer': on, ingress: { nodePort: 30080, domain: 'demo.test' } },
+  others: { 'load-balancer': on, ingress: { nodePort: 30080, domain: 'demo.test' } },
 }
 
 test('HAProxy starts with settings that name every node', () => {
