@@ -26,12 +26,23 @@ export async function stopHost(run: Run, host: string, command = 'systemctl powe
 export const startHosts = (run: Run): Promise<void> => hosts().perform(run)
 
 /** Stops a host as a power failure does, and starts it again: its programs get no signal, and unsynced data is lost. */
-export async function cutPower(run: Run, host: string): Promise<void> {
+async function cutPower(run: Run, host: string): Promise<void> {
   try {
     await stopHost(run, host, 'poweroff --force --no-sync')
   } finally {
     await startHosts(run)
   }
+}
+
+/** Cuts a worker's power while `write` sends load through another one, if there is one. Returns what `write` saw. */
+export async function underPowerFailure(
+  run: Run,
+  worker: string,
+  write: (run: Run, accident: () => Promise<unknown>, through: string) => Promise<string>,
+): Promise<string> {
+  const through = run.lab.groups.get('workers')?.find(name => name !== worker) ?? worker
+  const accident = () => cutPower(run, worker).then(() => settled(run))
+  return `${worker}: ${await write(run, accident, through)}`
 }
 
 /** Reboots hosts, all at once, and waits for them. */

@@ -2,13 +2,13 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { canStart, cutPower, settled } from '../../kube/checks/hosts.ts'
+import { canStart, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { ask, wordsOf } from '../../kube/checks/http.ts'
 import { describeLoad, noneLost, underLoad, underWrites } from '../../kube/checks/load.ts'
 import { kindOf, limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
 import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
-import { siteOf, workerBesides } from '../ingress/checks.ts'
+import { siteOf } from '../ingress/checks.ts'
 import type { CheckedLab } from '../system.ts'
 import { inTrial } from '../trial.ts'
 
@@ -126,11 +126,7 @@ const databaseKilled: Check = {
 const powerFailure: Check = {
   id: 'S5-F-node',
   title: 'The worker of the database loses power under load, and no acknowledged entry is lost',
-  async look(run) {
-    const worker = await notebook.nodeOf(run, 'postgres-0')
-    const accident = () => cutPower(run, worker).then(() => settled(run))
-    return `${worker}: ${await whileWriting(run, accident, workerBesides(run, worker))}`
-  },
+  look: async run => underPowerFailure(run, await notebook.nodeOf(run, 'postgres-0'), whileWriting),
 }
 
 /** Writes entries through a worker during an accident. The check fails unless the database has all acknowledged ones. */

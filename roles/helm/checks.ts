@@ -14,6 +14,12 @@ const patience = ['--wait', '--timeout', '4m']
 export const helm = (run: Run, ...words: readonly string[]): Promise<string> =>
   kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...words], 300)
 
+/** Makes the lab's charts known as `lab/NAME`. */
+export async function addCharts(run: Run): Promise<void> {
+  await helm(run, 'repo', 'add', 'lab', 'http://charts')
+  await helm(run, 'repo', 'update')
+}
+
 export const checks = ({ run }: CheckedLab): readonly Check[] =>
   run.view(sharedTarget).varsOf(fullstack).replicas > 0 ? [twoEnvironments, secondStack] : [twoEnvironments]
 
@@ -53,8 +59,7 @@ async function withReleases(run: Run, namespaces: readonly string[], work: () =>
   }
   await uninstall()
   try {
-    await helm(run, 'repo', 'add', 'lab', 'http://charts')
-    await helm(run, 'repo', 'update')
+    await addCharts(run)
     return await work()
   } finally {
     await uninstall()

@@ -20,10 +20,6 @@ export async function siteOf(
   return { url: `https://${name}.${domainOf(run.view(sharedTarget))}/`, address, ca: authority.certificate }
 }
 
-/** A worker that leads to the lab's names while this one is away, if there is another. */
-export const workerBesides = (run: Run, away: string): string =>
-  run.lab.groups.get('workers')?.find(name => name !== away) ?? away
-
 export const checks = (): readonly Check[] => [
   {
     id: 'S5-G3',

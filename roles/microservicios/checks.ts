@@ -2,13 +2,13 @@ import { json } from 'node:stream/consumers'
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { canStart, cutPower, settled } from '../../kube/checks/hosts.ts'
+import { canStart, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { ask } from '../../kube/checks/http.ts'
 import { describeLoad, underWrites } from '../../kube/checks/load.ts'
 import { limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
 import { onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
-import { siteOf, workerBesides } from '../ingress/checks.ts'
+import { siteOf } from '../ingress/checks.ts'
 import type { CheckedLab } from '../system.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number; readonly workers: number }>
@@ -106,11 +106,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
 const powerFailure: Check = {
   id: 'S5-M-node',
   title: 'The worker of the broker loses power under load, and no accepted order is lost',
-  async look(run) {
-    const worker = await bakery.nodeOf(run, 'rabbitmq-0')
-    const accident = () => cutPower(run, worker).then(() => settled(run))
-    return `${worker}: ${await whileOrdering(run, accident, workerBesides(run, worker))}`
-  },
+  look: async run => underPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
 }
 
 /** Orders through a worker during an accident. The check fails unless all accepted orders get ready. */

@@ -3,12 +3,12 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { KubeObject } from '../../kube/api/objects.ts'
 import { until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { canStart, cutPower, settled } from '../../kube/checks/hosts.ts'
+import { canStart, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { ask } from '../../kube/checks/http.ts'
 import { noneLost, underWrites } from '../../kube/checks/load.ts'
 import { type CronJob, type Job, kindOf, Namespace, withCommand } from '../../kube/checks/namespace.ts'
 import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
-import { siteOf, workerBesides } from '../ingress/checks.ts'
+import { siteOf } from '../ingress/checks.ts'
 import { balancerOf } from '../load-balancer/role.ts'
 import type { CheckedLab } from '../system.ts'
 
@@ -141,11 +141,7 @@ const databaseKilled: Check = {
 const powerFailure: Check = {
   id: 'site-worker',
   title: 'The worker of the database loses power while entries are written, and none is lost',
-  async look(run) {
-    const worker = await site.nodeOf(run, 'mariadb-0')
-    const accident = () => cutPower(run, worker).then(() => settled(run))
-    return `${worker}: ${await whileWriting(run, accident, workerBesides(run, worker))}`
-  },
+  look: async run => underPowerFailure(run, await site.nodeOf(run, 'mariadb-0'), whileWriting),
 }
 
 const balancerRestarted: Check = {

@@ -5,7 +5,7 @@ import { until } from '../../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../../kube/checks/namespace.ts'
 import { kubectlOf } from '../../kube/checks/scene.ts'
 import { withRepository } from '../gitops/checks.ts'
-import { helm } from '../helm/checks.ts'
+import { addCharts, helm } from '../helm/checks.ts'
 import { type CheckedLab, systemsOf } from '../system.ts'
 import { inWordPress, namespace } from './checks.ts'
 
@@ -53,11 +53,6 @@ const byCommit: Check = {
       return `the site answers ${first} s after the first commit, with another title ${second} s after the second`
     }).finally(() => forget(run))
   },
-}
-
-const addCharts = async (run: Run): Promise<void> => {
-  await helm(run, 'repo', 'add', 'lab', 'http://charts')
-  await helm(run, 'repo', 'update')
 }
 
 /** Seconds until the site has this title. */
