@@ -58,7 +58,7 @@ export function isPlain(file, seen = new Set()) {
   if (!/\.m?js$/.test(file)) return false
   const text = read(file)
     ?.replace(/\/\*[\s\S]*?\*\//g, '')
-    .replace(/(^|[^:'"`])\/\/.*$/gm, '$1')
+    .replace(/(^|[^:/'"`])\/\/.*$/gm, '$1')
   if (text === undefined || /\bimport\s*\(\s*[^'"\s]|\brequire\b|\bcreateRequire\b/.test(text)) return false
   const names = [...text.matchAll(/\b(?:from|import)\s*\(?\s*['"]([^'"]+)['"]/g)].map(([, name = '']) => name)
   return names.every(name => {

@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, w
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
 import { isPlain } from './program.mjs'
 
@@ -34,6 +34,8 @@ describe('a playbook', () => {
     expect(plain('// from "./role.ts"\n/** @type {import("./role.ts").A} */')).toBe(true)
     expect(plain("import { readFile } from 'node:fs/promises'\nimport { $ } from 'zx'")).toBe(true)
     expect(plain("import { x } from './helper.mjs'")).toBe(true)
+    expect(plain(`import '${pathToFileURL(ours)}'\nplaybook('site')`)).toBe(true)
+    expect(plain(`import '${pathToFileURL(join(folder, 'typed.mjs'))}'`)).toBe(false)
     expect(plain("const { work } = await import('./role.ts')")).toBe(false)
     expect(plain("import './typed.mjs'")).toBe(false)
     expect(plain("await import(name + '.mjs')")).toBe(false)
