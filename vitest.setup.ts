@@ -13,6 +13,10 @@ for (const name of [
 ])
   delete process.env[name]
 
+// In a new home folder, `go` starts a daemon for its telemetry, which still writes while a test removes that folder. With
+// this value it starts none (golang.org/x/telemetry, start.go).
+process.env.GO_TELEMETRY_CHILD = '2'
+
 /** What else a process has that one file's tests could leave changed for the next one's. */
 const surroundings = () => ({ ...process.env, cwd: process.cwd(), umask: process.umask() })
 

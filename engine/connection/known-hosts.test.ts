@@ -205,11 +205,11 @@ describe('the file', () => {
   test('is read once, and again after a change', async () => {
     writeFileSync(file, line('cp'))
     const readings = async () => new Set([await readKnownHosts(file), await readKnownHosts(file)]).size
-    await expect.poll(readings, { timeout: 10_000 }).toBe(1)
+    await expect.poll(readings).toBe(1)
     await addKnownHost(file, 'worker1', other.publicKey)
     const names = async () => (await readKnownHosts(file)).entries.map(entry => entry.names)
     expect(await names()).toEqual(['cp', 'worker1'])
-    await expect.poll(readings, { timeout: 10_000 }).toBe(1)
+    await expect.poll(readings).toBe(1)
     // As `ssh-keygen -R` does it.
     writeFileSync(`${file}.new`, line('cp'))
     renameSync(`${file}.new`, file)

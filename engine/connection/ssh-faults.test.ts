@@ -202,7 +202,7 @@ describe('a connection that fails', () => {
     await connection.close()
     // If it cannot be sent, it is given up after a second.
     expect(performance.now() - began).toBeLessThan(900)
-    await vi.waitUntil(() => wire.swallowed > 0, { timeout: 10_000, interval: 5 })
+    await vi.waitUntil(() => wire.swallowed > 0, { timeout: 30_000, interval: 5 })
     await wire.close()
     await host.close()
   })

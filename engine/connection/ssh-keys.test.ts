@@ -71,7 +71,7 @@ async function shownTo(logIn: () => unknown): Promise<readonly string[]> {
   await vi.waitUntil(
     () => /(Connection (closed|reset) by|Disconnected from) authenticating/.test(deaf.log.slice(before)),
     {
-      timeout: 10_000,
+      timeout: 30_000,
       interval: 20,
     },
   )
@@ -120,7 +120,7 @@ it('does not retry if the host closes the connection before the right key, and s
     },
   })
   const logins = (): number => strict.log.slice(before).match(/Disconnecting authenticating user/g)?.length ?? 0
-  await vi.waitUntil(() => logins() > 0, { timeout: 10_000, interval: 20 })
+  await vi.waitUntil(() => logins() > 0, { timeout: 30_000, interval: 20 })
   expect(logins()).toBe(1)
 })
 

@@ -28,7 +28,7 @@ it('waits for cloud-init to end and reports its stage', async () => {
   await root().sh(running)
   const { events, facts } = waitForBoot()
   const wait = { type: 'wait', what: 'cloud-init to end', detail: 'it is in its stage modules-final', limitSeconds: 30 }
-  await expect.poll(() => events, { timeout: 10_000 }).toContainEqual(expect.objectContaining(wait))
+  await expect.poll(() => events).toContainEqual(expect.objectContaining(wait))
   await root().sh(ended('[]'))
   expect((await facts).cloudInit).toEqual({ is: 'done', warnings: [] })
 })
@@ -55,7 +55,7 @@ it('stops at its time limit and on an interrupt', async () => {
   })
   const interrupt = new AbortController()
   const { events, facts } = waitForBoot({ signal: interrupt.signal })
-  await expect.poll(() => events.length, { timeout: 10_000 }).toBeGreaterThan(0)
+  await expect.poll(() => events.length).toBeGreaterThan(0)
   interrupt.abort()
   await expect(facts).rejects.toThrow('aborted')
 })

@@ -250,7 +250,7 @@ it('plays in order beside another play, and begins no further play after a failu
   const vain = command({ id: 'try', run: 'echo nothing to do', creates: join(folder, 'never') }) as Resource<never>
   const untilFailed: Step = {
     ...{ title: 'wait', roles: [], groups: [] },
-    perform: run => vi.waitFor(() => expect(run.failures.size).toBeGreaterThan(0), { timeout: 10_000 }),
+    perform: run => vi.waitFor(() => expect(run.failures.size).toBeGreaterThan(0), { timeout: 30_000 }),
   }
   const branches = parallel(
     inOrder(

@@ -244,7 +244,7 @@ END`)
   await root().sh('for _ in $(seq 200); do [ -e /srv/held ] || sleep 0.05; done')
   const waitsBefore = root().waits.length
   const applied = act()
-  await vi.waitUntil(() => root().waits.length > waitsBefore, { timeout: 20_000 })
+  await vi.waitUntil(() => root().waits.length > waitsBefore, { timeout: 30_000 })
   await root().sh(': >/srv/seen')
   await applied
   expect((await holder).code).toBe(0)

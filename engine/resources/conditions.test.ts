@@ -93,7 +93,7 @@ test('waiting ends when the condition holds, and reports the current state meanw
   const is = await answerOf(root(), wish)
   expect(wish.diff(is, nothing)).toEqual([{ attribute: 'met', before: false, after: true }])
   const waiting = wish.apply(root().writer, is)
-  await expect.poll(() => root().waits, { timeout: 10_000 }).toContain('it to arrive: not there')
+  await expect.poll(() => root().waits).toContain('it to arrive: not there')
   await root().sh(': >/srv/arrived')
   await waiting
   expect(wish.diff(await answerOf(root(), wish), nothing)).toEqual([])

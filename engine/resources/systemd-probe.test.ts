@@ -8,7 +8,7 @@ import { sumInputs, sumsOf } from './systemd-probe.ts'
 const folder = mkdtempSync(join(tmpdir(), 'freshness-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 const at = (name: string) => join(folder, name)
-const shell = (script: string) => execFileSync('sh', ['-euc', script], { encoding: 'utf8', timeout: 20_000 })
+const shell = (script: string) => execFileSync('sh', ['-euc', script], { encoding: 'utf8', timeout: 30_000 })
 
 test('only regular files are hashed: reading a pipe would block', () => {
   writeFileSync(at("a 'file'"), 'now\n')

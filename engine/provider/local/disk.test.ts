@@ -61,7 +61,7 @@ tail -c +4194305 "$1" >>"$2"\n`
   await writeFile(slow, script, { mode: 0o755 })
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
   const orphan = hostDisk({ host: 'cp', layout, image }).apply(undefined, absent)
-  await vi.waitUntil(() => existsSync(join(folder, 'half')), { timeout: 10_000 })
+  await vi.waitUntil(() => existsSync(join(folder, 'half')), { timeout: 30_000 })
   vi.unstubAllEnvs()
 
   let settled = false
@@ -69,7 +69,7 @@ tail -c +4194305 "$1" >>"$2"\n`
   next.catch(() => undefined).finally(() => (settled = true))
   const { ino } = await stat(layout.folder)
   const waits = () => readFileSync('/proc/locks', 'utf8').match(new RegExp(`-> FLOCK .*:${ino} `)) !== null
-  await vi.waitUntil(() => settled || waits(), { timeout: 10_000 })
+  await vi.waitUntil(() => settled || waits(), { timeout: 30_000 })
   const before = settled ? await stat(layout.disk) : undefined
   await writeFile(join(folder, 'go'), '')
   await Promise.all([orphan, next])

@@ -49,7 +49,7 @@ describe('a broker', () => {
     await expect.poll(registrations).toHaveLength(2)
     await first.close(0)
     const { port } = await broker({ listen: { host: '127.0.0.1', port: first.port } })
-    await expect.poll(registrations, { timeout: 15_000 }).toHaveLength(4)
+    await expect.poll(registrations).toHaveLength(4)
     const opened = await session({ port }, { host: 'a' })
     expect(await opened.request({ type: 'locate' })).toEqual({ host: 'a', port: 32001 })
   })

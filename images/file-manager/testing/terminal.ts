@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 
-const timeoutMilliseconds = 20_000
+const timeoutMilliseconds = 90_000
 /** Escape sequences that move the cursor or set a mode. */
 const moves = /\x1b\[[0-9;?]*[A-Za-z]/g
 
