@@ -5,7 +5,10 @@ import { usePrivateRoot } from './testing/private-root.ts'
 
 const root = usePrivateRoot()
 
-/** Units, and the relevant line of their programs, from Debian's zram-tools 0.3.3.1 and dphys-swapfile 20100506. */
+/**
+ * Units, and the relevant lines of their programs, from Debian's zram-tools 0.3.3.1, dphys-swapfile 20100506 and
+ * open-iscsi 2.1.8.
+ */
 const packages = `
 mkdir -p /etc/systemd/system/multi-user.target.wants /usr/local/sbin
 unit() { cat >/usr/lib/systemd/system/$1; ln -sf /usr/lib/systemd/system/$1 /etc/systemd/system/multi-user.target.wants/$1; }
@@ -22,6 +25,11 @@ ExecStart=/sbin/dphys-swapfile setup
 ExecStart=/sbin/dphys-swapfile swapon
 ExecStop=/sbin/dphys-swapfile swapoff
 END
+unit open-iscsi.service <<'END'
+[Service]
+ExecStart=/usr/local/sbin/activate-storage.sh
+END
+printf 'if ! [ -d /run/systemd/system ] ; then\\n  swapon -a -e >/dev/null 2>&1 || true\\nfi\\n' >/usr/local/sbin/activate-storage.sh
 unit other.service <<'END'
 [Service]
 ExecStartPre=/sbin/swapoff -a

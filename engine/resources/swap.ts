@@ -51,14 +51,17 @@ if [ -e "$1" ]; then
 fi
 :`
 
+/** Their scripts call `swapon` only on hosts without systemd, and a host needs them for its disks. */
+const withoutSwap = ['open-iscsi.service']
+
 function readSwap(output: string): SwapState {
   const lines = output.split('\n').filter(line => line !== '' && !line.startsWith('Filename'))
   // A line of /proc/swaps has columns; one of grep is only a path.
   const callers = new Set(lines.filter(line => /^\/\S*$/.test(line)))
   const started = lines.filter(line => line.startsWith('starts ')).map(line => line.split(' '))
-  const services = started.flatMap(([, unit = '', program = '']) =>
-    callers.has(unit) || callers.has(program) ? [basename(unit)] : [],
-  )
+  const services = started
+    .flatMap(([, unit = '', program = '']) => (callers.has(unit) || callers.has(program) ? [basename(unit)] : []))
+    .filter(name => !withoutSwap.includes(name))
   const active = lines.flatMap(line => /^(\/\S*)\s/.exec(line)?.[1] ?? [])
   return {
     active,
