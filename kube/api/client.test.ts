@@ -47,6 +47,16 @@ describe('answers', () => {
     expect(await new ClusterReader(client).get(node)).toEqual(nodeAnswer)
   })
 
+  test('an object is created although the first request has timed out', async () => {
+    const request = 'POST /api/v1/nodes?fieldManager=andamio'
+    server.script.push(
+      { request, status: 504, body: refusal(504, 'Timeout') },
+      { request, status: 409, body: refusal(409, 'AlreadyExists') },
+    )
+    const writer = new ClusterWriter(client, () => undefined, new AbortController().signal)
+    await expect(writer.create(nodeAnswer)).resolves.toBeUndefined()
+  })
+
   test('retries after 403 while the API server starts, because it refuses everyone until its roles are loaded', async () => {
     // As kube-apiserver 1.36 answered the administrator of a cluster while it restarted.
     const user = 'User "kubernetes-admin" cannot get'

@@ -48,6 +48,13 @@ export class ApiUnreachable extends AndamioError {
 
 export const isNotFound = (error: unknown): boolean => error instanceof ApiRefusal && error.status === 404
 
+export const isAlreadyThere = (error: unknown): boolean =>
+  error instanceof ApiRefusal && error.reason === 'AlreadyExists'
+
+/** The definition of the kind does not exist, so neither does any object of it. */
+export const isUnknownKind = (error: unknown): boolean =>
+  error instanceof AndamioError && error.failure.code === 'unknown-kind'
+
 /** No answer, or one that does not say whether the request is valid: a retry may succeed. */
 export const isPassing = (error: unknown): error is AndamioError =>
   error instanceof ApiUnreachable || (error instanceof ApiRefusal && (error.status === 429 || error.status >= 500))

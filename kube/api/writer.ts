@@ -4,7 +4,7 @@ import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { type Answer, absent } from '../../engine/resource/probe.ts'
 import { lookingOn } from '../nodes/control-plane.ts'
 import type { ApiClient } from './client.ts'
-import { ApiRefusal, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
+import { ApiRefusal, isAlreadyThere, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
 import { pathOf } from './kinds.ts'
 import type { AnyObject, ObjectRef } from './objects.ts'
 import { ClusterReader, fieldManager } from './reader.ts'
@@ -79,14 +79,14 @@ export class ClusterWriter extends ClusterReader {
     })
   }
 
+  /** Leaves an object of this name as it is: a request that is retried after a timeout finds its own result. */
   async create(object: AnyObject): Promise<void> {
-    const kind = await this.client.servedKind(object)
-    await this.client.call({
-      method: 'POST',
-      path: pathOf(kind, { namespace: object.metadata.namespace }),
-      query: { fieldManager },
-      body: object,
-    })
+    const path = pathOf(await this.client.servedKind(object), { namespace: object.metadata.namespace })
+    try {
+      await this.client.call({ method: 'POST', path, query: { fieldManager }, body: object })
+    } catch (error) {
+      if (!isAlreadyThere(error)) throw error
+    }
   }
 
   /** Merge patch: null removes a field. */

@@ -3,7 +3,6 @@ import type { Late } from '../../engine/resource/late.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
-import { ApiRefusal } from '../api/errors.ts'
 import { type AnyObject, type ConfigMap, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -176,7 +175,7 @@ export function kubeadmAddon(name: AddonName, apiAddress: Late<string>): Resourc
         for (const ref of objects.map(showRef).filter(ref => missing.includes(ref))) {
           const object = wanted.get(ref)
           if (!object) throw new Error(`kubeadm prints no ${ref}`)
-          await on.create(withoutVersion(object)).catch(unlessThere)
+          await on.create(withoutVersion(object))
         }
       }
       if (off) await on.patch(workload, await switchedOn(on, workload))
@@ -188,10 +187,6 @@ export function kubeadmAddon(name: AddonName, apiAddress: Late<string>): Resourc
 /** kubeadm's Service has a resourceVersion, for its own updates. */
 function withoutVersion({ metadata: { resourceVersion: _, ...metadata }, ...object }: AnyObject): AnyObject {
   return { ...object, metadata } as AnyObject
-}
-
-const unlessThere = (error: unknown): void => {
-  if (!(error instanceof ApiRefusal && error.reason === 'AlreadyExists')) throw error
 }
 
 async function switchedOn(on: ClusterReader, workload: ObjectRef): Promise<object> {

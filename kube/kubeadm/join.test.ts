@@ -217,14 +217,6 @@ test('revokes a token whose creation was answered by an error', async () => {
   expect([...tokens]).toEqual([])
 })
 
-test('accepts an existing token, because the answer to its creation was lost', async () => {
-  const { tokens, api } = apiWithErrors({ create: refused(409, 'AlreadyExists') })
-  let used = 0
-  await withJoinToken(api, 'worker1', async () => void used++)
-  expect(used).toBe(1)
-  expect([...tokens]).toEqual([])
-})
-
 test('reports why a node did not join, also if its token cannot be revoked', async () => {
   const why = new Error('its kubelet does not start')
   const { api } = apiWithErrors({ delete: refused(503, 'ServiceUnavailable') })

@@ -10,7 +10,6 @@ import { sha256 } from '../../engine/resources/content.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
-import { ApiRefusal } from '../api/errors.ts'
 import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -280,10 +279,7 @@ export async function withJoinToken(
     },
   }
   try {
-    await api.create(token).catch((error: unknown) => {
-      // Random names do not collide: the request was retried because its answer was lost.
-      if (!isThere(error)) throw error
-    })
+    await api.create(token)
     await use(new Secret(`${id}.${secret}`))
   } catch (error) {
     await api.delete(ref).catch(() => undefined)
@@ -291,8 +287,6 @@ export async function withJoinToken(
   }
   await api.delete(ref)
 }
-
-const isThere = (error: unknown): boolean => error instanceof ApiRefusal && error.reason === 'AlreadyExists'
 
 /** State of the cluster membership, according to a worker's files. */
 export type JoinEvidence = {
