@@ -1,11 +1,10 @@
 import { stringify } from 'yaml'
-import { AndamioError } from '../../engine/errors.ts'
 import type { Failure, Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, present, type Ref, type Resource } from '../../engine/resource/resource.ts'
 import { secretDigest } from '../../engine/shell/secret.ts'
 import { cluster } from '../api/cluster.ts'
-import { ApiRefusal, namesTakenPort } from '../api/errors.ts'
+import { ApiRefusal, isUnknownKind, namesTakenPort } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -121,9 +120,8 @@ async function tried<T>(answer: Promise<T>): Promise<T | ApiRefusal> {
   }
 }
 
-/** If the definition of its kind does not exist, neither does the object. */
 function notServedYet(error: unknown): Answer<Applied> {
-  if (error instanceof AndamioError && error.failure.code === 'unknown-kind') return absent
+  if (isUnknownKind(error)) return absent
   throw error
 }
 

@@ -1,7 +1,10 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../api/client.ts'
 import type { AnyObject } from '../api/objects.ts'
-import type { ClusterReader, Where } from '../api/reader.ts'
-import { podsOfWorkload, standing } from './ready.ts'
+import { ClusterReader, type Where } from '../api/reader.ts'
+import { ScriptedServer } from '../api/testing/scripted-server.ts'
+import { Wire } from '../api/wire.ts'
+import { manifestReady, podsOfWorkload, standing } from './ready.ts'
 
 const object = (kind: string, spec: object, status: object, metadata: object = {}): AnyObject =>
   ({
@@ -87,4 +90,22 @@ test("finds a workload's pods by its selector, and none without one", async () =
   expect(requests).toEqual([{ namespace: 'default', labelSelector: 'app=x,tier in (a,b),!old' }])
   expect([await select({ matchLabels: {} }), await select()]).toEqual([[], []])
   expect(requests).toHaveLength(1)
+})
+
+test('an object whose kind is not defined yet is known to be missing', async () => {
+  const server = await ScriptedServer.start()
+  const client = new ApiClient(new Wire(server.endpoint()))
+  onTestFinished(() => {
+    client.close()
+    return server.close()
+  })
+  const discovery = { request: 'GET /apis/metallb.io/v1beta1', status: 404 }
+  server.script.push(discovery, discovery)
+  const { probe } = manifestReady(
+    'pool.yaml',
+    [{ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool', name: 'lab' }],
+    1,
+  )
+  const answer = probe.of === 'api' && (await probe.read(new ClusterReader(client) as never))
+  expect(answer).toEqual({ is: 'present', state: { 'IPAddressPool lab': 'it is not there' } })
 })

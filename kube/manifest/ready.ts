@@ -1,6 +1,7 @@
 import type { Json } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
+import { isUnknownKind } from '../api/errors.ts'
 import { type AnyObject, type Condition, conditionOf, type ObjectRef, type Pod, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -19,7 +20,7 @@ export function manifestReady(
   async function look(
     reader: ClusterReader,
   ): Promise<readonly (readonly [ObjectRef, AnyObject | undefined, string])[]> {
-    const objects = await Promise.all(refs.map(ref => reader.get(ref)))
+    const objects = await Promise.all(refs.map(ref => reader.get(ref).catch(unlessUnknownKind)))
     return refs.flatMap((ref, index) => {
       const object = objects[index]
       const { ready, why } = object ? standing(object) : { ready: false, why: 'it is not there' }
@@ -55,6 +56,10 @@ export function manifestReady(
       })
     },
   }
+}
+
+function unlessUnknownKind(error: unknown): undefined {
+  if (!isUnknownKind(error)) throw error
 }
 
 /** Reasons of a workload's pods, such as a failed image pull, which the Deployment does not report. */
