@@ -49,14 +49,15 @@ export async function until(
   const seconds = () => (performance.now() - began) / 1000
   let told: Missing
   for (;;) {
+    const asked = seconds()
     const missing = await ask().catch(reasonToWait)
     if (missing === undefined) return seconds()
     expect(seconds() < limitSeconds && !run.signal.aborted, `${missing}, after ${Math.round(seconds())} s`)
     if (missing !== told) run.reach().waiting('cluster', what, limitSeconds, missing)
     told = missing
-    await pause(Math.min(Math.max(1, seconds() / 15), 5) * 1000, undefined, { signal: run.signal }).catch(
-      () => undefined,
-    )
+    // A slow question, such as a command in a pod, takes processor time from what is waited for.
+    const rest = Math.min(Math.max(1, seconds() / 15, 2 * (seconds() - asked)), 5)
+    await pause(rest * 1000, undefined, { signal: run.signal }).catch(() => undefined)
   }
 }
 

@@ -61,12 +61,18 @@ export const verifyLab = ({ disturb, system: name, ids }: Choice): Step => ({
   groups: [],
   perform: run =>
     withLab(run, false, async labFor => {
-      const list = name === undefined ? [...ofTheLab] : []
+      const harmless = name === undefined ? [...ofTheLab] : []
+      const disruptive: Check[] = []
       for (const { system, use } of chosenSystems(run, name)) {
         const lab = { ...labFor(system), ids }
-        const disruptive = disturb && use.disturbs !== undefined ? await system.disruptiveChecks?.(lab) : []
-        list.push(...numbered(system, [...((await system.checks?.(lab)) ?? []), ...(disruptive ?? [])]))
+        const first = (await system.checks?.(lab)) ?? []
+        const last = disturb && use.disturbs !== undefined ? await system.disruptiveChecks?.(lab) : []
+        const all = numbered(system, [...first, ...(last ?? [])])
+        harmless.push(...all.slice(0, first.length))
+        disruptive.push(...all.slice(first.length))
       }
+      // A lab that does not recover from a disruption would fail all later checks.
+      const list = [...harmless, ...disruptive]
       await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
     }),
 })

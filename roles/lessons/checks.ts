@@ -10,7 +10,9 @@ import { placement } from './checks/placement.ts'
 import { newVolume, removeAll, storage, volumesOf } from './checks/storage.ts'
 import { workloads } from './checks/workloads.ts'
 
-const together: readonly Lesson[] = [...cluster, ...workloads, ...health, ...placement, ...storage]
+const lessons: readonly Lesson[] = [...cluster, ...workloads, ...health, ...placement, ...storage]
+const together = lessons.filter(({ alone }) => !alone)
+const inOrder = [...together, ...lessons.filter(({ alone }) => alone)]
 
 /**
  * The checks work in a namespace of their own, so that they leave alone what students do in `lessons`. All begin with the
@@ -40,7 +42,7 @@ export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
     return results.get(lesson) ?? lesson.look(trial)
   }
   return [
-    ...together.map(lesson => ({ ...lesson, look: () => resultOf(lesson) })),
+    ...inOrder.map(lesson => ({ ...lesson, look: () => resultOf(lesson) })),
     {
       id: 'S5-20',
       title: 'With a namespace goes all that is in it, and the volumes of its claims',

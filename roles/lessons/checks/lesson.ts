@@ -8,6 +8,8 @@ import type { Trial } from '../../trial.ts'
 export interface Lesson {
   readonly id: string
   readonly title: string
+  /** Starts after all others, because it would change their results. */
+  readonly alone?: true
   look(trial: Trial): Promise<string>
 }
 

@@ -92,6 +92,7 @@ export const placement: readonly Lesson[] = [
   {
     id: 'S3-33',
     title: 'A tainted node takes only pods that tolerate the taint',
+    alone: true,
     async look(trial) {
       const node = trial.run.lab.groups.get('workers')?.[0] ?? ''
       const taint = (text: string) => kubectlOf(trial.run, ['taint', 'node', node, '--overwrite', text])
