@@ -16,7 +16,7 @@ it.runIf(promtool)(
 )
 
 it('kube-state-metrics offers every figure that the rules and the page use', () => {
-  const manifest = read('../../manifests/monitoring/22-kube-state-metrics.yaml').replaceAll(/\\\n\s*/g, '')
+  const manifest = read('../../manifests/monitoring/52-kube-state-metrics.yaml').replaceAll(/\\\n\s*/g, '')
   const [, list = ''] = /--metric-allowlist=([^"]+)"/.exec(manifest) ?? []
   const offered = new RegExp(`^(${list.replaceAll(',', '|')})$`)
   const texts = [read('./config/rules.yml'), read('../../images/monitoring/page/index.html')]
