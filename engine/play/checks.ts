@@ -60,7 +60,7 @@ async function look(check: Check, run: Run): Promise<Seen> {
 
 const notPassed = (saw: string, next?: string): Seen => ({ passed: false, saw, ...(next ? { next } : {}) })
 
-class CheckFailed extends Error {
+export class CheckFailed extends Error {
   readonly next: string | undefined
   constructor(saw: string, next?: string) {
     super(saw)

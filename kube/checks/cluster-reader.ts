@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { expect } from '../../engine/play/checks.ts'
+import { CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
@@ -32,12 +32,15 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
   return new Map(addresses)
 }
 
+/** A request got no answer. This fails a check, unless the check is waiting for something. */
+export class NoAnswer extends CheckFailed {}
+
 /** Describes what is missing; undefined if nothing is. */
 type Missing = string | undefined
 
 /**
  * Polls until nothing is missing, and returns the seconds it took: every second, and up to every five in a long wait. The
- * check fails with the last missing part. An API that is temporarily unavailable is waited for too.
+ * check fails with the last missing part. An API or a port that does not answer yet is waited for too.
  */
 export async function until(
   run: Run,
@@ -50,7 +53,7 @@ export async function until(
   let told: Missing
   for (;;) {
     const asked = seconds()
-    const missing = await ask().catch(reasonToWait)
+    const missing = await ask().catch(error => (error instanceof NoAnswer ? error.message : reasonToWait(error)))
     if (missing === undefined) return seconds()
     expect(seconds() < limitSeconds && !run.signal.aborted, `${missing}, after ${Math.round(seconds())} s`)
     if (missing !== told) run.reach().waiting('cluster', what, limitSeconds, missing)

@@ -2,7 +2,8 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
 import type { Run } from '../../engine/play/run.ts'
-import { untilAllAnswer } from './http.ts'
+import { until } from './cluster-reader.ts'
+import { ask, untilAllAnswer } from './http.ts'
 
 let server: Server
 afterEach(() => new Promise(resolve => server.close(resolve)))
@@ -33,4 +34,16 @@ it('names every node that has not answered in time', async () => {
   const url = await startServer(503)
   const asking = untilAllAnswer(runWith([]), [url, 'http://127.0.0.1:1/healthz'], 0)
   await expect(asking).rejects.toThrow(`GET ${url}: 503 told, GET http://127.0.0.1:1/healthz: connect ECONNREFUSED`)
+})
+
+it('a wait continues after a request without an answer', async () => {
+  const waits: unknown[] = []
+  const [run, url] = [runWith(waits), await startServer(200)]
+  server.once('connection', socket => socket.destroy())
+  await until(run, 'the page', 60, async () => {
+    const answer = await ask('GET', url, { limitMs: 30_000, signal: run.signal })
+    answer.destroy()
+    return undefined
+  })
+  expect(waits).toEqual([['cluster', 'the page', 60, expect.stringContaining(`GET ${url}: `)]])
 })

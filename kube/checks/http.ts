@@ -4,9 +4,8 @@ import { request as requestByTls } from 'node:https'
 import { isIP } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { until } from './cluster-reader.ts'
+import { NoAnswer, until } from './cluster-reader.ts'
 
 /** How to reach the host of a URL. */
 export interface Way {
@@ -47,8 +46,7 @@ export async function ask(
     const [message] = await answer
     return message
   } catch (error) {
-    expect(false, `${method} ${url}: ${reason(error, limit)}`)
-    throw error
+    throw new NoAnswer(`${method} ${url}: ${reason(error, limit)}`)
   }
 }
 
