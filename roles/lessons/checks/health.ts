@@ -95,16 +95,19 @@ export const health: readonly Lesson[] = [
       await trial.pod('crashes', { container: { args: ['serv'] } })
       await trial.pod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
       const causes = [
-        ['no-image', 'ImagePullBackOff', 'not found'],
-        ['crashes', 'CrashLoopBackOff', 'unknown command'],
-        ['too-large', 'Unschedulable', 'Insufficient cpu'],
+        ['no-image', /^(ErrImagePull|ImagePullBackOff)$/, 'not found'],
+        // The kubelet may show the last exit for most of the pause before a restart.
+        ['crashes', /^(Error|CrashLoopBackOff)$/, 'unknown command'],
+        ['too-large', /^Unschedulable$/, 'Insufficient cpu'],
       ] as const
-      const told = causes.map(async ([name, reason, cause]) => {
+      const told = causes.map(async ([name, reasons, cause]) => {
+        let reason = ''
         await trial.until(`${name} to fail`, async () => {
           const pod = await trial.writer.get<Pod>(trial.ref(kinds.pod, name))
           // What a person reads in `kubectl describe pod` and `kubectl logs --previous`.
           const [trouble = 'it runs'] = pod ? await podTroubles(trial.writer, [pod]) : []
-          return pod && podStanding(pod).reason === reason && trouble.includes(cause) ? undefined : trouble
+          reason = (pod && podStanding(pod).reason) ?? ''
+          return reasons.test(reason) && trouble.includes(cause) ? undefined : trouble
         })
         return `${name}: ${reason}, ${cause}`
       })
