@@ -1,4 +1,3 @@
-import { sharedTarget } from '../engine/play/hosts.ts'
 import type { Run } from '../engine/play/run.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
@@ -6,10 +5,8 @@ import type { ClusterWriter } from '../kube/api/writer.ts'
 import { until, untilGone, writerOf } from '../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../kube/checks/namespace.ts'
 import { kubectlOf } from '../kube/checks/scene.ts'
-import { imageContext } from '../kube/images/context.ts'
-import { imagePlace, imageReference } from '../kube/images/image.ts'
 import { podTroubles } from '../kube/nodes/pods-ready.ts'
-import { images } from './images/role.ts'
+import { imageOf } from './images/role.ts'
 
 export const trialNamespace = (name: string): string => `verify-${name}`
 
@@ -71,7 +68,6 @@ export class Trial {
 
   /** Template of a pod that runs a command of the toolbox, with the label `app`. */
   podOf(app: string, command: readonly string[], { container = {}, ...spec }: Fields = {}) {
-    const { platform, ...place } = this.run.view(sharedTarget).varsOf(images)
     return {
       metadata: { labels: { app } },
       spec: {
@@ -81,7 +77,7 @@ export class Trial {
         containers: [
           {
             name: 'toolbox',
-            image: imageReference(imageContext('toolbox', platform), imagePlace(place)),
+            image: imageOf(this.run, 'toolbox'),
             args: command,
             ...(container as Fields),
           },

@@ -1,7 +1,9 @@
+import { sharedTarget } from '../../engine/play/hosts.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
 import { type Workshop, workshopFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
-import { image, imagePlace, labPlace } from '../../kube/images/image.ts'
+import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
 import { ownFolder, systemsOf } from '../system.ts'
 
 export const images = defineRole({
@@ -36,6 +38,12 @@ export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
 
 /** Images to build, wherever they go. */
 export const allImages = (view: RoleView): readonly ImageContext[] => contextsOf(view.varsOf(images), view)
+
+/** Name by which the lab's pods pull the image of a folder in images/. */
+export function imageOf(run: Run, folder: string): string {
+  const { platform, ...place } = run.view(sharedTarget).varsOf(images)
+  return imageReference(imageContext(folder, platform), imagePlace(place))
+}
 
 function contextsOf(
   { names, platform }: { readonly names: readonly string[]; readonly platform: string },

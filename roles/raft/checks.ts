@@ -1,5 +1,4 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
-import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { KubeObject, Pod } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
@@ -8,10 +7,8 @@ import { canStart, settled, startHosts, stopHost } from '../../kube/checks/hosts
 import { Namespace } from '../../kube/checks/namespace.ts'
 import { nodesAndPods } from '../../kube/checks/nodes.ts'
 import { followed, kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
-import { imageContext } from '../../kube/images/context.ts'
-import { imagePlace, imageReference } from '../../kube/images/image.ts'
 import { podReadiness } from '../../kube/nodes/readiness.ts'
-import { images } from '../images/role.ts'
+import { imageOf } from '../images/role.ts'
 import type { CheckedLab } from '../system.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
@@ -34,9 +31,8 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     id: 'S2-B1',
     title: "Server and client run from the registry's images of the present sources",
     async look(run) {
-      const { platform, ...place } = run.view(sharedTarget).varsOf(images)
       const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
-        const wanted = imageReference(imageContext(folder, platform), imagePlace(place))
+        const wanted = imageOf(run, folder)
         const pod = await store.get<PodWithImages>(run, 'Pod', name)
         const image = pod.spec.containers[0]?.image
         expect(image === wanted, `${name} has ${image}, not ${wanted}`, 'Run up.')

@@ -7,9 +7,7 @@ import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { ask, type Way, wordsOf } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlOf, masterOf, printed, typed } from '../../kube/checks/scene.ts'
-import { imageContext } from '../../kube/images/context.ts'
-import { imagePlace, imageReference } from '../../kube/images/image.ts'
-import { images } from '../images/role.ts'
+import { imageOf } from '../images/role.ts'
 import { siteOf } from '../ingress/checks.ts'
 import { nodePorts } from '../load-balancer/role.ts'
 import { inTrial, type Trial } from '../trial.ts'
@@ -59,8 +57,7 @@ const installed: Check = {
 
 /** Starts an instance of the controller for the trial's class, and returns its NodePort. */
 async function install(trial: Trial): Promise<number> {
-  const { platform, ...place } = trial.run.view(sharedTarget).varsOf(images)
-  const reference = imageReference(imageContext('small-ingress', platform), imagePlace(place))
+  const reference = imageOf(trial.run, 'small-ingress')
   const name = trial.namespace
   const rights = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
   // With a RoleBinding, it sees the objects of this namespace alone.
