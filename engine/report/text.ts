@@ -89,6 +89,10 @@ function numbered(name: string): { readonly stem: string; readonly number: numbe
   return digits === '' ? undefined : { stem, number: Number(digits) }
 }
 
+/** The first items of a long list, and `and 12 more` for the rest. */
+export const shortened = (items: readonly string[], most: number): readonly string[] =>
+  items.length > most ? [...items.slice(0, most), `and ${items.length - most} more`] : items
+
 /** `cp, worker1-3`: names in their order, consecutive numbers as a range. */
 export function foldNames(names: readonly string[]): string {
   const ranges: { first: string; last: string }[] = []

@@ -2,6 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { failureOf } from '../../engine/play/stop.ts'
+import { shortened } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
 import { type Boot, bootOf, staleIn } from '../nodes/node-reported.ts'
 import { podReadiness } from '../nodes/readiness.ts'
@@ -71,8 +72,9 @@ export function unsettled(
   const notRunning = pods
     .map(pod => ({ name: `${pod.metadata.namespace}/${pod.metadata.name}`, ...podReadiness(pod) }))
     .filter(({ ready }) => !ready)
+    .map(({ name, why }) => `${name} (${why})`)
   if (notRunning.length === 0) return undefined
-  return `not running: ${notRunning.map(({ name, why }) => `${name} (${why})`).join(', ')}`
+  return `not running: ${shortened(notRunning, 3).join(', ')}`
 }
 
 const shown = ({ metadata, status }: Node): string =>

@@ -29,6 +29,7 @@ test('a completed pod is healthy; a failing one is reported with its reason', ()
   const waiting = [{ name: 'web', ready: false, restartCount: 0, state: { waiting: { reason: 'ErrImagePull' } } }]
   const broken = pod('web', { phase: 'Pending', containerStatuses: waiting })
   expect(unsettled(['cp'], [node], [done, broken], boots)).toBe('not running: app/web (web: ErrImagePull)')
+  expect(unsettled(['cp'], [node], Array(20).fill(broken), boots)).toMatch(/Pull\), and 17 more$/)
 })
 
 test('ignores the state of nodes and pods from before their host was started', () => {

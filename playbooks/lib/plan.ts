@@ -9,7 +9,7 @@ import { labsFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Json, Reporter } from '../../engine/report/events.ts'
 import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
-import { counted } from '../../engine/report/text.ts'
+import { counted, shortened } from '../../engine/report/text.ts'
 import type { Ref } from '../../engine/resource/resource.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
 
@@ -157,15 +157,13 @@ function permitsOf(file: string, plan: PlanFile): (host: string, resource: Ref) 
 const SHOWN = 10
 
 function outdated(file: string, { playbook, madeAt, asked }: PlanFile, moved: readonly string[]): AndamioError {
-  const rest = moved.length > SHOWN ? [`and ${moved.length - SHOWN} more`] : []
   return new AndamioError({
     code: 'plan-outdated',
     message: `The plan ${file} is out of date`,
     place: `${file}, of ${madeAt}`,
     cause: [
       'what the plan has and would no longer change (-), and what would change now (+):',
-      ...moved.slice(0, SHOWN),
-      ...rest,
+      ...shortened(moved, SHOWN),
     ].join('\n'),
     next: `Make a new plan: ${checkAnew(playbook, file, asked)}`,
   })

@@ -1,6 +1,7 @@
 import { within } from '../../../engine/connection/failures.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { shortened } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { labPorts } from '../../lib/lab-ports.ts'
@@ -75,7 +76,7 @@ const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: W
     const said = closed.map(
       ({ way: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,
     )
-    const shown = [...said.sort().slice(0, 6), ...(said.length > 6 ? [`and ${said.length - 6} more`] : [])]
+    const shown = shortened(said.sort(), 6)
     expect(
       closed.length === 0,
       `blocked: ${shown.join('; ')}`,
