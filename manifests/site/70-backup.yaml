@@ -15,6 +15,8 @@ const jobs = [
   { name: 'backup', schedule: '0 2 * * *', about: 'Dumps the database every night at 2:00 UTC, and keeps the dumps of a week.' },
   { name: 'restore', schedule: '0 0 1 1 *', suspend: true,
     about: 'Runs only by hand: kubectl -n site create job restore --from=cronjob/cronjob-restore-mariadb' },
+  { name: 'rollback', schedule: '0 0 1 1 *', suspend: true,
+    about: 'Runs only by hand: kubectl -n site create job rollback --from=cronjob/cronjob-rollback-mariadb' },
 ]
 -%>
 <% for (const { name, schedule, suspend = false, about } of jobs) { %>
