@@ -22,6 +22,7 @@ vars:
   gitops: { installed: true }
   lessons: { installed: true }
   nfs-client: { iscsi: true }
+  metrics: { installed: true }
   monitoring: { installed: true }
   search: { data: 2 }
   # Without the lab's own test servers.

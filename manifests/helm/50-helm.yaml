@@ -12,7 +12,7 @@ data:
   SITE_IMAGE: <%= it.image('site/wordpress') %>
 <% } -%>
 ---
-# Stays for people, and serves the lab's charts: kubectl exec -it deploy/helm -- bash
+# Stays for people, and serves the lab's charts: kubectl -n default exec -it deploy/helm -- bash
 apiVersion: apps/v1
 kind: Deployment
 metadata:

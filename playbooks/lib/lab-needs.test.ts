@@ -5,6 +5,7 @@ import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { play } from '../../engine/play/play.ts'
 import { labNeeds } from './lab-needs.ts'
+import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
 
 const up = [play('Build', { on: 'all', roles: [roles.kubernetes, roles.controlPlane, roles.images, roles.manifests] })]
@@ -12,7 +13,7 @@ const builtin = readFileSync(new URL('../../inventory/local.yaml', import.meta.u
 /** Without the file manager, because some of these tests set their own variant. */
 const text = builtin.replace(/^ {2}file-manager: .*\n/m, '')
 const knownGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry']
-const roleVars = Object.fromEntries(Object.values(roles).map(role => [role.name, role.vars]))
+const roleVars = Object.fromEntries([...Object.values(roles), ...systems].map(role => [role.name, role.vars]))
 
 function problemsOf(inventory: string, steps = up): string[] {
   try {
@@ -107,4 +108,11 @@ it('has no requirements if nothing is built, and needs no storage host if nothin
   expect(
     problemsOf(`${alone(['control-plane', 'cluster'])}vars: { manifests: { folders: [] }, images: { names: [] } }\n`),
   ).toEqual([])
+})
+
+it.each([80, 30443, 30080.5])('refuses the NodePort %d, and reports nothing that only follows from it', port => {
+  const site = readFileSync(new URL('../../inventory/site.yaml', import.meta.url), 'utf8')
+  expect(problemsOf(site.replace('30080', String(port)))).toEqual([
+    expect.stringContaining(`vars.ingress.nodePort: ${port} cannot be the NodePort for HTTP`),
+  ])
 })

@@ -66,6 +66,7 @@ export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHost
       )
     if (!played.has(roles.manifests.name)) return
     const used = systemsOrRefusal(known, lab, refuse)
+    if (!used) return
     for (const { system, use } of used) {
       const [has, needs] = [inGroup('workers').length, use.needs?.workers ?? 0]
       if (has >= needs) continue
@@ -127,7 +128,11 @@ function refuseAddresses(lab: LabHosts, refuse: RefuseHost): void {
 }
 
 /** Reports problems with a system's variables at their line. */
-function systemsOrRefusal(known: readonly AnySystem[], lab: LabHosts, refuse: RefuseHost): readonly UsedSystem[] {
+function systemsOrRefusal(
+  known: readonly AnySystem[],
+  lab: LabHosts,
+  refuse: RefuseHost,
+): readonly UsedSystem[] | undefined {
   try {
     return usedSystems(known, inventoryView(lab, 'lab'))
   } catch (error) {
@@ -136,7 +141,7 @@ function systemsOrRefusal(known: readonly AnySystem[], lab: LabHosts, refuse: Re
     const [, name, variable] = /^vars: \{ ([\w-]+)(?:: \{ (\w+))?/.exec(place) ?? []
     const path = ['vars', name, variable].filter(part => part !== undefined)
     refuse(path.length > 1 ? path : undefined, message, next)
-    return []
+    return undefined
   }
 }
 

@@ -1,3 +1,4 @@
+import { isIPv4 } from 'node:net'
 import { usageError } from '../../engine/errors.ts'
 import { defineSystem } from '../system.ts'
 import { checks, disruptiveChecks } from './checks.ts'
@@ -13,7 +14,7 @@ export default defineSystem({
   requires: ['ingress'],
   use({ installed, addresses }, { lab }) {
     if (!installed) return undefined
-    if (!/^([\d.]+(-[\d.]+|\/\d+))?$/.test(addresses)) throw noRange(addresses)
+    if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)
     const [master = ''] = lab.hostsOf('control-plane')
     const lastOf = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')
     return {
@@ -23,11 +24,21 @@ export default defineSystem({
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
       disturbs: 'This powers off the worker that answers for the load balancer, and starts it again.',
+      shows: 'The demo shows which node answers for the load balancer.',
     }
   },
   checks,
   disruptiveChecks,
+  demo: checks,
 })
+
+/** MetalLB runs without its webhook, so the cluster would accept any text, and no Service would get an address. */
+export function isRange(text: string): boolean {
+  const [, first = '', sign, last = ''] = /^([\d.]+)([-/])([\d.]+)$/.exec(text) ?? []
+  if (!isIPv4(first)) return false
+  if (sign === '/') return /^\d+$/.test(last) && Number(last) <= 32
+  return isIPv4(last) && first.localeCompare(last, 'en', { numeric: true }) <= 0
+}
 
 const noRange = (addresses: string) =>
   usageError({

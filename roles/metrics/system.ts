@@ -11,8 +11,11 @@ export default defineSystem({
           images: ['metrics', 'toolbox'],
           manifests: ['metrics'],
           credentials: { certificate: ['metrics-server.kube-system.svc'], tokens: [] },
+          // The stacks show their own autoscalers.
+          ...(installed && { shows: 'The demo sends load to a Deployment of its own until it grows.' }),
           next: () => '`kubectl top nodes` for the use of processors and memory',
         }
       : undefined,
   checks: () => [usage, ...autoscaling()],
+  demo: autoscaling,
 })

@@ -30,7 +30,7 @@ export default defineSystem({
   },
   checks: lab => [...checks(lab), ...chartChecks(lab)],
   disruptiveChecks,
-  demo,
+  demo: lab => [...demo(lab), ...chartChecks(lab)],
 })
 
 const wrongReplicas = (replicas: number) =>

@@ -19,7 +19,7 @@ const service: KindRef = { apiVersion: 'v1', kind: 'Service' }
 
 export const checks = (): readonly Check[] => [installed, sameAnswers]
 export const disruptiveChecks = (): readonly Check[] => [swapped(false)]
-export const demo = (): readonly Check[] => [swapped(true)]
+export const demo = (): readonly Check[] => [...checks(), swapped(true)]
 
 /** An Ingress of a class that no controller serves, before and after one is installed. */
 const installed: Check = {
