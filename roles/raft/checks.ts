@@ -98,7 +98,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
 export const disruptiveChecks = (lab: Lab): readonly Check[] => {
   const { replicas } = lab.vars
   // A single replica cannot lose any.
-  return replicas === 1 ? [allReplaced(lab)] : [leaderLost(lab), majorityLost(lab), allReplaced(lab), workerLost(lab)]
+  return replicas === 1 ? [allReplaced(lab)] : [leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed'), allReplaced(lab), workerLost(lab)]
 }
 
 export const demo = (lab: Lab): readonly Check[] => {
@@ -121,10 +121,10 @@ export const demo = (lab: Lab): readonly Check[] => {
   ]
 }
 
-/** B8: the leader is deleted under load: another one leads, and the deleted replica catches up. */
-const leaderLost = ({ vars: { replicas } }: Lab): Check => ({
-  id: 'S2-B8',
-  title: 'The leader is deleted under load, and writes go on',
+/** B8: another replica leads, and the lost one catches up. A deleted leader hands over first; a killed one cannot. */
+const leaderLost = ({ vars: { replicas } }: Lab, how: 'deleted' | 'killed'): Check => ({
+  id: how === 'deleted' ? 'S2-B8' : 'S2-B8-kill',
+  title: `The leader is ${how} under load, and writes go on`,
   async look(run) {
     const writer = await writerOf(run)
     const leader = await leaderOf(run)
@@ -135,9 +135,9 @@ const leaderLost = ({ vars: { replicas } }: Lab): Check => ({
       const keys = await ask(run, ['list', 'load/'])
       return keys.startsWith('0 keys') ? 'nothing is written yet' : undefined
     })
-    await writer.delete(store.ref('Pod', leader))
+    await (how === 'deleted' ? writer.delete(store.ref('Pod', leader)) : store.kill(run, leader))
     const { writes, pause, lost } = JSON.parse(await load) as { writes: number; pause: number; lost: number }
-    const saw = `${leader} deleted; ${writes} writes, the longest pause ${pause.toFixed(1)} s, ${lost} lost`
+    const saw = `${leader} ${how}; ${writes} writes, the longest pause ${pause.toFixed(1)} s, ${lost} lost`
     expect(lost === 0 && pause <= mostPause, saw)
     return `${saw}; then ${await untilAlike(run, replicas)}`
   },
