@@ -6,7 +6,7 @@ import { systemsLab } from './e2e/systems-lab.ts'
  * The lab of inventory/raft.yaml: up, up again, the checks of its store including the disruptive ones, demo, restart, a
  * store of five replicas, down (S2-B11). Needs root; `npm run e2e:raft-lab`.
  */
-const { run, describe, converge, verify, remove } = await systemsLab('raft')
+const { run, ssh, describe, converge, verify, remove } = await systemsLab('raft')
 
 async function steps(): Promise<void> {
   await prove('up makes the predicted changes, and no others', async () => {
@@ -17,6 +17,19 @@ async function steps(): Promise<void> {
     const ids = await verify('--disturb')
     for (let number = 1; number <= 10; number++) holds(ids.includes(`S2-B${number}`), `S2-B${number} passes`)
     holds(ids.includes('S2-node'), 'S2-node passes')
+  })
+
+  await prove('pods run again although a power failure has emptied the records of their networks', async () => {
+    const workers = ['worker1', 'worker2', 'worker3', 'worker4']
+    for (const worker of workers)
+      await ssh(
+        worker,
+        `sudo sh -c 'cp -a /var/lib/cni/flannel /run/records && truncate -cs0 /var/lib/cni/flannel/* && sync'`,
+      )
+    // Restarts one of the workers, and waits for its pods. The others get their records back.
+    await verify('--disturb', '--id', 'S2-node')
+    for (const worker of workers)
+      await ssh(worker, '[ ! -d /run/records ] || sudo cp -aT /run/records /var/lib/cni/flannel')
   })
 
   await prove('the demo shows a lost leader and a lost majority', async () => {

@@ -1,11 +1,5 @@
-/**
- * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
- * the disruptive ones. Needs root. `npm run e2e:stacks [-- SYSTEM...]`; each takes 10 to 20 minutes.
- */
-import { $ } from 'zx'
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { figure, holds, proof, prove } from './e2e/proof.ts'
-import { project } from './e2e/run-playbook.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
 const installed = { installed: true }
@@ -24,10 +18,8 @@ const lab = await systemsLab('local')
 
 /** MiB that the pods of a namespace use. */
 async function memoryOf(namespace: string): Promise<number> {
-  const top = ['sudo', 'kubectl', '--kubeconfig', adminConfPath, '-n', namespace, 'top', 'pods', '--no-headers']
-  const here = $({ cwd: project, env: { ...process.env, ...lab.env } })
-  const { stdout } = await here`node playbooks/ssh.mjs --inventory ${lab.inventory} cp -- ${top}`
-  return [...stdout.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
+  const top = await lab.ssh('cp', `sudo kubectl --kubeconfig ${adminConfPath} -n ${namespace} top pods --no-headers`)
+  return [...top.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
 }
 
 async function steps(): Promise<void> {

@@ -14,5 +14,15 @@ export const podNetworkGone = `for link in cni0 flannel.1; do
 done
 rm -rf /run/flannel /var/lib/cni /etc/cni/net.d/10-flannel.conflist`
 
+/**
+ * Rules for systemd-tmpfiles. The plugins do not sync their records, so a power failure leaves those of new pods empty.
+ * Flannel then fails to remove the pod's old network, for ever, and the pod neither starts nor ends.
+ */
+export const podNetworkAtBoot = `# No pod's network survives a boot, so its records are removed.
+r! /var/lib/cni/flannel/*
+r! /var/lib/cni/results/flannel-*
+r! /var/lib/cni/networks/flannel/[0-9]*
+`
+
 /** Namespace and label in Flannel's own manifests. */
 export const flannelPods = { namespace: 'kube-flannel', selector: 'app=flannel' } as const

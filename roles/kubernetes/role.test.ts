@@ -10,6 +10,7 @@ test("installs packages from the minor's own repository, in the version of the v
     'apt-repository kubernetes',
     'apt-packages kubeadm kubelet kubectl kubernetes-cni',
     'apt-hold kubeadm kubelet kubectl kubernetes-cni',
+    'file /etc/tmpfiles.d/pod-network.conf',
     'systemd-unit kubelet.service',
   ])
   expect(onNothing(resources, 'apt-packages kubeadm kubelet kubectl kubernetes-cni')).toEqual({

@@ -1,7 +1,9 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
+import { file } from '../../engine/resources/file.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
+import { podNetworkAtBoot } from '../../kube/nodes/pod-network.ts'
 import { packageOf, sourceOf } from '../../kube/source.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
 
@@ -30,6 +32,7 @@ export const kubernetes = defineRole({
       packageOf(view, 'cniPlugins', 'kubernetes-cni'),
     ]),
     aptHold([...programs, 'kubernetes-cni']),
+    file({ path: '/etc/tmpfiles.d/pod-network.conf', content: podNetworkAtBoot }),
     // Enabled only: kubeadm starts it, and without kubeadm's configuration it would restart in a loop.
     systemdUnit({ name: 'kubelet', enabled: true }),
   ],

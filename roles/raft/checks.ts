@@ -98,7 +98,9 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
 export const disruptiveChecks = (lab: Lab): readonly Check[] => {
   const { replicas } = lab.vars
   // A single replica cannot lose any.
-  return replicas === 1 ? [allReplaced(lab)] : [leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed'), allReplaced(lab), workerLost(lab)]
+  return replicas === 1
+    ? [allReplaced(lab)]
+    : [leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed'), allReplaced(lab), workerLost(lab)]
 }
 
 export const demo = (lab: Lab): readonly Check[] => {

@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
+import { $ } from 'zx'
 import { nameOfThisRun } from './lab-name.ts'
 import { leftovers } from './local-lab.ts'
 import { equal, figure, say } from './proof.ts'
@@ -20,6 +21,12 @@ export async function systemsLab(builtIn: string) {
 
   const run = (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
     runPlaybook(playbook, ['--inventory', inventory, ...args], env)
+
+  /** Output of a command line in a shell of a host. */
+  async function ssh(host: string, command: string): Promise<string> {
+    const here = $({ cwd: project, env: { ...process.env, ...env } })
+    return (await here`node playbooks/ssh.mjs --inventory ${inventory} ${host} -- ${command}`).stdout
+  }
 
   /** Writes the inventory with these additions, in place of earlier ones. */
   const describe = ({ hosts, vars }: { readonly hosts?: object; readonly vars?: object }): Promise<void> =>
@@ -64,5 +71,5 @@ export async function systemsLab(builtIn: string) {
   }
 
   await describe({})
-  return { inventory, env, run, describe, converge, verify, remove }
+  return { run, ssh, describe, converge, verify, remove }
 }
