@@ -3,7 +3,7 @@ import { exitCode } from '../errors.ts'
 import { changeWords } from './changes.ts'
 import type { Event, Failure, Reporter, ResourceEnd } from './events.ts'
 import { failureText, type Output } from './failures.ts'
-import { clip, counted, duration, harmless } from './text.ts'
+import { clip, counted, duration, harmless, shortened } from './text.ts'
 
 export interface DriftOptions {
   readonly stream: Output
@@ -67,10 +67,9 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (quiet && event.exit === 0) return
       for (const line of [head, ...held]) say(line)
       const width = Math.max(...found.map(({ host }) => host.length), 4)
-      const lines = linesOf(found)
+      const lines = linesOf(found).map(({ host, text }) => `${host.padEnd(width)}  ${text}`)
       if (found.some(({ outcome }) => outcome !== 'unknown')) say(`  ${'host'.padEnd(width)}  what: ${direction}`)
-      for (const { host, text } of lines.slice(0, LISTED)) say(`  ${host.padEnd(width)}  ${text}`)
-      if (lines.length > LISTED) say(`  and ${lines.length - LISTED} more`)
+      for (const line of shortened(lines, LISTED)) say(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
       say(summary(found, { looked, failures, interrupted }, event.seconds))
