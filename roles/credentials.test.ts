@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { openAuthority } from '../engine/pki/authority.ts'
 import { CredentialsStore } from './credentials.ts'
-import { credentials } from './file-manager/variants.ts'
+import { credentials } from './systems/file-manager/variants.ts'
 
 const [verifiedName = ''] = credentials.certificate
 const storeIn = (folder: string) => new CredentialsStore(folder, 'file-manager', credentials)

@@ -10,7 +10,7 @@ import {
   writePrivateFile,
 } from '../engine/pki/authority.ts'
 import { Secret } from '../engine/shell/secret.ts'
-import type { CredentialsWish } from './system.ts'
+import type { CredentialsWish } from './systems/system.ts'
 
 /** Certificate and tokens of a system: `clientToken` for the token called `client`. */
 export type Credentials = ServerCertificate & {

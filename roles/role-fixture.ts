@@ -4,9 +4,9 @@ import { Late } from '../engine/resource/late.ts'
 import { type AnyResource, absent } from '../engine/resource/resource.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { secretDigest } from '../engine/shell/secret.ts'
-import fileManager from './file-manager/system.ts'
-import probe from './probe/system.ts'
-import { systemsFact } from './system.ts'
+import fileManager from './systems/file-manager/system.ts'
+import probe from './systems/probe/system.ts'
+import { systemsFact } from './systems/system.ts'
 
 /** A lab of five hosts for tests, some perhaps without an address yet, with facts of earlier steps. */
 export interface LabFixture {

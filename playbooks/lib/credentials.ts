@@ -7,7 +7,7 @@ import { type AnyResource, onOperator, operator, present, type Resource } from '
 import { noAccess, nodesFact } from '../../roles/clients/role.ts'
 import { CredentialsStore, certificateDays, credentialsFact, wayInFact } from '../../roles/credentials.ts'
 import { balancerOf } from '../../roles/load-balancer/role.ts'
-import { type AnySystem, systemsFact } from '../../roles/system.ts'
+import { type AnySystem, systemsFact } from '../../roles/systems/system.ts'
 import { systemsIn } from './lab-systems.ts'
 
 /** This machine as a target of plays, under the name that summaries use for what hosts share. */

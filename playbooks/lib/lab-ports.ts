@@ -7,7 +7,7 @@ import { labRegistry } from '../../kube/registry/identity.ts'
 import { loadBalancer } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
-import { type AnySystem, usedSystems } from '../../roles/system.ts'
+import { type AnySystem, usedSystems } from '../../roles/systems/system.ts'
 import { systems } from './lab-systems.ts'
 
 const nodes = { group: 'cluster' }

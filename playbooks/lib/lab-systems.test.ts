@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { viewOf } from '../../roles/role-fixture.ts'
-import { defineSystem, systemsOf } from '../../roles/system.ts'
+import { defineSystem, systemsOf } from '../../roles/systems/system.ts'
 import { inProcess } from './testing/in-process.ts'
 
 const always = (name: string, requires: readonly string[] = []) =>

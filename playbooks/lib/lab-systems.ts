@@ -21,7 +21,7 @@ import {
   type SystemCheck,
   systemsOf,
   type UsedSystem,
-} from '../../roles/system.ts'
+} from '../../roles/systems/system.ts'
 import * as all from './systems.ts'
 
 /** The systems of this project. */

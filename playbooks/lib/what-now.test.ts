@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { systemsFact } from '../../roles/system.ts'
+import { systemsFact } from '../../roles/systems/system.ts'
 import { systems, whatNow } from './lab-systems.ts'
 
 const endpoint = { address: '192.0.2.10', port: 22, user: 'root', identityFiles: [], agent: false, jump: [] } as const

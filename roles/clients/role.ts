@@ -9,9 +9,9 @@ import { removal } from '../../engine/resources/content.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { type Credentials, credentialsFact } from '../credentials.ts'
-import system from '../file-manager/system.ts'
-import { credentials, variantOf } from '../file-manager/variants.ts'
-import { type AnySystem, type CredentialsWish, systemsFact, systemsOf } from '../system.ts'
+import system from '../systems/file-manager/system.ts'
+import { credentials, variantOf } from '../systems/file-manager/variants.ts'
+import { type AnySystem, type CredentialsWish, systemsFact, systemsOf } from '../systems/system.ts'
 
 /** Fact with every node address that a client may use, provided by the lab's credentials step. */
 export const nodesFact = 'addresses of nodes'

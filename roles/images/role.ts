@@ -4,7 +4,7 @@ import type { Run } from '../../engine/play/run.ts'
 import { type Workshop, workshopFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
-import { ownFolder, systemsOf } from '../system.ts'
+import { ownFolder, systemsOf } from '../systems/system.ts'
 
 export const images = defineRole({
   name: 'images',

@@ -6,7 +6,7 @@ import { directory } from '../../engine/resources/directory.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
-import { vars as ingressVars } from '../ingress/browser.ts'
+import { vars as ingressVars } from '../systems/ingress/browser.ts'
 
 /** Port of the page that shows which nodes answer. */
 export const statePort = 8404

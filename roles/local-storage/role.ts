@@ -1,6 +1,6 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
-import { type Storage, systemsOf } from '../system.ts'
+import { type Storage, systemsOf } from '../systems/system.ts'
 
 export const localStorage = defineRole({
   name: 'local-storage',

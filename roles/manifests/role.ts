@@ -9,7 +9,7 @@ import { pruned } from '../../kube/manifest/prune.ts'
 import { type Credentials, credentialsFact } from '../credentials.ts'
 import { images } from '../images/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
-import { type AnySystem, dataName, ownFolder, systemsOf, type Use } from '../system.ts'
+import { type AnySystem, dataName, ownFolder, systemsOf, type Use } from '../systems/system.ts'
 
 /** Applied by the flannel role, because the nodes depend on it. */
 const elsewhere = ['flannel']

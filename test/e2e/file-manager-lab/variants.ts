@@ -1,4 +1,4 @@
-import { variants } from '../../../roles/file-manager/variants.ts'
+import { variants } from '../../../roles/systems/file-manager/variants.ts'
 import { equal, figure, holds, say } from '../proof.ts'
 import { untilTrue } from './kills.ts'
 import type { Stage } from './stage.ts'

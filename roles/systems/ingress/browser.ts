@@ -1,0 +1,67 @@
+import { join } from 'node:path'
+import { configFolder, configsFolder } from '../../../engine/play/folders.ts'
+import type { RoleView } from '../../../engine/play/role.ts'
+import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../../engine/resources/host-names.ts'
+import { operatorFile, operatorFileAbsent } from '../../../engine/resources/operator-file.ts'
+import { type Credentials, credentialsFact, wayInFact } from '../../credentials.ts'
+import { manifestObjects } from '../../manifests/role.ts'
+import type { Access } from '../system.ts'
+
+/** Variables of the system. */
+export const vars = {
+  /** Also installed if another system requires it. */
+  installed: false,
+  /** All names of the lab end with it. */
+  domain: 'lab.test',
+  /** For HTTP. 30080 is free on a lab without the system `probe`. */
+  nodePort: 30083,
+}
+
+export const domainOf = (view: RoleView): string => view.varsOf({ name: 'ingress', vars }).domain
+
+/** Certificate of the lab's authority, for browsers on this machine. */
+const authorityFile = (lab: string): string => join(configFolder(lab), 'ca.crt')
+
+/** Gives browsers on this machine the lab's authority, and the names of its applications. */
+export const browserAccess: Access = {
+  grant: view => [
+    operatorFile(
+      authorityFile(view.lab.name),
+      view.lab.fact<Credentials>(credentialsFact('ingress')).map(({ ca }) => ca),
+    ),
+    hostNames({
+      lab: view.lab.name,
+      names: namesOf(view),
+      addresses: view.lab.fact<readonly string[]>(wayInFact),
+      keep: view.asked.limited,
+    }),
+  ],
+  revoke: lab => [operatorFileAbsent(authorityFile(lab), [configsFolder()]), hostNamesAbsent(lab)],
+}
+
+interface Ingress {
+  readonly kind: string
+  readonly spec?: { readonly rules?: readonly { readonly host?: string }[] }
+}
+
+/** Hosts of all Ingress objects in the lab's manifests, below its domain: others are not the lab's to redirect. */
+function namesOf(view: RoleView): readonly string[] {
+  const domain = domainOf(view)
+  const objects = manifestObjects(view) as readonly Ingress[]
+  const hosts = objects.flatMap(({ kind, spec }) =>
+    kind === 'Ingress' ? (spec?.rules ?? []).flatMap(({ host }) => host ?? []) : [],
+  )
+  return [...new Set(hosts)].filter(host => host.endsWith(`.${domain}`) && /^[a-z0-9.-]+$/.test(host)).sort()
+}
+
+/** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
+export function wayIn(view: RoleView): string {
+  const names = namesOf(view)
+  const [address = 'ADDRESS'] = view.lab.fact<readonly string[]>(wayInFact).value ?? []
+  const missing = namesWithoutHost(names)
+  const pages = names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}`).join(', ')
+  return [
+    `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/platform.md)`,
+    ...(missing.length === 0 ? [] : [`add this line to ${hostsFile}: ${address} ${missing.join(' ')}`]),
+  ].join('\n')
+}

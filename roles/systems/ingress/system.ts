@@ -1,0 +1,59 @@
+import { usageError } from '../../../engine/errors.ts'
+import { balancerOf, nodePorts } from '../../load-balancer/role.ts'
+import { defineSystem } from '../system.ts'
+import { browserAccess, vars, wayIn } from './browser.ts'
+import { checks } from './checks.ts'
+import * as ways from './load-balancer-checks.ts'
+
+export default defineSystem({
+  name: 'ingress',
+  summary: 'Traefik: leads https://NAME.lab.test to the Service that an Ingress object names.',
+  vars,
+  use({ installed, domain }, view) {
+    if (!installed && view.requiredBy.length === 0) return undefined
+    if (!/^[a-z0-9-]+(\.[a-z0-9-]+)*$/.test(domain)) throw noDomain(domain)
+    const ports = nodePorts(view)
+    if (!isNodePort(ports.http) || ports.http === ports.https) throw wrongPort(ports)
+    return {
+      images: ['ingress', 'toolbox'],
+      manifests: ['ingress'],
+      data: {
+        domain,
+        ports,
+        // The system load-balancers gives it an address of its own.
+        type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
+      },
+      credentials: { certificate: [`*.${domain}`, domain], tokens: [] },
+      opens: { HTTP: 80, HTTPS: 443 },
+      needs: { workers: 1 },
+      ...(balancerOf(view) && {
+        disturbs: 'This powers off a worker, and starts it again.',
+        shows: 'The demo follows a request from the name server to a pod.',
+      }),
+      next: () => wayIn(view),
+    }
+  },
+  access: browserAccess,
+  checks: ({ run }) => [...checks(), ...ways.checks(run)],
+  disruptiveChecks: ({ run }) => ways.disruptiveChecks(run),
+  demo: ({ run }) => ways.checks(run),
+})
+
+const noDomain = (domain: string) =>
+  usageError({
+    code: 'ingress-domain',
+    message: `${JSON.stringify(domain)} is not a domain`,
+    place: 'vars: { ingress: { domain } }',
+    cause: 'It consists of lower-case letters, digits, dashes and dots, without `*` and `https://`.',
+    next: 'Use a domain that the internet does not have, such as lab.test.',
+  })
+
+const isNodePort = (port: number): boolean => Number.isInteger(port) && port >= 30000 && port <= 32767
+
+const wrongPort = ({ http, https }: ReturnType<typeof nodePorts>) =>
+  usageError({
+    code: 'ingress-port',
+    message: `${http} cannot be the NodePort for HTTP`,
+    place: 'vars: { ingress: { nodePort } }',
+    next: `Use one from 30000 to 32767; HTTPS has ${https}.`,
+  })

@@ -1,0 +1,101 @@
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { until } from '../../../kube/checks/cluster-reader.ts'
+import { ask } from '../../../kube/checks/http.ts'
+import { siteOf } from '../site-address.ts'
+import { inTrial } from '../trial.ts'
+
+export const checks = (): readonly Check[] => [
+  { id: 'S5-16', title: 'Prometheus gets the figures of all systems', look: targetsAnswer },
+  {
+    id: 'S5-16-page',
+    title: 'The monitoring page is served by HTTPS',
+    async look(run) {
+      const page = (await answerOf(run, '')).toString()
+      const title = `<title>${run.lab.name}</title>`
+      expect(page.includes(title), `the page does not have ${title}`)
+      return `${(await siteOf(run, 'monitoring')).url} has ${page.length} bytes`
+    },
+  },
+  { id: 'S5-16-alert', title: 'An alert fires for a pod that is down, and is resolved', look: alertFires },
+  { id: 'S5-17', title: 'A line that a pod prints is found in the central logs', look: lineIsFound },
+]
+
+/** Fields of Prometheus's answer that the check reads. */
+interface Targets {
+  readonly data: {
+    readonly activeTargets: readonly {
+      readonly labels: { readonly job: string; readonly instance: string; readonly namespace?: string }
+      readonly health: 'up' | 'down' | 'unknown'
+      readonly lastError: string
+    }[]
+  }
+}
+
+async function targetsAnswer(run: Run): Promise<string> {
+  let saw = ''
+  // New pods are asked for the first time within a minute.
+  await until(run, 'the figures of all pods', 120, async () => {
+    const { activeTargets } = (await jsonOf<Targets>(run, 'prometheus/api/v1/targets?state=active')).data
+    if (activeTargets.length === 0) return 'there are no targets yet'
+    const sources = new Set(activeTargets.map(({ labels }) => labels.namespace ?? labels.job))
+    saw = `${activeTargets.length} targets are up: ${[...sources].sort().join(', ')}`
+    const silent = activeTargets.filter(({ health }) => health !== 'up')
+    const troubles = silent.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not asked yet'}`)
+    return troubles.join('; ') || undefined
+  })
+  return saw
+}
+
+/** Creates a Deployment whose pod is never ready. */
+async function alertFires(run: Run): Promise<string> {
+  let namespace = ''
+  const fired = await inTrial(run, 'alerts', async trial => {
+    namespace = trial.namespace
+    const broken = { readinessProbe: { tcpSocket: { port: 1 } } }
+    await trial.create({ apiVersion: 'apps/v1', kind: 'Deployment' }, 'broken', {
+      spec: {
+        selector: { matchLabels: { app: 'broken' } },
+        template: trial.podOf('broken', ['serve'], { container: broken }),
+      },
+    })
+    return trial.until('the alert', async () =>
+      (await isFiring(run, namespace)) ? undefined : 'Alertmanager has no alert for the pod',
+    )
+  })
+  const resolved = await until(run, 'the end of the alert', 180, async () =>
+    (await isFiring(run, namespace)) ? 'Alertmanager still has the alert' : undefined,
+  )
+  return `PodDown reached Alertmanager after ${Math.round(fired)} s, and was resolved ${Math.round(resolved)} s after the clean-up`
+}
+
+const lineIsFound = (run: Run): Promise<string> =>
+  inTrial(run, 'logs', async trial => {
+    const line = `printed at ${new Date().toISOString()}`
+    const { spec } = trial.podOf('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
+    await trial.create({ apiVersion: 'v1', kind: 'Pod' }, 'printer', { spec })
+    const query = `{kubernetes.pod_namespace="${trial.namespace}", kubernetes.pod_name="printer"} "${line}"`
+    const seconds = await trial.until('the line', async () => {
+      const found = await answerOf(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`)
+      return found.includes(line) ? undefined : `no log of pod ${trial.namespace}/printer has the line`
+    })
+    return `found by namespace and pod ${Math.round(seconds)} s after the pod was created`
+  })
+
+/** Whether Alertmanager has an alert for a pod in this namespace. */
+async function isFiring(run: Run, namespace: string): Promise<boolean> {
+  const filter = encodeURIComponent(`namespace="${namespace}"`)
+  const alerts = await jsonOf<readonly unknown[]>(run, `alertmanager/api/v2/alerts?filter=${filter}`)
+  return alerts.length > 0
+}
+
+/** Answer of the page's server, or of a program behind it. */
+async function answerOf(run: Run, path: string): Promise<Buffer> {
+  const { url, ...way } = await siteOf(run, 'monitoring')
+  const answer = await ask('GET', url + path, { ...way, limitMs: 20_000, signal: run.signal })
+  const text = Buffer.concat(await answer.toArray())
+  expect(answer.statusCode === 200, `GET ${url}${path}: ${answer.statusCode} ${text.toString().slice(0, 200)}`)
+  return text
+}
+
+const jsonOf = async <T>(run: Run, path: string): Promise<T> => JSON.parse((await answerOf(run, path)).toString()) as T

@@ -1,0 +1,26 @@
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { expect, it } from 'vitest'
+
+const config = fileURLToPath(new URL('./config', import.meta.url))
+const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8')
+const promtool = spawnSync('promtool', ['--version']).status === 0
+
+it.runIf(promtool)(
+  `the rules fire as rules.test.yml says${promtool ? '' : ' (needs promtool, of Debian’s package prometheus)'}`,
+  () => {
+    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'rules.test.yml'], { cwd: config })
+    expect([status, `${stdout}${stderr}`]).toEqual([0, expect.stringContaining('SUCCESS')])
+  },
+)
+
+it('kube-state-metrics offers every figure that the rules and the page use', () => {
+  const manifest = read('../../../manifests/monitoring/52-kube-state-metrics.yaml').replaceAll(/\\\n\s*/g, '')
+  const [, list = ''] = /--metric-allowlist=([^"]+)"/.exec(manifest) ?? []
+  const offered = new RegExp(`^(${list.replaceAll(',', '|')})$`)
+  const texts = [read('./config/rules.yml'), read('../../../images/monitoring/page/index.html')]
+  const used = new Set(texts.flatMap(text => text.match(/\bkube_\w+/g) ?? []))
+  expect(used.size).toBeGreaterThan(10)
+  expect([...used].filter(name => !offered.test(name))).toEqual([])
+})

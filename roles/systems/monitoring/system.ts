@@ -1,0 +1,37 @@
+import { readFileSync } from 'node:fs'
+import { sha256 } from '../../../engine/resources/content.ts'
+import { defineSystem } from '../system.ts'
+import { checks } from './checks.ts'
+
+const programs = ['prometheus', 'node-exporter', 'kube-state-metrics', 'logs', 'page']
+
+export default defineSystem({
+  name: 'monitoring',
+  summary: 'Figures, alerts and logs of the whole lab, and a page that shows them.',
+  vars: {
+    /** Also installed if another system requires it. */
+    installed: false,
+  },
+  requires: ['ingress', 'volumes'],
+  use({ installed }, { lab, requiredBy }) {
+    if (!installed && requiredBy.length === 0) return undefined
+    return {
+      images: [...programs.map(name => `monitoring/${name}`), 'toolbox'],
+      manifests: ['monitoring'],
+      data: {
+        lab: lab.name,
+        prometheus: file('prometheus.yml'),
+        rules: file('rules.yml'),
+        alertmanager: file('alertmanager.yml'),
+      },
+      needs: { workers: 1 },
+    }
+  },
+  checks,
+})
+
+/** A file for a ConfigMap, and the hash by which its pods are replaced when it changes. */
+function file(name: string): { readonly text: string; readonly hash: string } {
+  const text = readFileSync(new URL(`./config/${name}`, import.meta.url), 'utf8')
+  return { text: JSON.stringify(text), hash: sha256(text).slice(-12) }
+}

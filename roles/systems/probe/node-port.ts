@@ -1,0 +1,32 @@
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
+import { settleSeconds, untilAllAnswer } from '../../../kube/checks/http.ts'
+import { probe } from './transfers.ts'
+
+interface Service extends AnyObject {
+  readonly spec: { readonly type: string; readonly ports: readonly { readonly nodePort?: number }[] }
+}
+
+/** As A5: the Service has its fixed NodePort, and every node answers on it. */
+export const nodePorts: Check = {
+  id: 'S1-A5-probe',
+  title: "The probe's NodePort answers on every node",
+  async look(run: Run): Promise<string> {
+    const reader = await clusterOf(run)
+    const service = (await reader.get({
+      apiVersion: 'v1',
+      kind: 'Service',
+      name: probe.service,
+      namespace: probe.namespace,
+    })) as Service | undefined
+    expect(service !== undefined, `there is no Service ${probe.namespace}/${probe.service}`)
+    const port = service.spec.ports[0]?.nodePort
+    expect(service.spec.type === 'NodePort' && port === probe.nodePort, `${service.spec.type} ${port}`)
+    const addresses = nodeAddresses(run)
+    const urls = [...addresses.values()].map(address => `http://${address}:${port}/healthz`)
+    await untilAllAnswer(run, urls, settleSeconds)
+    return `${probe.nodePort} answers on ${[...addresses.keys()].join(', ')}`
+  },
+}
