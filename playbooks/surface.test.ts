@@ -7,7 +7,7 @@ import type { Event } from '../engine/report/events.ts'
 import { upstreamVars } from '../kube/upstream.ts'
 import type { Event as RecordedEvent } from './fixtures/surface-events.ts'
 import type { Resources } from './fixtures/surface-resources.ts'
-import * as vocabulary from './lib/vocabulary.ts'
+import * as vocabulary from './lib/program/vocabulary.ts'
 
 /*
  * What users' programs rely on, as in the first release. More may be added; what is recorded here must keep working.

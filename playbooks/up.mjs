@@ -3,7 +3,7 @@
 import { labPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/about.ts').About} */
+/** @type {import('./lib/program/about.ts').About} */
 const about = {
   summary: 'Builds the lab: creates hosts, makes them a Kubernetes cluster, pushes images, applies manifests.',
   examples: [

@@ -3,7 +3,7 @@ import { unreachable } from '../../engine/connection/failures.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Node, Pod } from '../../kube/api/objects.ts'
 import { nodesAndPods, unsettled } from '../../kube/checks/nodes.ts'
-import { clientsOf } from '../lib/verify.ts'
+import { clientsOf } from '../lib/commands/verify.ts'
 
 test('finds an export whose path is the beginning of another one', () => {
   const shown = '/mnt/nfs-share-old 10.0.0.9\n/srv            *\n/mnt/nfs-share  10.0.0.11,10.0.0.10\n'

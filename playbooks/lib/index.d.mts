@@ -1251,13 +1251,13 @@ declare function refuseUnknownTakeOver(takeOver: readonly string[], {
  * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
  */
 type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly Step[] | Promise<readonly Step[]>;
-/** @type {import('./steps.ts').Steps} */
+/** @type {import('./program/steps.ts').Steps} */
 declare const labPlays: Steps;
 /**
  * Runs a playbook as a program.
  * @param {string} name
- * @param {import('./about.ts').About} about
- * @param {import('./steps.ts').Steps} steps
+ * @param {import('./program/about.ts').About} about
+ * @param {import('./program/steps.ts').Steps} steps
  */
 declare function playbook(name: string, about: About, steps: Steps): Promise<void>;
 export { type About, type Late, type Options, type Role, type RoleView, Secret, type Step, type Steps, askSecret, defineRole, labPlays, playbook, resources, secretFile };

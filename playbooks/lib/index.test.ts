@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { askSecret, defineRole, resources, Secret, secretFile } from './index.mjs'
-import * as library from './library.ts'
-import * as vocabulary from './vocabulary.ts'
+import * as library from './program/library.ts'
+import * as vocabulary from './program/vocabulary.ts'
 
 test('the package exports the same as the sources', () => {
   expect({ askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })

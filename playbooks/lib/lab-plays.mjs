@@ -1,7 +1,7 @@
 // @ts-check
 // The plays that build the lab, in order: `up` applies them, `drift` checks them.
 
-/** @type {import('./steps.ts').Steps} */
+/** @type {import('./program/steps.ts').Steps} */
 export const labPlays = ({
   imageBuilder,
   mirror,

@@ -9,15 +9,15 @@ import { bundleOf, load } from '../../engine/process/bundle.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
-  playbook: 'playbooks/lib/playbook.ts',
-  library: 'playbooks/lib/library.ts',
+  playbook: 'playbooks/lib/program/playbook.ts',
+  library: 'playbooks/lib/program/library.ts',
   importAnsible: 'scripts/import-ansible-program.ts',
   mirror: 'scripts/mirror-program.ts',
 }
 /**
  * @typedef {{
- *   playbook: typeof import('./playbook.ts'),
- *   library: typeof import('./library.ts'),
+ *   playbook: typeof import('./program/playbook.ts'),
+ *   library: typeof import('./program/library.ts'),
  *   importAnsible: typeof import('../../scripts/import-ansible-program.ts'),
  *   mirror: typeof import('../../scripts/mirror-program.ts'),
  * }} Parts

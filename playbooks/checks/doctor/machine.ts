@@ -13,8 +13,8 @@ import { counted } from '../../../engine/report/text.ts'
 import { endOfLifeWarnings } from '../../../kube/versions.ts'
 import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
-import { seeImageBuilder } from '../../lib/image-builder.ts'
-import { mirrorStepsFor } from '../../lib/mirror.ts'
+import { seeImageBuilder } from '../../lib/steps/image-builder.ts'
+import { mirrorStepsFor } from '../../lib/steps/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 

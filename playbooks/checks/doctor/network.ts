@@ -4,7 +4,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { shortened } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { labPorts } from '../../lib/lab-ports.ts'
+import { labPorts } from '../../lib/lab/lab-ports.ts'
 import { answering } from './machine.ts'
 
 const seconds = 5

@@ -2,9 +2,9 @@ import { vi } from 'vitest'
 import type { ExitCode } from '../../../engine/errors.ts'
 import { readOptions } from '../../../engine/play/read-options.mjs'
 import { Sink } from '../../../engine/report/samples/sink.ts'
-import type { About } from '../about.ts'
-import { statusOf } from '../playbook.ts'
-import type { Steps } from '../steps.ts'
+import type { About } from '../program/about.ts'
+import { statusOf } from '../program/playbook.ts'
+import type { Steps } from '../program/steps.ts'
 
 export interface Ended {
   readonly exit: ExitCode

@@ -1,0 +1,116 @@
+import { usageError } from '../../../engine/errors.ts'
+import { type Check, checks, expect } from '../../../engine/play/checks.ts'
+import { askName } from '../../../engine/play/confirm.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { didYouMean } from '../../../engine/suggest.ts'
+import { nodesAndPods } from '../../../kube/checks/nodes.ts'
+import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { chosenSystems, numbered, withLab } from '../lab/lab-systems.ts'
+
+/** A8: the storage host exports its folder to the cluster's nodes only. */
+export const exported: Check = {
+  id: 'S1-A8',
+  title: 'The storage host exports the folder to the nodes alone',
+  async look(run: Run): Promise<string> {
+    const [host] = run.lab.groups.get('storage') ?? []
+    expect(host !== undefined, 'the inventory has no storage host')
+    const answer = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
+    expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
+    const path = run.view(host).varsOf(nfsServer).path
+    const clients = clientsOf(path, answer.state)
+    expect(clients !== undefined, `${path} is not exported; exported are: ${answer.state.trim() || 'nothing'}`)
+    const view = run.view(host)
+    const nodes = (run.lab.groups.get('cluster') ?? []).map(node => {
+      const address = view.lab.addressOf(node).value
+      expect(address !== undefined, `the address of ${node} is not known`)
+      return address
+    })
+    expect(
+      JSON.stringify([...clients].sort()) === JSON.stringify([...nodes].sort()),
+      `${path} is exported to ${clients.join(',')}, the nodes are ${nodes.join(',')}`,
+    )
+    return `${host} exports ${path} to ${clients.join(',')}`
+  },
+}
+
+/** Clients of an exported folder, from the output of showmount: one line per folder, `/path   client,client`. */
+export function clientsOf(path: string, shown: string): readonly string[] | undefined {
+  const line = shown.split('\n').find(line => line.startsWith(`${path} `))
+  return line?.slice(path.length).trim().split(',')
+}
+
+const title = 'Verify the lab'
+
+/** Checks for every lab, whatever runs on it. */
+const ofTheLab: readonly Check[] = [nodesAndPods, exported]
+
+interface Choice {
+  /** Also checks that delete, stop and restart things. */
+  readonly disturb: boolean
+  /** Name of the only system to check; all of them and the lab itself without it. */
+  readonly system?: string | undefined
+  /** Ids of the only checks to run. */
+  readonly ids?: readonly string[] | undefined
+}
+
+/** The acceptance checks of the lab and its systems. */
+export const verifyLab = ({ disturb, system: name, ids }: Choice): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  perform: run =>
+    withLab(run, false, async labFor => {
+      const harmless = name === undefined ? [...ofTheLab] : []
+      const disruptive: Check[] = []
+      for (const { system, use } of chosenSystems(run, name)) {
+        const lab = { ...labFor(system), ids }
+        const first = (await system.checks?.(lab)) ?? []
+        const last = disturb && use.disturbs !== undefined ? await system.disruptiveChecks?.(lab) : []
+        const all = numbered(system, [...first, ...(last ?? [])])
+        harmless.push(...all.slice(0, first.length))
+        disruptive.push(...all.slice(first.length))
+      }
+      // A lab that does not recover from a disruption would fail all later checks.
+      const list = [...harmless, ...disruptive]
+      await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
+    }),
+})
+
+/** Throws `check-unknown` for an id that none of the checks has. */
+export function withIds(list: readonly Check[], ids: readonly string[]): readonly Check[] {
+  const known = list.map(({ id }) => id)
+  const unknown = ids.find(id => !known.includes(id))
+  if (unknown === undefined) return list.filter(({ id }) => ids.includes(id))
+  throw usageError({
+    code: 'check-unknown',
+    message: `This run has no check ${JSON.stringify(unknown)}`,
+    place: '--id',
+    cause: 'A check needs its system on the lab, and a disruptive one needs --disturb.',
+    next: didYouMean(unknown, known, 'there are'),
+  })
+}
+
+/** Sorts `S1-A9-5MB` before `S1-A10`. Checks with the same number, or without one, keep their order. */
+export function byNumber(list: readonly Check[]): readonly Check[] {
+  const numberOf = ({ id }: Check): number => Number(/^S1-A(\d+)/.exec(id)?.[1] ?? Number.POSITIVE_INFINITY)
+  return list.toSorted((a, b) => (numberOf(a) === numberOf(b) ? 0 : numberOf(a) - numberOf(b)))
+}
+
+/** Asks before disruptive checks. Throws a usage error if there are none, or if the answer is no. */
+export const confirmDisturbing = ({ system: name }: Pick<Choice, 'system'> = {}): Step => ({
+  title: 'Ask before the lab is disturbed',
+  roles: [],
+  groups: [],
+  asks: true,
+  async perform(run: Run): Promise<void> {
+    const warnings = chosenSystems(run, name).flatMap(({ use: { disturbs } }) => disturbs ?? [])
+    if (warnings.length > 0) return askName(run, warnings.join('\n'), 'nothing was disturbed')
+    throw usageError({
+      code: 'nothing-to-disturb',
+      message: `${name ?? run.lab.name} has no disruptive checks`,
+      place: run.lab.file,
+      next: 'Switch one on in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
+    })
+  },
+})
