@@ -1,6 +1,6 @@
 # Five containers of Docker or Podman, on this machine (Linux, macOS or Windows) or where DOCKER_HOST points. They may use
 # 7.5 GiB of memory in all. Packages and images come from their publishers, so the hosts need the internet. More in
-# docs/docker.md.
+# docs/guides/docker.md.
 #   npx zx playbooks/up.mjs --inventory docker --check
 lab: docker
 provider: docker

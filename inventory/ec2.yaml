@@ -1,5 +1,5 @@
 # Five instances on AWS. The lab needs AWS credentials, and costs about 0.16 USD an hour while it exists. `down` removes
-# everything and checks that nothing is left (docs/ec2.md).
+# everything and checks that nothing is left (docs/guides/ec2.md).
 #   npx zx playbooks/up.mjs --inventory ec2 --check
 lab: lab
 provider: ec2
@@ -17,4 +17,4 @@ hosts:
 groups:
   cluster: { children: [control-plane, workers] }
 vars:
-  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/file-manager.md
+  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/systems/file-manager.md

@@ -1,5 +1,5 @@
 # The embedded default: five hosts on this machine, each a Linux kernel that runs as an ordinary process. Needs root on
-# Linux x86-64, and for the hosts 5.5 GiB of memory and 11.6 GiB of disk that are free (docs/inventory.md: Memory and disk).
+# Linux x86-64, and for the hosts 5.5 GiB of memory and 11.6 GiB of disk that are free (docs/reference/inventory.md: Memory and disk).
 #   npx zx playbooks/up.mjs
 lab: lab
 provider: local
@@ -16,4 +16,4 @@ groups:
   cluster: { children: [control-plane, workers] }
 vars:
   control-plane: { ignorePreflightErrors: [NumCPU] }
-  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/file-manager.md
+  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/systems/file-manager.md

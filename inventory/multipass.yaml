@@ -1,5 +1,5 @@
 # Five Multipass instances with Ubuntu on this machine (Linux, macOS or Windows), with 10 GiB of memory in all. Packages and
-# images come from their publishers, so this machine needs the internet. More in docs/multipass.md.
+# images come from their publishers, so this machine needs the internet. More in docs/guides/multipass.md.
 #   npx zx playbooks/up.mjs --inventory multipass --check
 lab: multipass
 provider: multipass

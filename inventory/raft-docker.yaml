@@ -1,4 +1,4 @@
-# The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/docker.md.
+# The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/guides/docker.md.
 #   npx zx playbooks/up.mjs --inventory raft-docker
 lab: raft-docker
 provider: docker

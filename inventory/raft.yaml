@@ -1,4 +1,4 @@
-# A key/value store that is replicated by Raft, on five nodes with a registry beside them: docs/raft.md.
+# A key/value store that is replicated by Raft, on five nodes with a registry beside them: docs/systems/raft.md.
 #   npx zx playbooks/up.mjs --inventory raft
 lab: raft
 provider: local

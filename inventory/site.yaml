@@ -1,4 +1,4 @@
-# The reference platform: a site with its database, and around it what a company's cluster has. docs/site.md
+# The reference platform: a site with its database, and around it what a company's cluster has. docs/systems/site.md
 #   npx zx playbooks/up.mjs --inventory site
 lab: site
 provider: local

@@ -1,5 +1,5 @@
 # Five Vagrant machines on this machine, with VirtualBox or libvirt and 10 GiB of memory in all. Packages and images come
-# from their publishers, so this machine needs the internet. More in docs/vagrant.md, also on using your own Vagrantfile
+# from their publishers, so this machine needs the internet. More in docs/guides/vagrant.md, also on using your own Vagrantfile
 # instead of engine/provider/vagrant/Vagrantfile.
 #   npx zx playbooks/up.mjs --inventory vagrant --check
 lab: vagrant

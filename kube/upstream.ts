@@ -128,7 +128,7 @@ function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioEr
     cause: [...new Set(failed.map(({ cause }) => cause))].join('; '),
     next: mirror
       ? `${look}; or use an inventory with \`source: mirror\`, which needs no internet.`
-      : `${look}. If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/inventory.md).`,
+      : `${look}. If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
   })
 }
 

@@ -27,7 +27,7 @@ const about = { examples: ['  as root, after changes to the output'], exits: [0,
 export function transcriptProgram(args: readonly string[]): Promise<number> {
   const program = quietly(new Command('npx zx scripts/transcript.mjs')).description(
     'Builds, verifies and removes the default lab, and writes the terminal output to ' +
-      'docs/transcript.md. Needs root, and takes as long as building a lab.',
+      'docs/reference/transcript.md. Needs root, and takes as long as building a lab.',
   )
   return asProgram(program, about, args, writeTranscript)
 }
@@ -40,7 +40,7 @@ async function writeTranscript(): Promise<number> {
     await writeFile(inventory, text.replace(/^lab: .*$/m, 'lab: transcript'))
     const page = await live(inventory, join(scratch, 'state'))
     if (!page) return exitCode.failed
-    await writeFile(join(project, 'docs', 'transcript.md'), page)
+    await writeFile(join(project, 'docs/reference/transcript.md'), page)
     return exitCode.done
   } finally {
     await rm(scratch, { recursive: true, force: true })

@@ -1,5 +1,5 @@
 #!/usr/bin/env zx
-// Builds, verifies and removes a lab, and writes the terminal output to docs/transcript.md.
+// Builds, verifies and removes a lab, and writes the terminal output to docs/reference/transcript.md.
 //   npx zx scripts/transcript.mjs        needs root, and takes as long as building a lab
 import { argumentsAfter } from '../engine/play/read-arguments.mjs'
 

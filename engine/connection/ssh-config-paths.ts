@@ -11,7 +11,7 @@ export const sshConfigError = (place: string, message: string, next?: string): A
     place,
     next:
       next ??
-      'Fix the line, or set `sshConfig` under `static:` of the inventory to another file or to `none`; docs/static.md lists what is supported.',
+      'Fix the line, or set `sshConfig` under `static:` of the inventory to another file or to `none`; docs/guides/static.md lists what is supported.',
   })
 
 /** One line of an ssh_config file: `Port 2222` is `{ keyword: 'port', words: ['2222'] }`. */

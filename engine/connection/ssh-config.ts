@@ -316,7 +316,7 @@ function refuseMisspelt(lines: readonly ConfigLine[], keywords: readonly string[
     throw sshConfigError(
       place,
       `ssh has no keyword ${keyword}`,
-      `Did you mean ${meant}? docs/static.md lists what is supported.`,
+      `Did you mean ${meant}? docs/guides/static.md lists what is supported.`,
     )
   }
 }

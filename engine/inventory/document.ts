@@ -302,7 +302,8 @@ export class InventoryError extends AndamioError {
         message: alone ? sentence(first) : `${file} has ${problems.length} errors`,
         place: first.place,
         ...(alone ? {} : { cause: listing(problems) }),
-        next: (alone && first.hint) || 'Fix the inventory and run again; docs/inventory.md describes the format.',
+        next:
+          (alone && first.hint) || 'Fix the inventory and run again; docs/reference/inventory.md describes the format.',
       },
       exitCode.usage,
     )

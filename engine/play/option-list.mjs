@@ -38,7 +38,7 @@ export const sharedFlags = /** @type {const} */ ({
   profile: { flags: '--profile', help: 'end with what took longest' },
   execLog: {
     flags: '--exec-log <file>',
-    help: 'log every script that runs on hosts, one line of JSON each (docs/output.md)',
+    help: 'log every script that runs on hosts, one line of JSON each (docs/reference/output.md)',
   },
 })
 

@@ -31,7 +31,7 @@ function meanings(uses) {
     ['MB', 'peak memory use of this program'],
   ]
   const lines = all.map(([word = '', meaning = '']) => hanging(`  ${word.padEnd(10)}  `, meaning))
-  return `\nWords (more in docs/output.md):\n${lines.join('\n')}\n`
+  return `\nWords (more in docs/reference/output.md):\n${lines.join('\n')}\n`
 }
 
 /**

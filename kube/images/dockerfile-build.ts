@@ -112,7 +112,7 @@ const notPulled = (written: string, place: string, error: unknown): AndamioError
       message: `The base image ${written} could not be pulled`,
       place,
       stderr: error instanceof AndamioError ? (error.failure.stderr ?? []) : [],
-      next: 'Check its name, and that this machine reaches the registry. Local hosts need no registry: with `source: mirror`, this machine makes common base images itself (docs/images.md).',
+      next: 'Check its name, and that this machine reaches the registry. Local hosts need no registry: with `source: mirror`, this machine makes common base images itself (docs/guides/images.md).',
     },
     undefined,
     { cause: error },

@@ -93,7 +93,7 @@ declare const sharedFlags: {
   };
   readonly execLog: {
     readonly flags: '--exec-log <file>';
-    readonly help: 'log every script that runs on hosts, one line of JSON each (docs/output.md)';
+    readonly help: 'log every script that runs on hosts, one line of JSON each (docs/reference/output.md)';
   };
 };
 /** Meaning of the exit statuses, in every playbook that can end with them. */

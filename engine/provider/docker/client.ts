@@ -55,7 +55,7 @@ const common = {
     },
     {
       when: /pull access denied|toomanyrequests|failed to resolve|lookup .* on |tls handshake|temporary failure|unable to fetch|i\/o timeout|registry-1\.docker\.io/i,
-      next: 'The image is built from debian:12 and Debian packages, which must be reachable. Behind a proxy, set it in ~/.docker/config.json; or name an image that exists already: docker: { image: ... } (docs/docker.md).',
+      next: 'The image is built from debian:12 and Debian packages, which must be reachable. Behind a proxy, set it in ~/.docker/config.json; or name an image that exists already: docker: { image: ... } (docs/guides/docker.md).',
     },
   ],
 } as const

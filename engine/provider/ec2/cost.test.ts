@@ -46,7 +46,7 @@ test('types have the prices of AWS', () => {
 
 test('every type that the project names has its price, and the table its date', async () => {
   const texts = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/ec2.md', 'engine/provider/ec2/needs.ts', 'README.md'].map(projectFile),
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'engine/provider/ec2/needs.ts', 'README.md'].map(projectFile),
   )
   const named = new Set(
     texts.flatMap(text => text.match(/\b[a-z]+\d[a-z]*\.(?:nano|micro|small|medium|\d*x?large)\b/g) ?? []),

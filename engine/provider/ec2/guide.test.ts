@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { calls } from './api.ts'
 import { actionOf } from './service-error.ts'
 
-const guide = await readFile(new URL('../../../docs/ec2.md', import.meta.url), 'utf8')
+const guide = await readFile(new URL('../../../docs/guides/ec2.md', import.meta.url), 'utf8')
 const actions = calls.map(actionOf).sort()
 
 test('the guide lists every permission that a lab needs', () => {

@@ -159,7 +159,7 @@ export async function labOfAnother(lab: Pick<Ec2Lab, 'account' | 'journal' | 'na
     cause: `${theirs.id} carries ${idTag}=${theirs.lab}, and ${journal.file} ${known}`,
     next:
       'Run the same command where the other was made (another user, another XDG_STATE_HOME), or give this lab another ' +
-      'name in its inventory. If its state folder is lost, docs/ec2.md ("Another lab of this name") explains ' +
+      'name in its inventory. If its state folder is lost, docs/guides/ec2.md ("Another lab of this name") explains ' +
       `how to remove it by its id, ${theirs.lab}.`,
   }
 }

@@ -98,7 +98,7 @@ const kinds: readonly Kind[] = [
       message: `These credentials do not permit ec2:${said.action}`,
       place: place(said),
       cause: said.message,
-      next: 'Add it to their policy; docs/ec2.md lists all permissions that a lab needs.',
+      next: 'Add it to their policy; docs/guides/ec2.md lists all permissions that a lab needs.',
     }),
   },
   {

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { inProcess } from '../testing/in-process.ts'
 
-const guide = readFileSync(new URL('../../../docs/images.md', import.meta.url), 'utf8')
+const guide = readFileSync(new URL('../../../docs/guides/images.md', import.meta.url), 'utf8')
 /** The files that the guide shows, by their paths. */
 const shown = [...guide.matchAll(/^`(guestbook\/\S+)`:\n\n```\w+\n(.+?)^```$/gms)]
 

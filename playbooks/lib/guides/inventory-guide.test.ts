@@ -12,7 +12,7 @@ import { labNeeds } from '../lab/lab-needs.ts'
 import * as roles from '../lab/roles.ts'
 import { inProcess } from '../testing/in-process.ts'
 
-const guide = readFileSync(new URL('../../../docs/inventory.md', import.meta.url), 'utf8')
+const guide = readFileSync(new URL('../../../docs/reference/inventory.md', import.meta.url), 'utf8')
 const declared: RoleVars = {
   ...Object.fromEntries(Object.values(roles).map(({ name, vars }) => [name, vars])),
   upstream: upstreamVars,

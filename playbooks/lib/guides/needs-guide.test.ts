@@ -22,7 +22,7 @@ it('all documents name the memory and disk that the built-in inventory needs', (
   expect(read('inventory/local.yaml').replaceAll(/\n# /g, ' ')).toContain(
     `for the hosts ${needed[0]} of memory and ${needed[1]} of disk that are free`,
   )
-  const guide = read('docs/inventory.md')
+  const guide = read('docs/reference/inventory.md')
   expect(guide).toMatch(new RegExp(`^\\| memory of the five hosts \\| ${needed[0]} \\| .* \\| ${most}, `, 'm'))
   expect(guide).toMatch(new RegExp(`^\\| their disks \\| ${needed[1]} \\| `, 'm'))
   expect(guide).toContain('55 % of the memory')
@@ -34,5 +34,5 @@ it('the README requires at least as much', () => {
   const [, least = '', room = ''] = /(\d+) GiB of memory, (\d+) GiB of disk/.exec(read('README.md')) ?? []
   expect(Number(least) * 2 ** 30).toBeGreaterThan(memory + 2 ** 30)
   expect(Number(room) * 2 ** 30).toBeGreaterThan(disk + 2 ** 30)
-  expect(read('docs/inventory.md')).toContain(`${least} GiB of memory and ${room} GiB of disk`)
+  expect(read('docs/reference/inventory.md')).toContain(`${least} GiB of memory and ${room} GiB of disk`)
 })

@@ -10,7 +10,7 @@ import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { ownInventory } from '../testing/own-inventory.ts'
 
-const guide = readFileSync(new URL('../../../docs/output.md', import.meta.url), 'utf8')
+const guide = readFileSync(new URL('../../../docs/reference/output.md', import.meta.url), 'utf8')
 const [, words = '', plays = ''] = guide.split(/^## .*$/m)
 /** Returns the first cells of a table, without its head. */
 const cells = (table: string) => [...table.matchAll(/^\| ([^|]*\S) \|/gm)].map(([, cell = '']) => cell)

@@ -124,7 +124,9 @@ test('accepts a valid inventory, and the one that comes with the project', async
 
 test('the guide names the required vCPU quota, and the highest cost of CPU credits', async () => {
   const [own, guide] = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/ec2.md'].map(path => readFile(new URL(`../../../${path}`, import.meta.url), 'utf8')),
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md'].map(path =>
+      readFile(new URL(`../../../${path}`, import.meta.url), 'utf8'),
+    ),
   )
   const types = parse(own ?? '').hosts.map(({ size }) => (size as SizeOf<'ec2'>).type)
   // Every type below t3.xlarge has two vCPUs.

@@ -101,7 +101,7 @@ function refuseOddValues(role: Role, known: readonly AnySystem[], lab: LabHosts,
       if (!(error instanceof TypeError)) continue
       const { message } = error
       const variable = Object.keys(given).find(name => message.includes(JSON.stringify(given[name]).slice(1, -1)))
-      const hint = `docs/inventory.md has the variables of ${role.name}`
+      const hint = `docs/reference/inventory.md has the variables of ${role.name}`
       refuse(host, message, hint, { role: role.name, variable: variable ?? Object.keys(given)[0] ?? '' })
     }
   }

@@ -33,7 +33,7 @@ beforeEach(async () => {
 })
 afterEach(() => rm(folder, { recursive: true }))
 
-const guide = readFileSync(new URL('../../../docs/systems.md', import.meta.url), 'utf8')
+const guide = readFileSync(new URL('../../../docs/systems/overview.md', import.meta.url), 'utf8')
 /** The files that the guide shows, by path. */
 const shown = new Map(
   [...guide.matchAll(/^`(notice\/\S+)`:\n\n```\w+\n(.+?)^```$/gms)].map(([, path = '', text = '']) => [path, text]),

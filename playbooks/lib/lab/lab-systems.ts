@@ -37,7 +37,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
     const refuse = (message: string, cause?: string) =>
       usageError({
         ...{ code: 'system-invalid', message, place: `${file}: systems: ${written}`, ...(cause && { cause }) },
-        next: `Name a folder with a system.mjs that exports ({ defineSystem }) => defineSystem({ ... }): docs/systems.md.`,
+        next: `Name a folder with a system.mjs that exports ({ defineSystem }) => defineSystem({ ... }): docs/systems/overview.md.`,
       })
     const program = join(folder, 'system.mjs')
     const { default: make } = await import(pathToFileURL(program).href).catch(async (error: Error) => {

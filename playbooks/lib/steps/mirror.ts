@@ -94,7 +94,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
     code: 'mirror-not-reached',
     message: `Hosts of the provider ${provider} do not reach a mirror on this machine`,
     place: file,
-    next: 'Set `source: upstream` in the inventory, or give --source upstream: this machine and the hosts then need to reach pkgs.k8s.io and download.docker.com, or a copy of them (docs/inventory.md).',
+    next: 'Set `source: upstream` in the inventory, or give --source upstream: this machine and the hosts then need to reach pkgs.k8s.io and download.docker.com, or a copy of them (docs/reference/inventory.md).',
   })
 }
 

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
-const guide = new URL('../../../docs/package.md', import.meta.url)
+const guide = new URL('../../../docs/guides/package.md', import.meta.url)
 
-/** Writes the example of docs/package.md as a project: each file follows its name, and the commands follow `Run it:`. */
+/** Writes the example of docs/guides/package.md as a project: each file follows its name, and the commands follow `Run it:`. */
 export async function writeGuideProject(folder: string): Promise<{ readonly commands: readonly string[] }> {
   const text = readFileSync(guide, 'utf8')
   for (const [, name = '', content = ''] of text.matchAll(/^`([^`\n]+)`[^`]*?:\n```\w+\n(.*?)^```$/gms)) {

@@ -61,7 +61,7 @@ export function wayIn(view: RoleView): string {
   const missing = namesWithoutHost(names)
   const pages = names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}`).join(', ')
   return [
-    `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/platform.md)`,
+    `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/systems/platform.md)`,
     ...(missing.length === 0 ? [] : [`add this line to ${hostsFile}: ${address} ${missing.join(' ')}`]),
   ].join('\n')
 }

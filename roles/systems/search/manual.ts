@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 
 /** Part of a page of the manual, with its heading. */
 export interface Section {
-  /** `docs/platform.md` */
+  /** `docs/systems/platform.md` */
   readonly page: string
   /** `Platform systems: volumes` */
   readonly title: string
@@ -13,11 +13,11 @@ export interface Section {
 
 const folder = fileURLToPath(new URL('../../../docs', import.meta.url))
 /** The output of a whole run has all words and explains none. */
-const left = ['transcript.md']
+const left = ['reference/transcript.md']
 
 /** All sections of this project's manual. */
 export const readManual = (): readonly Section[] =>
-  readdirSync(folder)
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter(name => name.endsWith('.md') && !left.includes(name))
     .sort()
     .flatMap(name => sectionsOf(`docs/${name}`, readFileSync(join(folder, name), 'utf8')))
