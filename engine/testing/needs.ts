@@ -1,0 +1,21 @@
+import { existsSync } from 'node:fs'
+import { delimiter, resolve } from 'node:path'
+
+/** `root`, `linux`, or a program: its absolute path, or its name on the PATH. */
+export type Need = 'root' | 'linux' | (string & {})
+
+/**
+ * Whether this machine can run a test: `test.runIf(needs('root', 'nft'))(...)`. If not, prints the reason for the skip.
+ * `.ci/run` installs all programs and fails on any skipped test.
+ */
+export function needs(...all: readonly Need[]): boolean {
+  const missing = all.filter(need => !isMet(need))
+  if (missing.length > 0) console.warn(`Skipping tests that need ${missing.join(' and ')}`)
+  return missing.length === 0
+}
+
+function isMet(need: Need): boolean {
+  if (need === 'linux') return process.platform === 'linux'
+  if (need === 'root') return isMet('linux') && process.getuid?.() === 0
+  return (process.env.PATH ?? '').split(delimiter).some(folder => existsSync(resolve(folder, need)))
+}
