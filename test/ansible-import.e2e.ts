@@ -1,7 +1,7 @@
 /**
  * Compares the import of Ansible inventories with Ansible itself, for random files and folders: groups, hosts and
  * variables must be equal. For random login settings, the import must log in as ssh does when Ansible starts it.
- * Installs ansible-core into a folder of its own, once. `npm run e2e:ansible-import [-- COUNT [SEED]]`.
+ * Installs ansible-core into a folder of its own, once. `npm run e2e -- ansible-import [COUNT [SEED]]`.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir, userInfo } from 'node:os'

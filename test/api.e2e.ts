@@ -1,7 +1,7 @@
 /**
  * Tests kube/ against a real kube-apiserver and etcd on loopback: apply, diff, drift, refusals, readiness, pruning,
  * tokens, draining, kubeadm's addons, an unhealthy control plane, a restart of the API, changed credentials. Needs the
- * mirror's programs; `npm run e2e:api`.
+ * mirror's programs; `npm run e2e -- api`.
  */
 import { setFlagsFromString } from 'node:v8'
 import { addonsOf } from './e2e/api/addons.ts'

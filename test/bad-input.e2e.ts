@@ -1,7 +1,7 @@
 /**
  * Mistakes of users and faults of hosts, on real hosts: nothing is lost, and there is one clear error with its place,
- * its cause and a next step. Boots two hosts; needs root. `npm run e2e:bad-input`, about twenty minutes, ten of which
- * are the timeout for a package lock; `npm run e2e:bad-input -- usage reaching` runs only these parts.
+ * its cause and a next step. Boots two hosts; needs root. `npm run e2e -- bad-input`, about twenty minutes, ten of which
+ * are the timeout for a package lock; `npm run e2e -- bad-input usage reaching` runs only these parts.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

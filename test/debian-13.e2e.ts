@@ -11,7 +11,7 @@ import { changedIds, type PlaybookResult, project, runPlaybook } from './e2e/run
 import { runOn } from './e2e/system-ssh.ts'
 
 /**
- * The default lab on Debian 13: check, up, up again, verify, down, nothing left. Needs root; `npm run e2e:debian-13`.
+ * The default lab on Debian 13: check, up, up again, verify, down, nothing left. Needs root; `npm run e2e -- debian-13`.
  */
 const lab = nameOfThisRun('trixie')
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-debian-13-'))

@@ -8,7 +8,7 @@ import { changedIds, project, secondsOfPlay } from './e2e/run-playbook.ts'
 /**
  * A whole lab in Docker containers: `up` with the inventory `docker` and a Raft store, a second one without changes,
  * `status`, `verify`, `down`. Docker runs in a local host, and packages and images come from the mirror. Needs root and the
- * program `docker`. `npm run e2e:docker-lab [-- INVENTORY]`; default: docker.
+ * program `docker`. `npm run e2e -- docker-lab [INVENTORY]`; default: docker.
  */
 const [given = 'docker'] = process.argv.slice(2)
 const lab = await dockerMachine('docker-lab', { memory: '10G', cpus: 2, disk: '60G' })

@@ -11,7 +11,7 @@ import { changedIds } from './e2e/run-playbook.ts'
  * stopped host, down. Docker runs in a local host and is reached through DOCKER_HOST, so that published ports are used;
  * with DOCKER_HOST set, that Docker is used. The image `debian:12` is built here, because not every machine reaches
  * Docker Hub. Needs root and the program `docker`; downloads some 200 MB of Debian packages.
- * `npm run e2e:docker [-- podman]`: the same with Podman.
+ * `npm run e2e -- docker [podman]`: the same with Podman.
  */
 const engine = process.argv[2] === 'podman' ? 'podman' : 'docker'
 const tool = { docker, podman }[engine]

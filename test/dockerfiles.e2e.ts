@@ -16,7 +16,7 @@ import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { project } from './e2e/run-playbook.ts'
 
 // Builds ordinary Dockerfiles on base images of the mirror, with the package sources of this machine, and runs what came
-// of them in a chroot. No image may keep anything of this machine's settings.   npm run e2e:dockerfiles   (root)
+// of them in a chroot. No image may keep anything of this machine's settings.   npm run e2e -- dockerfiles   (root)
 const password = 'correct-horse-battery'
 const [address, port] = ['127.0.0.41', 8091]
 const signal = new AbortController().signal

@@ -2,7 +2,7 @@
  * Measures how accurate a dry run is. Plain shell commands and API requests create random partial states; for each, the
  * prediction of `--check` is compared with what the run then does, by host, resource, attribute, before and after.
  * Prints the score and every difference.
- * npm run test:dry-run -- [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER] [--in FOLDER]
+ * npm run e2e -- dry-run [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER] [--in FOLDER]
  * Defaults: 180 and 20. The same seed repeats the same states; --only runs one state of a host. With a folder, the
  * cluster is kept, and later runs reuse it. Needs root; two hosts of 1 GiB, then three.
  */

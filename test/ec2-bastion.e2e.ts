@@ -20,7 +20,7 @@ import { changedIds, type PlaybookResult, runPlaybook } from './e2e/run-playbook
 /**
  * A host of EC2 behind the user's jump host: the operator's machine reaches only the jump host, and the instance, a
  * local host with cloud-init, has no public address. Its host key is read from its console output. Boots one host;
- * needs root. `npm run e2e:ec2-bastion`.
+ * needs root. `npm run e2e -- ec2-bastion`.
  */
 
 const name = nameOfThisRun('bastion')

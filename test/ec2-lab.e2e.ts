@@ -1,7 +1,7 @@
 /**
  * A whole lab on EC2 with the file manager: check, up, verify, up again, an instance that was stopped, down, nothing
  * left. Each instance is a local host. The operator uses another machine and connects to the instances' public
- * addresses, which change at each start; the security groups are enforced. Needs root; `npm run e2e:ec2-lab`.
+ * addresses, which change at each start; the security groups are enforced. Needs root; `npm run e2e -- ec2-lab`.
  */
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

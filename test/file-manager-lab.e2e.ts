@@ -2,7 +2,7 @@
  * The file manager on a lab of five hosts: a second `up` changes nothing, uploads are almost as fast as a plain copy,
  * no acknowledged file is lost when servers are deleted, the variant can be changed, and all acceptance checks pass.
  * Needs root; about an hour and a half on two cores.
- * npm run e2e:file-manager-lab -- [--in FOLDER --name LAB] [PART...]
+ * npm run e2e -- file-manager-lab [--in FOLDER --name LAB] [PART...]
  * With a folder, the lab is kept, and later runs reuse it. Parts: again, verify, throughput, kills, variants, disturb.
  */
 import { mkdtemp, rm } from 'node:fs/promises'

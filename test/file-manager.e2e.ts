@@ -1,6 +1,6 @@
 /**
  * The file manager under attack and under load, with the server as in its image, on loopback: mutated frames, sessions
- * split at every byte, odd names, files of every size, slow clients, kills. `npm run e2e:file-manager`, about two
+ * split at every byte, odd names, files of every size, slow clients, kills. `npm run e2e -- file-manager`, about two
  * minutes. Arguments select parts; `seed=N` repeats an earlier run.
  */
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -22,7 +22,7 @@ import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { project } from './e2e/run-playbook.ts'
 
 // Builds the probe's image with the tools of this machine, pushes it to a real registry with the role's own
-// configuration files, and inspects the result.   npm run e2e:images   (needs root and Go)
+// configuration files, and inspects the result.   npm run e2e -- images   (needs root and Go)
 const address = '127.0.0.1'
 const context = imageContext('probe', 'linux/amd64')
 const wish = image(context)

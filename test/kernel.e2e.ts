@@ -1,6 +1,6 @@
 /**
  * Measures the longest fsync in a guest under network load, in three rounds. Without mirror/kernel/patches, one fsync
- * in each round takes 16 to 24 s. Needs root; `npm run e2e:kernel`.
+ * in each round takes 16 to 24 s. Needs root; `npm run e2e -- kernel`.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'

@@ -1,7 +1,7 @@
 /**
  * Kills a run with SIGKILL in every phase of a lab's life, at a random time: the next `up` converges, and another one
  * changes nothing. Needs root; about 45 minutes on two cores.
- * npm run e2e:kills -- [--seed NUMBER] [--in FOLDER] [PHASE...]
+ * npm run e2e -- kills [--seed NUMBER] [--in FOLDER] [PHASE...]
  * A seed repeats a run's random choices. With a folder, the lab is kept, and later runs reuse it, to examine one phase.
  */
 import { rm } from 'node:fs/promises'

@@ -1,6 +1,6 @@
 /**
  * The life of a lab on this machine: check, up, up again, verify, a worker that dies, a worker that is added and
- * removed, down, nothing left. Needs root; `npm run e2e:lab`.
+ * removed, down, nothing left. Needs root; `npm run e2e -- lab`.
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -13,7 +13,7 @@ import { scratchLab } from './e2e/scratch-lab.ts'
 
 /**
  * The resources that need systemd, a kernel or a package archive, on a real host: they obey the five laws, and check
- * mode predicts what the run does. Needs root; `npm run e2e:laws`.
+ * mode predicts what the run does. Needs root; `npm run e2e -- laws`.
  */
 const {
   aptHold,

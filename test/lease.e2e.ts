@@ -1,6 +1,6 @@
 /**
  * Only one run at a time changes a lab, from any machine: races, a holder that is killed, interrupted, or suspended. On
- * two real hosts; each operator has a state folder of its own. Needs root; `npm run e2e:lease`.
+ * two real hosts; each operator has a state folder of its own. Needs root; `npm run e2e -- lease`.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

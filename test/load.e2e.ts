@@ -1,6 +1,6 @@
 /**
  * The default lab under load: two other processes use this machine's processors while it is built, and then it stores
- * 6,000 ConfigMaps of 23 KB. Needs root; `npm run e2e:load`, about 20 minutes.
+ * 6,000 ConfigMaps of 23 KB. Needs root; `npm run e2e -- load`, about 20 minutes.
  */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

@@ -16,7 +16,7 @@ import { runOn } from './e2e/system-ssh.ts'
 /**
  * The local provider with five hosts, and a second lab beside them: creates them, logs in, reaches the package archives
  * and the other hosts, cuts a host's power and starts it again, adds one, removes everything. Needs root and iptables
- * (the Debian package); `npm run e2e:local-hosts`.
+ * (the Debian package); `npm run e2e -- local-hosts`.
  */
 const cluster = {
   cp: { memory: '3G', cpus: 2 },

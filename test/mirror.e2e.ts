@@ -19,7 +19,7 @@ import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { project } from './e2e/run-playbook.ts'
 
 // Builds missing parts of the mirror, serves it, and reads it with the tools that hosts use: the real apt, and a client
-// that checks every digest. Then kills its builds and starts them again.   npm run e2e:mirror   (root)
+// that checks every digest. Then kills its builds and starts them again.   npm run e2e -- mirror   (root)
 const run = promisify(execFile)
 const signal = new AbortController().signal
 const address = '127.0.0.40'

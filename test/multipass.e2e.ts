@@ -14,7 +14,7 @@ import { openRealLab, realHome } from './stand-ins/real-host.ts'
 /**
  * The provider `multipass` over real SSH: check, two hosts created and prepared, a second run without changes, a
  * suspended instance, a deleted one, down. A program simulates Multipass, with its output formats, and boots a real
- * host with cloud-init for each instance. Boots two hosts; needs root. `npm run e2e:multipass`.
+ * host with cloud-init for each instance. Boots two hosts; needs root. `npm run e2e -- multipass`.
  */
 const bin = fileURLToPath(new URL('stand-ins/bin', import.meta.url))
 const lab = await GuestLab.make('multipass', {}, { PATH: `${bin}${delimiter}${process.env.PATH}` })

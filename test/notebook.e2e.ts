@@ -13,7 +13,7 @@ import { project } from './e2e/run-playbook.ts'
 
 /**
  * The notebook of images/fullstack with a real PostgreSQL, started by the image's own script, and a real Valkey or Redis,
- * all on loopback. Their programs must be in the PATH; `npm run e2e:notebook`.
+ * all on loopback. Their programs must be in the PATH; `npm run e2e -- notebook`.
  */
 const images = join(project, 'images/fullstack')
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-notebook-'))

@@ -1,7 +1,7 @@
 /**
  * andamio as an npm package: packed, installed into empty projects from the archive and from git, and run on Node 20
  * and 24, compared with this checkout. With `--lab`, a real lab is built from the archive, which needs root and a built
- * mirror. `npm run e2e:package [-- --lab]`. The package from git contains the last commit.
+ * mirror. `npm run e2e -- package [--lab]`. The package from git contains the last commit.
  */
 import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'

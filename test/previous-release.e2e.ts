@@ -2,7 +2,7 @@
  * Upgrades a lab of the first release, with files in its file manager: data and credentials stay the same, a plan of
  * that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a clone with
  * its history; about half an hour.
- * npm run e2e:previous-release [-- COMMIT]
+ * npm run e2e -- previous-release [COMMIT]
  */
 import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'

@@ -16,7 +16,7 @@ import { runOn } from './e2e/system-ssh.ts'
 
 /**
  * Boots blank hosts and runs every probe of `up` on them. The answers must be the recorded ones, which --check uses for
- * hosts that do not exist yet. `npm run e2e:pristine`; with `-- --write` it records them, with `-- trixie` the hosts run
+ * hosts that do not exist yet. `npm run e2e -- pristine`; with `-- --write` it records them, with `-- trixie` the hosts run
  * Debian 13, whose answers are the same, with `-- base` they have the image without packages. Needs root.
  */
 const release = process.argv.includes('trixie') ? 'trixie' : 'bookworm'

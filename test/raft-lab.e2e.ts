@@ -4,7 +4,7 @@ import { systemsLab } from './e2e/systems-lab.ts'
 
 /**
  * The lab of inventory/raft.yaml: up, up again, the checks of its store including the disruptive ones, demo, restart, a
- * store of five replicas, down (S2-B11). Needs root; `npm run e2e:raft-lab`.
+ * store of five replicas, down (S2-B11). Needs root; `npm run e2e -- raft-lab`.
  */
 const { run, ssh, describe, converge, verify, remove } = await systemsLab('raft')
 

@@ -1,5 +1,5 @@
 // Boots a storage host and a node, predicts what the roles will change on them, plays the roles, and checks the result:
-// a second run changes nothing, and the node can use exports and images.   npm run e2e:roles   (needs root and a built
+// a second run changes nothing, and the node can use exports and images.   npm run e2e -- roles   (needs root and a built
 // mirror)
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { looks } from './e2e/roles/looks.ts'

@@ -1,6 +1,6 @@
 /**
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
- * down. Needs root; `npm run e2e:site`. The time of `up` meets its goal once the images are in the cache.
+ * down. Needs root; `npm run e2e -- site`. The time of `up` meets its goal once the images are in the cache.
  */
 import { equal, figure, proof, prove } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
@@ -16,7 +16,7 @@ async function steps(): Promise<void> {
     const passed = await lab.verify('--disturb')
     const count = (pattern: RegExp) => passed.filter(id => pattern.test(id)).length
     figure('of S3-01 to S3-34 pass', count(/^S3-\d\d$/), { atLeast: 30 }, '')
-    // The other four belong to the system rollouts: `npm run e2e:stacks`.
+    // The other four belong to the system rollouts: `npm run e2e -- stacks`.
     figure('of S5-01 to S5-20 pass', count(/^S5-\d\d$/), { atLeast: 16 }, '')
   })
 

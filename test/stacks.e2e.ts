@@ -1,6 +1,6 @@
 /**
  * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
- * the disruptive ones. Needs root. `npm run e2e:stacks [-- SYSTEM...]`; each takes 10 to 20 minutes.
+ * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; each takes 10 to 20 minutes.
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { figure, holds, proof, prove } from './e2e/proof.ts'

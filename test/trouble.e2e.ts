@@ -1,6 +1,6 @@
 /**
  * Faults of a lab after it was built, which are named and fixed: names that do not resolve, Services without a way to
- * their pods, a firewall between pods and the API. Needs root; `npm run e2e:trouble`, about 6 minutes.
+ * their pods, a firewall between pods and the API. Needs root; `npm run e2e -- trouble`, about 6 minutes.
  */
 import { join } from 'node:path'
 import { readRecord } from '../engine/provider/lab/subnet.ts'

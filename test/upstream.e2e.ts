@@ -15,7 +15,7 @@ import { newestKubernetes, type SecondUpstream, startSecondUpstream } from './se
  * Tests `source: upstream` with the roles that also serve the mirror. A second upstream with its own keys and authority
  * runs in the lab's namespace under upstream's names. As for a private copy, the hosts use another DNS and trust
  * another authority, and the inventory pins the other keys. Needs root; about 6 minutes.
- * npm run e2e:upstream
+ * npm run e2e -- upstream
  */
 const { cp, worker1 } = smallHosts
 const hosts = { cp, worker1 }

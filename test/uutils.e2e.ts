@@ -30,7 +30,7 @@ import { uutils } from './e2e/uutils/programs.ts'
 /**
  * Tests a real sshd host whose basic commands are uutils coreutils 0.8.0, as in Ubuntu 26.04: uploads, the laws of the
  * resources, the roles' probes compared with those on a host with GNU coreutils, and the project's own tests. Builds
- * the commands once. Needs root and cargo; `npm run e2e:uutils`.
+ * the commands once. Needs root and cargo; `npm run e2e -- uutils`.
  */
 const { directory, directoryAbsent, file, fileAbsent, group, groupAbsent, hostname, hostsEntries } = catalogue
 const { symlink, sysctl, user, userAbsent } = catalogue

@@ -2,7 +2,7 @@
  * The provider `vagrant` over real SSH, with Vagrant itself (Debian's package, installed if missing): check, two hosts
  * created and prepared, a second run without changes, a saved machine, a recreated one, down; then the operator's own
  * Vagrantfile, and errors of Vagrant. A plugin simulates VirtualBox, and boots a real host for each machine. Boots two
- * hosts; needs root. `npm run e2e:vagrant`.
+ * hosts; needs root. `npm run e2e -- vagrant`.
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

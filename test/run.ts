@@ -1,0 +1,37 @@
+/**
+ * Lists and runs the end-to-end proofs, test/NAME.e2e.ts.
+ * npm run e2e [-- NAME [ARGUMENT...]]
+ */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { didYouMean } from '../engine/suggest.ts'
+
+const suffix = '.e2e.ts'
+const pathOf = (name: string): string => join(import.meta.dirname, name + suffix)
+const names = readdirSync(import.meta.dirname)
+  .filter(file => file.endsWith(suffix))
+  .map(file => file.slice(0, -suffix.length))
+  .sort()
+
+/** The first clause of a proof's first comment. */
+function summarize(name: string): string {
+  const comment = /\/\*\*(.*?)\*\//s.exec(readFileSync(pathOf(name), 'utf8'))?.[1] ?? ''
+  return comment
+    .replace(/\s*\n \*/g, '')
+    .replace(/[.:;]\s.*/s, '')
+    .trim()
+}
+
+const [name, ...args] = process.argv.slice(2)
+if (name === undefined) {
+  const width = Math.max(...names.map(({ length }) => length))
+  console.log('Usage: npm run e2e -- NAME [ARGUMENT...]\n')
+  for (const name of names) console.log(`  ${name.padEnd(width)}  ${summarize(name)}`)
+} else if (names.includes(name)) {
+  process.argv = [process.execPath, pathOf(name), ...args]
+  await import(pathToFileURL(pathOf(name)).href)
+} else {
+  console.error(`There is no proof ${name}: ${didYouMean(name, names, 'there are')}`)
+  process.exitCode = 64
+}
