@@ -70,6 +70,11 @@ export interface Provider {
   operatorAddress(): string | undefined
   /** Shared resources first, then the hosts. A stopped host is started, never replaced. */
   create(): ProviderPlan
+  /**
+   * For each host, the resources that shut it down cleanly and keep its disk. A host that is stopped or absent has no
+   * difference. Missing if `create` could not start the hosts again.
+   */
+  stop?(): ProviderPlan['hosts']
   /** Hosts first, then shared resources. */
   destroy(): ProviderPlan
   /**
