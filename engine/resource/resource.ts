@@ -38,6 +38,12 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
   readonly after?: readonly Ref[]
   /** Later resources that are altered when this one is applied, e.g. the unit that a Debian package starts. */
   readonly alters?: readonly Ref[]
+  /** The resources of its `freshAfter`: `converge` records their changes on the host (stamp.ts). */
+  readonly watches?: readonly Ref[]
+  /** Call site in a user's role. The lab's own resources have none. */
+  readonly site?: { readonly stack?: string }
+  /** Set by `attempt`: resources with the same `block` are tried together, or are the fallback if one of those fails. */
+  readonly attempt?: { readonly block: symbol; readonly isFallback: boolean }
   /**
    * Applying it ends with a wait for a condition that may become false again, like a pod that misses one probe on a busy
    * machine: then the end of the play applies it once more instead of failing.
@@ -57,6 +63,14 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * an impossible change. Called only if `diff` found something.
    */
   refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined
+  /** Check mode only. Returns why an earlier change may make this answer wrong; the outcome is then unknown. */
+  unsure?(is: Present<S> | Absent, will: WillChange): string | undefined
+  /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
+  join?(later: AnyResource): AnyResource | undefined
+  /** Pure. Resources that depend on its state; they are converged directly after it. */
+  expand?(is: Present<S> | Absent): readonly AnyResource[]
+  /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
+  adopt?(writer: () => Promise<W>, is: Present<S> | Absent): Promise<void>
   /** Whether the run continues after a refusal, and fails at its end, because the host is usable anyway. */
   goesOn?(is: Present<S> | Absent): boolean
   /** Pure. Texts within it, current and desired, for `--diff`. */
@@ -75,6 +89,18 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
 
 // biome-ignore lint/suspicious/noExplicitAny: a list of resources mixes states and writers; each resource checks its own.
 export type AnyResource = Resource<any, any>
+
+/** Resources as a role lists them: lists may be nested, and `condition && resource` may be false. */
+export type ResourceList = readonly (AnyResource | ResourceList | false | undefined | null)[]
+
+/** Flattens a list that `owner` gave. Throws `TypeError` for anything in it that is not a resource. */
+export function flatResources(given: unknown, owner: string): readonly AnyResource[] {
+  if (!Array.isArray(given)) throw new TypeError(`${owner} does not return a list of resources`)
+  const list = given.flat(Number.POSITIVE_INFINITY).filter(Boolean)
+  const odd = list.find(one => typeof one?.kind !== 'string' || typeof one.diff !== 'function')
+  if (odd !== undefined) throw new TypeError(`${owner} lists what is not a resource: ${JSON.stringify(odd)}`)
+  return list
+}
 
 /** A text within a resource, to show differences inside it. */
 export interface TextPart {

@@ -1,0 +1,39 @@
+/**
+ * Lets `freshAfter` name any resource. Units and commands remember the checksums of the files that they have read. A
+ * resource without such a file gets a stamp: a file whose content `converge` replaces whenever the resource changes. So
+ * a pending restart is state on the host, and survives a run that fails before it.
+ */
+import { createHash } from 'node:crypto'
+import { sh } from '../shell/sh.ts'
+import type { HostWriter } from './host.ts'
+import type { Ref } from './probe.ts'
+
+/** Resources, or lists of them such as the result of `folder()`. */
+export type Refs = readonly (Ref | Refs | false | undefined)[]
+
+export function flatRefs(refs: Refs = []): readonly Ref[] {
+  const flat = (refs as readonly unknown[]).flat(Number.POSITIVE_INFINITY).filter(Boolean) as Ref[]
+  const odd = flat.find(({ kind, id }) => typeof kind !== 'string' || typeof id !== 'string')
+  if (odd !== undefined) throw new TypeError(`expected a resource, such as file({ ... }), not ${JSON.stringify(odd)}`)
+  return flat
+}
+
+const folder = '/var/lib/andamio/changed'
+
+export function stampPath({ kind, id }: Ref): string {
+  const name = `${kind} ${id}`
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, 8)
+  return `${folder}/${name.replace(/[^\w.]+/g, '-').slice(0, 60)}-${hash}`
+}
+
+/** A file with declared content is its own stamp. A link or a removal has no checksum that would show its change. */
+export const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' in ref && !('texts' in ref))
+
+/** Paths on the host whose checksums change with these resources. */
+export const inputsOf = (refs: readonly Ref[]): readonly string[] =>
+  refs.flatMap(ref => [...(ref.kind === 'file' ? [ref.id] : []), ...(needsStamp(ref) ? [stampPath(ref)] : [])])
+
+export async function writeStamp(on: HostWriter, ref: Ref): Promise<void> {
+  const script = sh`mkdir -p -- ${folder}; cat /proc/sys/kernel/random/uuid >${stampPath(ref)}`
+  await on.run(script, { what: `record the change of ${ref.kind} ${ref.id}` })
+}
