@@ -33,7 +33,7 @@ const layers = [
   'play',
 ]
 /** Files that every layer may import. */
-const base = ['engine/errors.ts', 'engine/suggest.ts', 'engine/report/events.ts']
+const base = ['engine/errors.ts', 'engine/suggest.ts', 'engine/report/events.ts', 'engine/testing/needs.ts']
 
 const LONGEST = 500
 
@@ -114,6 +114,19 @@ describe('the source tree', () => {
       'c.ts',
       'a/d.ts',
     ])
+  })
+
+  it('has systems in roles/systems/NAME, and roles in roles/NAME', () => {
+    const defining = (call: string) =>
+      sources
+        .filter(source => source.path.startsWith('roles/') && !isTest(source) && code(source.text).includes(call))
+        .map(({ path }) => path)
+    const systems = defining('export default defineSystem(')
+    expect(systems.filter(path => !/^roles\/systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
+    expect(sources.find(({ path }) => path === 'playbooks/lib/lab/systems.ts')?.imports.toSorted()).toEqual(
+      systems.sort(),
+    )
+    expect(defining('defineRole(').filter(path => path.startsWith('roles/systems/'))).toEqual([])
   })
 
   it('has no import cycles, not even for types', () => {
