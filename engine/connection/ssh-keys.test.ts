@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, test, vi } from 'vitest'
 import { Secret } from '../shell/secret.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { fingerprint } from './host-key.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
@@ -13,6 +14,8 @@ import { KeyRing, makeKeyPair } from './ssh-keys.ts'
 import { type SshAgent, startAgent } from './testing/agent.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { type Sshd, startSshd } from './testing/sshd.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-keys-'))
 const path = (name: string): string => join(folder, name)

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Secret } from '../shell/secret.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
@@ -14,6 +15,8 @@ import { sshEndpoint } from './testing/endpoint.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { type Sshd, startSshd } from './testing/sshd.ts'
 import { upload } from './upload.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-ssh-'))
 const knownHostsFile = join(folder, 'known_hosts')

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
+import { TestRunner } from 'vitest'
 
 /** `root`, `linux`, or a program: its absolute path, or its name on the PATH. */
 export type Need = 'root' | 'linux' | (string & {})
@@ -12,6 +13,14 @@ export function needs(...all: readonly Need[]): boolean {
   const missing = all.filter(need => !isMet(need))
   if (missing.length > 0) console.warn(`Skipping tests that need ${missing.join(' and ')}`)
   return missing.length === 0
+}
+
+/** Like `needs`, for all tests and hooks of the file or the `describe` block that calls it. */
+export function suiteNeeds(...all: readonly Need[]): void {
+  if (needs(...all)) return
+  const { name, suite, file } = TestRunner.getCurrentSuite()
+  const skipped = name && suite ? suite : file
+  skipped.mode = 'skip'
 }
 
 function isMet(need: Need): boolean {

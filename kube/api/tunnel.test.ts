@@ -17,7 +17,10 @@ import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { cluster } from './cluster.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-tunnel-'))
 /** An address of this machine where nothing listens: a request that bypasses the tunnel is refused. */

@@ -3,7 +3,6 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { KeyPair } from './keys.ts'
-import { needPrograms } from './programs.ts'
 
 export interface Sshd {
   readonly port: number
@@ -19,7 +18,6 @@ export async function startSshd(
   keys: { readonly host: readonly KeyPair[]; readonly user: KeyPair },
   settings: readonly string[] = [],
 ): Promise<Sshd> {
-  needPrograms()
   mkdirSync('/run/sshd', { recursive: true }) // for sshd's privilege separation; usually its unit file creates it
   const port = await freePort()
   const authorized = join(folder, 'authorized_keys')

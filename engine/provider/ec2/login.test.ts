@@ -6,9 +6,12 @@ import { knownHostLine, knownName } from '../../connection/known-hosts.ts'
 import { sshEndpoint } from '../../connection/testing/endpoint.ts'
 import { type KeyPair, makeKey } from '../../connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../connection/testing/sshd.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { labLayout } from '../lab/layout.ts'
 import { answers, endpointTo, loginOf } from './login.ts'
 import { seenInstance } from './seen.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const home = mkdtempSync(join(tmpdir(), 'ec2-login-'))
 const realHome = process.env.HOME

@@ -15,7 +15,10 @@ import { readSettings } from '../../inventory/ansible/settings.ts'
 import { write } from '../../inventory/ansible/write.ts'
 import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { configOf, loginOf, refuseUnplaced, staticProvider } from './static.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const home = mkdtempSync(join(tmpdir(), 'static-'))
 let keys: { readonly host: readonly KeyPair[]; readonly user: KeyPair }

@@ -9,6 +9,7 @@ import { factsScript, readFacts } from '../../resource/facts.ts'
 import type { HostWriter } from '../../resource/host.ts'
 import { askHost } from '../../resource/questions.ts'
 import { HostWriterOverSsh } from '../../resource/writer.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { writesToMemory } from './overlay.ts'
 
 /**
@@ -37,9 +38,7 @@ class PrivateRoot {
     this.#scratch = scratch
   }
 
-  /** Needs root, and fails without it, because a skipped test proves nothing. */
   static async open(): Promise<PrivateRoot> {
-    if (process.getuid?.() !== 0) throw new Error('this test needs root, to make namespaces of its own: use sudo')
     const scratch = mkdtempSync(join(tmpdir(), 'andamio-root-'))
     const apart = ['--mount', '--uts', '--net', '--propagation', 'private']
     const keeper = spawn('unshare', [...apart, 'sh', '-c', setup, 'sh', scratch])
@@ -103,6 +102,7 @@ echo ready; exec cat >/dev/null`
 
 /** A private root for the tests of one file: opened before them, closed after them. */
 export function usePrivateRoot(): () => PrivateRoot {
+  suiteNeeds('root', 'ip')
   let root: PrivateRoot | undefined
   beforeAll(async () => {
     root = await PrivateRoot.open()

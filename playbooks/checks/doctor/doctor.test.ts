@@ -14,11 +14,14 @@ import { AndamioError } from '../../../engine/errors.ts'
 import { openAuthority } from '../../../engine/pki/authority.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { doctor } from '../../lib/commands/doctor.ts'
 import { eventsOf } from '../../lib/testing/events-of.ts'
 import { inProcess } from '../../lib/testing/in-process.ts'
 import { daysOf, newerPatches, twins } from './hosts.ts'
 import { listening, udpKnock, waysOf } from './network.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const home = mkdtempSync(join(tmpdir(), 'doctor-home-'))
 let hosts: readonly Sshd[]

@@ -14,8 +14,11 @@ import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts
 import type { Run } from '../../../engine/play/run.ts'
 import type { Event } from '../../../engine/report/events.ts'
 import { present } from '../../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { kubeconfig, login } from './login.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../ssh.mjs', import.meta.url))

@@ -11,8 +11,11 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { freePort, type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
+
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
 const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../status.mjs', import.meta.url))

@@ -2,18 +2,15 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { needs } from '../../../engine/testing/needs.ts'
 
 const config = fileURLToPath(new URL('./config', import.meta.url))
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8')
-const promtool = spawnSync('promtool', ['--version']).status === 0
 
-it.runIf(promtool)(
-  `the rules fire as rules.test.yml says${promtool ? '' : ' (needs promtool, of Debian’s package prometheus)'}`,
-  () => {
-    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'rules.test.yml'], { cwd: config })
-    expect([status, `${stdout}${stderr}`]).toEqual([0, expect.stringContaining('SUCCESS')])
-  },
-)
+it.runIf(needs('promtool'))('the rules fire as rules.test.yml says', () => {
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'rules.test.yml'], { cwd: config })
+  expect([status, `${stdout}${stderr}`]).toEqual([0, expect.stringContaining('SUCCESS')])
+})
 
 it('kube-state-metrics offers every figure that the rules and the page use', () => {
   const manifest = read('../../../manifests/monitoring/52-kube-state-metrics.yaml').replaceAll(/\\\n\s*/g, '')
