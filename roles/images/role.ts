@@ -32,6 +32,13 @@ export const images = defineRole({
   },
 })
 
+/** Platform of all images: `linux/amd64`. */
+export const platformOf = (view: RoleView): string => view.varsOf(images).platform
+
+/** Name by which the lab's pods pull an image. */
+export const referenceOf = (view: RoleView, context: ImageContext): string =>
+  imageReference(context, imagePlace(view.varsOf(images)))
+
 /** Images to build for the lab's own registry; empty if images go to another one. */
 export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
   imagePlace(view.varsOf(images)) === labPlace ? allImages(view) : []
