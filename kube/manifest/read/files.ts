@@ -1,0 +1,157 @@
+import { type Dirent, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
+import { isScalar, isSeq, parseDocument } from 'yaml'
+import { usageError } from '../../../engine/errors.ts'
+import { parseManifests } from './parse.ts'
+import { failedReading, joinReadings, limits, type Reading, showPath } from './reading.ts'
+
+export type FolderType = 'chart' | 'kustomization' | 'plain'
+
+export const kustomizationNames = ['kustomization.yaml', 'kustomization.yml', 'Kustomization']
+
+export const findKustomizationFile = (folder: string): string | undefined =>
+  kustomizationNames.map(name => join(folder, name)).find(existsSync)
+
+export function folderType(path: string): FolderType {
+  if (findKustomizationFile(path)) return 'kustomization'
+  return existsSync(join(path, 'Chart.yaml')) ? 'chart' : 'plain'
+}
+
+/** Runs a call of the file system, and turns its failure into an error for users. */
+export function access<T>(path: string, call: (path: string) => T): T {
+  try {
+    return call(path)
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    throw usageError({
+      code: 'manifest-folder',
+      message: `${basename(path)} ${code === 'ENOENT' ? 'does not exist' : 'cannot be read'}`,
+      place: showPath(path),
+      cause: message,
+      next: 'Correct the path in the inventory, or restore the file and its permissions.',
+    })
+  }
+}
+
+/** Decodes UTF-8, or UTF-16 as Windows PowerShell writes it. */
+export function readText(path: string): string {
+  const refuse = (message: string, next: string) =>
+    usageError({ code: 'manifest-invalid', message, place: showPath(path), next })
+  const stats = access(path, file => statSync(file))
+  if (!stats.isFile()) throw refuse('This is not a regular file', 'Save the manifests in a file.')
+  if (stats.size > limits.fileBytes)
+    throw refuse(`The file is larger than ${limits.fileBytes / 2 ** 20} MiB`, 'Split it, or move it out of the folder.')
+  const bytes = access(path, file => readFileSync(file))
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
+  const text = new TextDecoder(encoding).decode(bytes)
+  if (text.includes('\0')) throw refuse('The file is binary, or UTF-16 without a byte order mark', 'Save it as UTF-8.')
+  return text
+}
+
+/** Says what a file is if it is clearly no manifest. A damaged manifest must not pass: its objects would be pruned. */
+function describeOtherFile(text: string): string | undefined {
+  const hasKey = (key: string): boolean => new RegExp(`^["']?${key}["']?:`, 'm').test(text)
+  if (hasKey('kind') || /^apiVersion:(?! *\d)/m.test(text) || !/^[ \t]*[^\s#-]/m.test(text)) return undefined
+  if (hasKey('services')) return 'a Compose file'
+  if (['jobs', 'stages', 'steps', 'pipelines'].some(hasKey)) return 'a CI workflow'
+  const fields = ['apiVersion', 'kind', 'metadata'].filter(key => new RegExp(`\\b${key}\\W? ?:`, 'i').test(text))
+  return fields.length < 2 ? 'a file without apiVersion and kind' : undefined
+}
+
+/** Reads a file as it is. Files of other tools are skipped with a note. */
+export function readManifestFile(path: string): Reading {
+  const file = showPath(path)
+  try {
+    const text = readText(path)
+    const other = describeOtherFile(text)
+    if (other) return { objects: [], mistakes: [], notes: [{ place: file, message: `Skipped: ${other}` }] }
+    const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
+    return joinReadings([
+      { notes: text.includes('\ufffd') ? [{ place: file, message }] : [] },
+      parseManifests(text, file),
+    ])
+  } catch (error) {
+    return failedReading(error)
+  }
+}
+
+interface Entry {
+  readonly type: 'file' | Exclude<FolderType, 'plain'>
+  readonly path: string
+}
+
+/** `._` files hold macOS attributes, and `.#` files are the locks of Emacs. */
+const isManifestName = (name: string): boolean => /\.(ya?ml|json)$/.test(name) && !/^\.[_#]/.test(name)
+
+const byName = (one: Dirent, other: Dirent): number => (one.name < other.name ? -1 : 1)
+
+/**
+ * Files, charts and kustomizations below a folder, in the order of `kubectl apply --recursive`. The files of a chart or
+ * a kustomization are not listed. Like kubectl, it follows links to files but not to folders.
+ */
+export function listFolder(root: string, skipped = /^(\.|node_modules$)/): readonly Entry[] {
+  let count = 0
+  function list(folder: string): readonly Entry[] {
+    const entries = access(folder, path => readdirSync(path, { withFileTypes: true }))
+    count += entries.length
+    if (count > limits.folderEntries)
+      throw usageError({
+        code: 'manifest-folder',
+        message: `The folder has more than ${limits.folderEntries} entries`,
+        place: showPath(root),
+        next: 'Name the subfolder that holds the manifests, under `manifests:`.',
+      })
+    return entries.sort(byName).flatMap((entry): readonly Entry[] => {
+      const path = join(folder, entry.name)
+      if (!entry.isDirectory()) return isManifestName(entry.name) ? [{ type: 'file', path }] : []
+      if (skipped.test(entry.name)) return []
+      const type = folderType(path)
+      if (type === 'plain') return list(path)
+      return [{ type, path }, ...(type === 'chart' ? [] : list(path).filter(inner => inner.type === 'kustomization'))]
+    })
+  }
+  return list(root)
+}
+
+export const manifestFilesIn = (folder: string): readonly string[] =>
+  listFolder(folder).flatMap(({ type, path }) => (type === 'file' ? [path] : []))
+
+/** The local kustomizations that one builds on, directly or not. Its mistakes are left for kustomize to report. */
+export function findBases(folder: string): readonly string[] {
+  const folders = new Set([folder])
+  for (const current of folders) {
+    const file = findKustomizationFile(current)
+    const document = parseDocument(file ? readText(file) : '')
+    const lists = ['resources', 'bases', 'components'].map(key => document.get(key))
+    for (const item of lists.flatMap(list => (isSeq(list) ? list.items : []))) {
+      const path = isScalar(item) && resolve(current, String(item.value))
+      if (path && findKustomizationFile(path)) folders.add(path)
+    }
+  }
+  return [...folders].slice(1)
+}
+
+/** Leaves out the kustomizations that another one of the list builds on. */
+export function withoutBases(entries: readonly Entry[]): readonly Entry[] {
+  const bases = new Set(entries.flatMap(({ type, path }) => (type === 'kustomization' ? findBases(path) : [])))
+  return entries.filter(({ path }) => !bases.has(path))
+}
+
+/** What a project could deploy: charts, kustomizations that no other includes, and folders that hold a manifest. */
+export function findSources(root: string): readonly { readonly type: FolderType; readonly path: string }[] {
+  const rootType = folderType(root)
+  if (rootType !== 'plain') return [{ type: rootType, path: root }]
+  const sources = new Map<string, FolderType>()
+  for (const { type, path } of withoutBases(listFolder(root, /^(\.|(node_modules|vendor|venv)$)/))) {
+    if (type !== 'file') sources.set(path, type)
+    else if (!sources.has(dirname(path)) && holdsManifests(path)) sources.set(dirname(path), 'plain')
+  }
+  return [...sources].map(([path, type]) => ({ type, path }))
+}
+
+/** A manifest with a mistake counts, so that the mistake is reported. Data that merely fails to parse does not. */
+function holdsManifests(path: string): boolean {
+  const { objects, mistakes } = readManifestFile(path)
+  const wasParsed = mistakes.some(({ place }) => place !== showPath(path))
+  return objects.length > 0 || (wasParsed && /^(apiVersion|kind):/m.test(readText(path)))
+}

@@ -1,0 +1,190 @@
+import { createHash } from 'node:crypto'
+import { existsSync, readdirSync, statSync } from 'node:fs'
+import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { isAbsolute, join, resolve } from 'node:path'
+import { parseDocument } from 'yaml'
+import { usageError } from '../../../engine/errors.ts'
+import { builtIn } from '../../api/kinds.ts'
+import { showRef } from '../../api/objects.ts'
+import { versions } from '../../versions.ts'
+import { access, readText } from './files.ts'
+import { findGenerated, withoutGenerated } from './generated.ts'
+import { hashSuffix } from './parse.ts'
+import { failedReading, joinReadings, type Reading, type ReadObject, requireObjects, showPath } from './reading.ts'
+import { cacheFile, findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
+
+interface ChartReference {
+  /** The absolute path of a folder or an archive, a name in `repository`, or an `oci://` address. */
+  readonly chart: string
+  readonly repository?: string | undefined
+  readonly version?: string | undefined
+}
+
+export interface ChartSource extends ChartReference {
+  readonly release: string
+  readonly namespace?: string | undefined
+  readonly valuesFiles?: readonly string[] | undefined
+  /** These override the files. */
+  readonly values?: Readonly<Record<string, unknown>> | undefined
+}
+
+interface Helm {
+  readonly program: string
+  /** A private folder, removed afterwards. */
+  readonly scratch: string
+  readonly progress: Progress | undefined
+}
+
+/** Renders a chart with `helm template`, as for its first install. No cluster is contacted. */
+export async function readChart(source: ChartSource, progress?: Progress): Promise<Reading> {
+  const isLocal = isAbsolute(source.chart)
+  const place = isLocal ? showPath(source.chart) : source.chart
+  const scratch = await mkdtemp(join(tmpdir(), 'andamio-chart-'))
+  try {
+    if (isLocal) access(source.chart, statSync)
+    else requirePinned(source)
+    const helm = { program: await findRenderer('helm', progress), scratch, progress }
+    const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
+    return requireObjects(await renderChart(helm, { ...source, chart }, place), place)
+  } catch (error) {
+    return failedReading(error)
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+  }
+}
+
+function requirePinned({ chart, repository, version = '' }: ChartReference): void {
+  if (/^v?\d+\.\d+\.\d+([-+][\w.+-]+)?$/.test(version) && (repository || chart.startsWith('oci://'))) return
+  throw usageError({
+    code: 'manifest-render',
+    message: `The chart ${chart} needs a repository and an exact version`,
+    place: chart,
+    next: 'Give it `repository:` (or an oci:// address) and a `version:` such as 1.2.3, so that every run installs the same.',
+  })
+}
+
+/** Downloads a chart once; later runs need no network. */
+function pullChart(
+  { program, progress }: Helm,
+  { chart, repository = '', version = '' }: ChartReference,
+): Promise<string> {
+  const key = createHash('sha256').update(`${repository} ${chart} ${version}`).digest('hex')
+  return cacheFile(`charts/${key}.tgz`, async folder => {
+    progress?.(`Downloading the chart ${chart} ${version}`)
+    const reference = repository.startsWith('oci://')
+      ? [`${repository.replace(/\/$/, '')}/${chart}`]
+      : [`--repo=${repository}`, '--', chart]
+    await runRenderer(program, ['pull', `--version=${version}`, `--destination=${folder}`, ...reference], chart)
+    return join(folder, ...readdirSync(folder))
+  })
+}
+
+interface Dependency {
+  readonly name: string
+  readonly repository: string
+  readonly version?: string
+}
+
+/** Mistakes in these files are left for Helm to report. */
+function readDependencies(chart: string, files: readonly string[]): readonly Dependency[] {
+  return files
+    .map(file => join(chart, file))
+    .filter(existsSync)
+    .flatMap(file => {
+      try {
+        return parseDocument(readText(file), { schema: 'failsafe' }).toJS().dependencies ?? []
+      } catch {
+        return []
+      }
+    })
+    .filter(({ name, repository }) => typeof name === 'string' && typeof repository === 'string' && repository !== '')
+}
+
+/** If `charts/` lacks dependencies, returns a copy that has them: `helm dependency build` would write to the folder. */
+async function addDependencies(helm: Helm, chart: string, parents: readonly string[] = []): Promise<string> {
+  const present = existsSync(join(chart, 'charts')) ? readdirSync(join(chart, 'charts')) : []
+  const missing = readDependencies(chart, ['Chart.yaml', 'requirements.yaml']).filter(
+    ({ name }) => !present.some(entry => entry.replace(/-v?\d+\..*tgz$/, '') === name),
+  )
+  if (missing.length === 0 || parents.includes(chart)) return chart
+  const locked = readDependencies(chart, ['Chart.lock', 'requirements.lock'])
+  const copy = await mkdtemp(join(helm.scratch, 'chart-'))
+  const copyOptions = { recursive: true, dereference: true }
+  await cp(chart, copy, copyOptions)
+  for (const { name, repository, version } of missing) {
+    const isLocal = repository.startsWith('file://')
+    const path = isLocal
+      ? await addDependencies(helm, resolve(chart, repository.slice('file://'.length)), [...parents, chart])
+      : await pullChart(helm, {
+          chart: name,
+          repository,
+          version: locked.find(lock => lock.name === name)?.version ?? version,
+        })
+    access(path, statSync)
+    await cp(path, join(copy, 'charts', hashSuffix([name, version]) + (isLocal ? '' : '.tgz')), copyOptions)
+  }
+  return copy
+}
+
+async function renderChart({ program, scratch }: Helm, source: ChartSource, place: string): Promise<Reading> {
+  const { release, chart, namespace = 'default', valuesFiles = [], values = {} } = source
+  // Values may hold passwords, so they are no arguments.
+  const valuesFile = join(scratch, 'values.json')
+  await writeFile(valuesFile, JSON.stringify(values), { mode: 0o600 })
+  const args = [
+    'template',
+    release,
+    chart,
+    '--include-crds',
+    `--namespace=${namespace}`,
+    `--kube-version=${versions.kubernetes.version}`,
+    `--api-versions=${builtIn.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
+    ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
+  ]
+  // In another time zone, a timestamp differs even if both renderings fall into the same second.
+  const [text, secondText] = await Promise.all([
+    runRenderer(program, args, place, { TZ: 'UTC' }),
+    runRenderer(program, args, place, { TZ: 'Pacific/Chatham' }),
+  ])
+  const first = parseChartOutput(text, place)
+  if (text === secondText) return first
+  const second = parseChartOutput(secondText, place)
+  return { ...first, objects: first.objects.map((read, index) => markGenerated(read, second.objects[index] ?? read)) }
+}
+
+/** Helm starts each document with the name of its template: `# Source: CHART/templates/web.yaml`. */
+function parseChartOutput(text: string, place: string): Reading {
+  const { objects, mistakes, notes } = joinReadings(
+    text
+      .split(/^---\n(?=# Source: )/m)
+      .map(part => parseRendered(part, place + (/^# Source: [^/\n]*(.*)/.exec(part)?.[1] ?? ''))),
+  )
+  return joinReadings([{ mistakes, notes }, ...objects.map(classifyHook)])
+}
+
+/** The cluster is to equal a fresh install, so only the hooks of an install count. */
+function classifyHook(read: ReadObject): Partial<Reading> {
+  const { name, annotations } = read.object.metadata
+  const events = annotations?.['helm.sh/hook']
+  if (!events) return { objects: [read] }
+  const phase = (['pre', 'post'] as const).find(when => events.toLowerCase().includes(`${when}-install`))
+  const weight = Number(annotations['helm.sh/hook-weight']) || 0
+  if (phase) return { objects: [{ ...read, hook: { phase, weight } }] }
+  return {
+    notes: [{ place: read.place, message: `Skipped: ${showRef({ kind: read.object.kind, name })}, a ${events} hook` }],
+  }
+}
+
+/** A random name, as some Jobs have, is replaced: it would be a new object at every run. */
+function markGenerated(read: ReadObject, second: ReadObject): ReadObject {
+  const { object } = read
+  const fields = findGenerated(object, second.object)
+  if (fields.length === 0) return read
+  const generated = fields.filter(({ path }) => path.join('.') !== 'metadata.name')
+  if (generated.length === fields.length) return { ...read, generated }
+  const otherWords = second.object.metadata.name.split('-')
+  const words = object.metadata.name.split('-').filter((word, index) => word === otherWords[index] && /\D/.test(word))
+  const name = [...words, hashSuffix(withoutGenerated(object, fields))].join('-')
+  return { ...read, generated, object: { ...object, metadata: { ...object.metadata, name } } }
+}

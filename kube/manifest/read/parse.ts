@@ -1,0 +1,178 @@
+import { createHash } from 'node:crypto'
+import { type Document, isNode, LineCounter } from 'yaml'
+import type { Failure, Json } from '../../../engine/report/events.ts'
+import type { AnyObject } from '../../api/objects.ts'
+import {
+  type FieldPath,
+  fieldAt,
+  isMapping,
+  joinReadings,
+  type Mapping,
+  type Note,
+  type Reading,
+  type ReadObject,
+  visitLeaves,
+} from './reading.ts'
+import { findRemoval, isBooleanField, isBuiltInGroup, isTextField, isToolConfiguration } from './schema.ts'
+import {
+  findHiddenCause,
+  findSyntaxError,
+  indentFlowNodes,
+  joinJsonStream,
+  parseDocuments,
+  TextError,
+} from './syntax.ts'
+import { toJson } from './values.ts'
+
+interface ParseOptions {
+  /** For a system's files, which may be written for YAML 1.2: `on` or `no` is text, except in a boolean field. */
+  readonly system?: boolean
+}
+
+interface Source extends ParseOptions {
+  readonly file: string
+  readonly text: string
+  readonly isJsonStream: boolean
+  placeOf(offset: number): string
+}
+
+/** Reads the objects of a YAML or JSON text. Each document is read even if another has a mistake. */
+export function parseManifests(content: string, file: string, options: ParseOptions = {}): Reading {
+  const text = options.system ? content : normalizeLines(content)
+  const reading = parseText(text, file, options)
+  if (reading.mistakes.length === 0) return reading
+  const indented = indentFlowNodes(text)
+  return indented === text ? reading : parseText(indented, file, options)
+}
+
+/** kubectl ends every line with a line feed, and needs no space between `---` and a comment. */
+function normalizeLines(content: string): string {
+  const text = content.replace(/\r\n?/g, '\n').replace(/^---[^\S\n]*(#.*)?$/gm, '---')
+  return text.endsWith('\n') ? text : `${text}\n`
+}
+
+function parseText(text: string, file: string, options: ParseOptions): Reading {
+  const lines = new LineCounter()
+  const placeOf = (offset: number): string => {
+    const { line, col } = lines.linePos(offset)
+    return `${file}:${line}:${col}`
+  }
+  const stream = joinJsonStream(text)
+  const source = { ...options, file, text: stream ?? text, isJsonStream: stream !== undefined, placeOf }
+  const readings: Partial<Reading>[] = []
+  try {
+    for (const document of parseDocuments(source.text, lines)) readings.push(readDocument(document, source))
+  } catch (error) {
+    readings.push({ mistakes: [toMistake(error, source)] })
+  }
+  return joinReadings(readings)
+}
+
+function toMistake(error: unknown, { placeOf }: Source): Failure {
+  if (!(error instanceof TextError)) throw error
+  return { code: 'manifest-invalid', message: error.message, place: placeOf(error.offset), next: error.next }
+}
+
+function readDocument(document: Document.Parsed, source: Source): Reading {
+  const objects: ReadObject[] = []
+  const notes: Note[] = []
+  const errors: unknown[] = []
+  const note = (offset: number, message: string) => notes.push({ place: source.placeOf(offset), message })
+
+  function collect(value: Json, path: FieldPath): void {
+    const offset = findOffset(document, path)
+    if (isMapping(value) && isToolConfiguration(value as AnyObject)) {
+      note(offset, `Skipped: ${value.kind} of ${value.apiVersion} configures a tool, and is no object of a cluster`)
+    } else if (isList(value)) {
+      for (const [index, item] of listItems(value).entries()) collect(item, [...path, 'items', index])
+    } else {
+      const object = addGeneratedName(value)
+      const problems = findProblems(object, source)
+      for (const { field, message, next } of problems)
+        errors.push(new TextError(findOffset(document, [...path, ...field]), message, next))
+      if (problems.length === 0)
+        objects.push({ object: object as AnyObject, file: source.file, place: source.placeOf(offset) })
+    }
+  }
+
+  try {
+    const syntaxError = findSyntaxError(document)
+    if (syntaxError) throw syntaxError
+    const keepsText = (keys: readonly string[]) =>
+      !(isBuiltInGroup(String(document.get('apiVersion'))) && isBooleanField(keys))
+    const value = toJson(document.contents, { note, keepsText: source.system ? keepsText : undefined })
+    if (source.isJsonStream && Array.isArray(value)) for (const [index, item] of value.entries()) collect(item, [index])
+    else if (value !== null) collect(value, [])
+  } catch (error) {
+    errors.push(error)
+  }
+  const cause = errors.length > 0 && findHiddenCause(source.text, document)
+  return { objects, notes, mistakes: (cause ? [cause] : errors).map(error => toMistake(error, source)) }
+}
+
+/** Where a field is written; for one that is missing or comes from an alias, where its nearest parent is. */
+function findOffset(document: Document.Parsed, path: FieldPath): number {
+  const node = document.getIn(path, true)
+  if (isNode(node) && node.range) return node.range[0]
+  return path.length > 0 ? findOffset(document, path.slice(0, -1)) : document.range[0]
+}
+
+const isList = (value: Json): value is Mapping =>
+  isMapping(value) && String(value.kind).endsWith('List') && (value.items === null || Array.isArray(value.items))
+
+/** The items of a list such as `RoleList` need no kind of their own. */
+function listItems({ apiVersion = null, kind, items }: Mapping): readonly Json[] {
+  return ((items ?? []) as readonly Json[]).map(item =>
+    isMapping(item) && !item.kind && !item.apiVersion
+      ? { ...item, apiVersion, kind: String(kind).replace(/List$/, '') }
+      : item,
+  )
+}
+
+/** A suffix for a name that stays the same as long as the value does. */
+export const hashSuffix = (value: unknown): string =>
+  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 5)
+
+/** The API server would choose another name at each run. */
+function addGeneratedName(value: Json): Json {
+  if (!isMapping(value) || !isMapping(value.metadata)) return value
+  const { name, generateName } = value.metadata
+  if (name || typeof generateName !== 'string') return value
+  return { ...value, metadata: { ...value.metadata, name: generateName.slice(0, 58) + hashSuffix(value.metadata) } }
+}
+
+interface Problem {
+  readonly field: FieldPath
+  readonly message: string
+  readonly next: string
+}
+
+const requiredFields = [['apiVersion'], ['kind'], ['metadata', 'name']]
+
+function findProblems(value: Json, { system }: ParseOptions): readonly Problem[] {
+  const next = 'Give each object apiVersion, kind and metadata.name, and separate objects with a line of ---.'
+  if (!isMapping(value)) return [{ field: [], message: 'A manifest must be a mapping', next }]
+  for (const field of requiredFields) {
+    const text = fieldAt(value, field) ?? ''
+    if (text === '') return [{ field: [], message: `${field.join('.')} is missing`, next }]
+    if (typeof text !== 'string') return [notText(field, text)]
+  }
+  const object = value as AnyObject
+  const removal = findRemoval(object)
+  const problems: Problem[] = removal ? [{ field: ['apiVersion'], ...removal }] : []
+  if (system) return problems
+  const namespace = fieldAt(value, ['metadata', 'namespace']) ?? ''
+  if (typeof namespace !== 'string') problems.push(notText(['metadata', 'namespace'], namespace))
+  const hasKnownFields =
+    isBuiltInGroup(object.apiVersion) && !/^(CustomResourceDefinition|ControllerRevision)$/.test(object.kind)
+  visitLeaves(hasKnownFields ? object : { metadata: object.metadata }, (leaf, field) => {
+    if (leaf !== null && typeof leaf !== 'string' && isTextField(field)) problems.push(notText(field, leaf))
+  })
+  return problems
+}
+
+const notText = (field: FieldPath, value: Json): Problem => ({
+  field,
+  message: `${field.join('.')} must be text, but is read as a ${typeof value === 'object' ? 'collection' : typeof value}`,
+  next: 'Put the value in quotes.',
+})

@@ -1,0 +1,156 @@
+/** Finds, downloads and runs Helm and kustomize. */
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
+import { lastLines } from '../../../engine/connection/failures.ts'
+import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { askTool } from '../../images/tool.ts'
+import { parseManifests } from './parse.ts'
+import { limits, type Reading } from './reading.ts'
+
+/** Called before a download. */
+export type Progress = (message: string) => void
+
+/** The projects' own releases, with the SHA-256 of each archive. An installed program is used from `minimumMajor` on. */
+const renderers = {
+  helm: {
+    version: '4.2.0',
+    minimumMajor: 3,
+    url: 'https://get.helm.sh/helm-vVERSION-OS-ARCH.tar.gz',
+    member: 'OS-ARCH/helm',
+    checksums: new Map([
+      ['darwin/amd64', '1376ea697140e4db316736e760d5a47d12afc1524dce704476ef06fd7fdeddc6'],
+      ['darwin/arm64', 'f13f959015447b6bc309f9fd506509926543988a39035c088b52522ec95e2acb'],
+      ['linux/amd64', '97dbeb971be4ac4b27e3839976d9564c0fb35c6f3b1da89dd1e292d236af4096'],
+      ['linux/arm64', '1f8de130dfbd04de64978e7b852a7a547be1404956a366608276d2520b678670'],
+    ]),
+  },
+  kustomize: {
+    version: '5.8.1',
+    minimumMajor: 5,
+    url: 'https://github.com/kubernetes-sigs/kustomize/releases/download/kustomize%2FvVERSION/kustomize_vVERSION_OS_ARCH.tar.gz',
+    member: 'kustomize',
+    checksums: new Map([
+      ['darwin/amd64', 'ee7cf0c1e3592aa7bb66ba82b359933a95e7f2e0b36e5f53ed0a4535b017f2f8'],
+      ['darwin/arm64', '8886f8a78474e608cc81234f729fda188a9767da23e28925802f00ece2bab288'],
+      ['linux/amd64', '029a7f0f4e1932c52a0476cf02a0fd855c0bb85694b82c338fc648dcb53a819d'],
+      ['linux/arm64', '0953ea3e476f66d6ddfcd911d750f5167b9365aa9491b2326398e289fef2c142'],
+    ]),
+  },
+}
+
+type Renderer = keyof typeof renderers
+
+export interface Release {
+  readonly name: Renderer
+  readonly url: string
+  readonly sha256: string
+  /** Path of the program in the archive. */
+  readonly member: string
+}
+
+const timeoutSeconds = 300
+
+const unavailable = (name: Renderer, cause: string): AndamioError =>
+  new AndamioError({
+    code: 'tool-missing',
+    message: `${name} is not installed, and could not be downloaded`,
+    cause,
+    next: `Run the command again with internet access, or put ${name} ${renderers[name].minimumMajor} or newer in your PATH.`,
+  })
+
+export function findRelease(name: Renderer, os: string = process.platform, cpu: string = process.arch): Release {
+  const { version, url, member, checksums } = renderers[name]
+  const arch = cpu === 'x64' ? 'amd64' : cpu
+  const sha256 = checksums.get(`${os}/${arch}`)
+  if (!sha256) throw unavailable(name, `No build for ${os}/${arch} is pinned.`)
+  const fill = (text: string) => text.replaceAll('VERSION', version).replace('OS', os).replace('ARCH', arch)
+  return { name, sha256, url: fill(url), member: fill(member) }
+}
+
+/** Returns a file of the cache. If it is missing, `create` makes it in a scratch folder, and it is moved in whole. */
+export async function cacheFile(name: string, create: (scratch: string) => Promise<string>): Promise<string> {
+  const path = join(cacheFolder(), name)
+  if (existsSync(path)) return path
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+  const scratch = await mkdtemp(`${path}.partial-`)
+  try {
+    await rename(await create(scratch), path)
+    return path
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+  }
+}
+
+export function installRelease({ name, url, sha256, member }: Release, progress?: Progress): Promise<string> {
+  return cacheFile(`renderers/${name}-${sha256.slice(0, 16)}`, async scratch => {
+    progress?.(`Downloading ${url}`)
+    const archive = join(scratch, 'release.tar.gz')
+    await download(url, archive).catch((error: Error) => {
+      throw unavailable(name, `${url}: ${(error.cause instanceof Error && error.cause.message) || error.message}`)
+    })
+    const actual = await hashOfFile(archive, 'sha256', 'hex')
+    if (actual !== sha256)
+      throw new AndamioError({
+        code: 'package-altered',
+        message: `The download of ${name} does not have the pinned checksum`,
+        place: url,
+        cause: `${actual} instead of ${sha256}`,
+        next: `A proxy or a login page may have replaced it. Try another network, or install ${name} yourself.`,
+      })
+    const { code, stderr } = await askTool('tar', ['-xzf', archive, '-C', scratch], { timeoutSeconds })
+    if (code !== 0) throw unavailable(name, stderr.trim())
+    return join(scratch, member)
+  })
+}
+
+async function download(url: string, file: string): Promise<void> {
+  const { ok, status, body } = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1000) })
+  if (!ok || !body) throw new Error(`HTTP status ${status}`)
+  await writeFile(file, body)
+}
+
+async function hasVersion(program: string, args: readonly string[], major: RegExp, minimum: number): Promise<boolean> {
+  const { stdout } = await askTool(program, args, { timeoutSeconds: 30 })
+  return Number(major.exec(stdout)?.[1]) >= minimum
+}
+
+/** The operator's own program if it is recent enough, or else the pinned release. kubectl has kustomize built in. */
+export async function findRenderer(name: Renderer, progress?: Progress): Promise<string> {
+  const { minimumMajor } = renderers[name]
+  if (await hasVersion(name, ['version'], /(\d+)\.\d+/, minimumMajor)) return name
+  if (
+    name === 'kustomize' &&
+    (await hasVersion('kubectl', ['version', '--client'], /Kustomize Version: v(\d+)/, minimumMajor))
+  )
+    return 'kubectl'
+  return installRelease(findRelease(name), progress)
+}
+
+/** Returns the program's output, or throws with its last lines. `place` is the chart or the kustomization. */
+export async function runRenderer(
+  program: string,
+  args: readonly string[],
+  place: string,
+  env: Record<string, string> = {},
+): Promise<string> {
+  const { code, stdout, stderr } = await askTool(program, args, { timeoutSeconds, env })
+  if (code === 0 && stdout.length <= limits.fileBytes) return stdout
+  const command = `${program.replace(/^.*\/|-\w+$/g, '')} ${args[0]}`
+  throw usageError({
+    code: 'manifest-render',
+    message: `${command} ${code === 0 ? `printed more than ${limits.fileBytes / 2 ** 20} MiB` : 'failed'}`,
+    place,
+    stderr: lastLines(stderr),
+    next: 'Correct the files or the values, and run the command again.',
+  })
+}
+
+/** Line numbers in a renderer's output would mislead, so every place is the file that it was rendered from. */
+export function parseRendered(text: string, file: string): Reading {
+  const { objects, mistakes, notes } = parseManifests(text, file)
+  const inFile = <T>(item: T) => ({ ...item, place: file })
+  return { objects: objects.map(inFile), mistakes: mistakes.map(inFile), notes: notes.map(inFile) }
+}

@@ -1,0 +1,73 @@
+/** What must be known of the Kubernetes API to read manifests before a cluster exists. */
+import type { KindRef } from '../../api/objects.ts'
+import type { FieldPath } from './reading.ts'
+
+/** From kubernetes.io/docs/reference/using-api/deprecation-guide. The first row that matches counts. */
+const removals: readonly (readonly [apiVersionAndKind: RegExp, release: string, successor?: string])[] = [
+  [/^(extensions|policy)\/v1beta1 PodSecurityPolicy$/, '1.25'],
+  [/^(extensions|networking\.k8s\.io)\/v1beta1 Ingress(Class)?$/, '1.22', 'networking.k8s.io/v1'],
+  [/^extensions\/v1beta1 NetworkPolicy$/, '1.16', 'networking.k8s.io/v1'],
+  [/^(extensions|apps)\/v1beta[12] /, '1.16', 'apps/v1'],
+  [/^admissionregistration\.k8s\.io\/v1beta1 \w+WebhookConfiguration$/, '1.22'],
+  [/^(apiextensions|apiregistration|rbac\.authorization)\.k8s\.io\/v1beta1 /, '1.22'],
+  [/^certificates\.k8s\.io\/v1beta1 CertificateSigningRequest$/, '1.22'],
+  [/^coordination\.k8s\.io\/v1beta1 Lease$/, '1.22'],
+  [/^scheduling\.k8s\.io\/v1beta1 PriorityClass$/, '1.22'],
+  [/^storage\.k8s\.io\/v1beta1 (CSIDriver|CSINode|StorageClass|VolumeAttachment)$/, '1.22'],
+  [/^(batch|policy|(discovery|events|node)\.k8s\.io)\/v1beta1 /, '1.25'],
+  [/^autoscaling\/v2beta1 /, '1.25', 'autoscaling/v2'],
+  [/^autoscaling\/v2beta2 /, '1.26', 'autoscaling/v2'],
+  [/^storage\.k8s\.io\/v1beta1 CSIStorageCapacity$/, '1.27'],
+  [/^flowcontrol\.apiserver\.k8s\.io\/v1beta1 /, '1.26'],
+  [/^flowcontrol\.apiserver\.k8s\.io\/v1beta2 /, '1.29'],
+  [/^flowcontrol\.apiserver\.k8s\.io\/v1beta3 /, '1.32'],
+]
+
+export function findRemoval({ apiVersion, kind }: KindRef): { message: string; next: string } | undefined {
+  const removal = removals.find(([pattern]) => pattern.test(`${apiVersion} ${kind}`))
+  if (!removal) return undefined
+  const [, release, successor = apiVersion.replace(/beta\d$/, '')] = removal
+  const change = kind === 'PodSecurityPolicy' ? 'Use Pod Security Admission' : `Use apiVersion: ${successor}`
+  return {
+    message: `${kind} of ${apiVersion} was removed in Kubernetes ${release}`,
+    next: `${change}. For the fields that differ, see kubernetes.io/docs/reference/using-api/deprecation-guide.`,
+  }
+}
+
+/** Files of kind, k3d, eksctl, kubeadm, Skaffold and kubectl look like objects, but no cluster serves them. */
+export const isToolConfiguration = ({ apiVersion, kind }: KindRef): boolean =>
+  /^(kind\.x-k8s\.io|k3d\.io|eksctl\.io|skaffold|(kubeadm|audit|\w+\.config)\.k8s\.io)\//.test(apiVersion) ||
+  (apiVersion === 'v1' && kind === 'Config')
+
+/** Whether Kubernetes itself defines the fields. The group of a CRD has a dot, and is none of these. */
+export const isBuiltInGroup = (apiVersion: string): boolean =>
+  /^([^.]*$|(admissionregistration|apiextensions|apiregistration|discovery|networking|node|rbac\.authorization|scheduling|storage)\.k8s\.io\/)/.test(
+    apiVersion,
+  )
+
+const words = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(/\s+/))
+
+/** Mappings in which the user chooses the keys, and all values are text. */
+const textMaps = words(`
+  annotations binaryData data labels matchLabels nodeSelector options parameters selector stringData volumeAttributes`)
+
+/** Names of the boolean fields of those groups, from the types in k8s.io/api, without those of `status`. */
+const booleanFields = words(`
+  allocateLoadBalancerNodePorts allowPrivilegeEscalation allowVolumeExpansion attachRequired
+  automountServiceAccountToken blockOwnerDeletion chapAuthDiscovery chapAuthSession controller deprecated
+  enableServiceLinks globalDefault hostIPC hostNetwork hostPID hostProcess hostUsers immutable insecureSkipTLSVerify
+  manualSelector nullable optional paused podInfoOnMount privileged publishNotReadyAddresses readOnly
+  readOnlyRootFilesystem ready requiresRepublish runAsNonRoot seLinuxMount served serving setHostnameAsFQDN
+  shareProcessNamespace stdin stdinOnce storage storageCapacity suspend terminating tty unschedulable`)
+
+/** For a built-in kind. Below a CRD's `default`, `example` or `enum`, the fields are those of the custom kind. */
+export const isBooleanField = (keys: readonly string[]): boolean =>
+  booleanFields.has(keys.at(-1)) &&
+  !textMaps.has(keys.at(-2)) &&
+  !keys.some(key => /^(default|example|enum)$/.test(key))
+
+/** Text fields of built-in kinds in which people tend to write a number or a boolean. */
+export function isTextField(path: FieldPath): boolean {
+  const [grandparent, parent, key] = [path.at(-3), path.at(-2), path.at(-1)]
+  return textMaps.has(parent) || parent === 'args' || parent === 'command' || (grandparent === 'env' && key === 'value')
+}

@@ -1,0 +1,77 @@
+import { statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import { usageError } from '../../../engine/errors.ts'
+import {
+  access,
+  findBases,
+  findKustomizationFile,
+  folderType,
+  kustomizationNames,
+  listFolder,
+  readManifestFile,
+  readText,
+  withoutBases,
+} from './files.ts'
+import { failedReading, joinReadings, type Reading, requireObjects, showPath } from './reading.ts'
+import { findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
+
+/** Reads files, folders and kustomizations. */
+export async function readManifests(paths: readonly string[], progress?: Progress): Promise<Reading> {
+  const readings: Reading[] = []
+  for (const path of paths)
+    readings.push(requireObjects(await readPath(path, progress).catch(failedReading), showPath(path)))
+  return joinReadings(readings)
+}
+
+async function readPath(path: string, progress?: Progress): Promise<Reading> {
+  if (!access(path, entry => statSync(entry)).isDirectory())
+    return kustomizationNames.includes(basename(path))
+      ? readKustomization(dirname(path), progress)
+      : readManifestFile(path)
+  const type = folderType(path)
+  if (type === 'kustomization') return readKustomization(path, progress)
+  if (type === 'plain') return readFolder(path, progress)
+  throw usageError({
+    code: 'manifest-folder',
+    message: 'This folder is a Helm chart',
+    place: showPath(path),
+    next: 'Name it under `chart:` in place of `manifests:`.',
+  })
+}
+
+async function readFolder(folder: string, progress?: Progress): Promise<Reading> {
+  const entries = withoutBases(listFolder(folder))
+  refuseOverlays(
+    folder,
+    entries.flatMap(({ type, path }) => (type === 'kustomization' ? [path] : [])),
+  )
+  const readings: Partial<Reading>[] = []
+  for (const { type, path } of entries) {
+    if (type === 'file') readings.push(readManifestFile(path))
+    else if (type === 'kustomization') readings.push(await readKustomization(path, progress).catch(failedReading))
+    else readings.push({ notes: [{ place: showPath(path), message: 'Skipped: a Helm chart; `chart:` installs it' }] })
+  }
+  return joinReadings(readings)
+}
+
+/** Kustomizations that share a base are alternatives, such as staging and production. */
+function refuseOverlays(folder: string, kustomizations: readonly string[]): void {
+  const bases = kustomizations.flatMap(findBases)
+  if (new Set(bases).size === bases.length) return
+  throw usageError({
+    code: 'manifest-folder',
+    message: 'The folder has several overlays of one base',
+    place: showPath(folder),
+    next: `Choose under \`manifests:\` from: ${kustomizations.map(showPath).join(', ')}.`,
+  })
+}
+
+async function readKustomization(folder: string, progress?: Progress): Promise<Reading> {
+  const files = [folder, ...findBases(folder)].flatMap(path => findKustomizationFile(path) ?? [])
+  const place = showPath(files[0] ?? folder)
+  const program = await findRenderer('kustomize', progress)
+  const args = [program === 'kubectl' ? 'kustomize' : 'build', folder]
+  if (files.some(file => /^helmCharts:/m.test(readText(file))))
+    args.push('--enable-helm', `--helm-command=${await findRenderer('helm', progress)}`)
+  return parseRendered(await runRenderer(program, args, place), place)
+}
