@@ -2,9 +2,10 @@ import { chmod, mkdir, mkdtemp, rename, rm, symlink, utimes, writeFile } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { contextOf, imageContext } from './context.ts'
+import { buildContext, type ImageBuild, imageContext } from './context.ts'
 
 let folder: string
+const read = () => imageContext('demo', 'linux/amd64', folder)
 const tag = (platform = 'linux/amd64') => imageContext('demo', platform, folder).tag
 
 beforeEach(async () => {
@@ -52,13 +53,11 @@ test('a folder without a Dockerfile is refused', async () => {
   expect(() => tag()).toThrow(expect.objectContaining({ failure: expect.objectContaining({ code: 'image-folder' }) }))
 })
 
-test('ignores tests of programs, and refuses links', async () => {
+test('ignores tests of programs', async () => {
   await writeFile(join(folder, 'go.mod'), 'module demo\n')
   const before = tag()
   await writeFile(join(folder, 'main_test.go'), 'package main\n')
   expect(tag()).toBe(before)
-  await symlink('/etc/passwd', join(folder, 'link'))
-  expect(() => tag()).toThrow('neither a file nor a directory')
 })
 
 test('the tag depends on packages that a Go program shares with others of its module', async () => {
@@ -89,11 +88,12 @@ test('the tag depends on the version of a program of another project', async () 
 
 test('lists files in the same order everywhere', async () => {
   for (const name of ['b', 'B', 'ä', 'a.b', 'a']) await writeFile(join(folder, name), '')
-  expect(contextOf(folder).files).toEqual(['B', 'Dockerfile', 'a', 'a.b', 'b', 'src/main', 'ä'])
+  expect(read().files).toEqual(['B', 'Dockerfile', 'a', 'a.b', 'b', 'src/main', 'ä'])
 })
 
 test('an image of a nested folder has a name that every registry accepts', () => {
   expect(imageContext('demo/server', 'linux/amd64', folder).name).toBe('demo-server')
+  expect(imageContext('../Backend', 'linux/amd64', folder).name).toBe('backend')
 })
 
 test('a .dockerignore leaves files out, and links among them are no error', async () => {
@@ -105,7 +105,7 @@ test('a .dockerignore leaves files out, and links among them are no error', asyn
   await symlink('/etc/passwd', join(folder, 'node_modules', 'link'))
   const patterns = ['# comment', '**/*.log', '!kept.log', '/node_modules/', 'd?cs', 'Dockerfile', 'src/*/c.txt']
   await writeFile(join(folder, '.dockerignore'), patterns.join('\n'))
-  expect(contextOf(folder).files).toEqual(['Dockerfile', 'kept.log', 'src/main'])
+  expect(read().files).toEqual(['Dockerfile', 'kept.log', 'src/deep', 'src/main'])
   const before = tag()
   await writeFile(join(folder, 'a.log'), 'changed')
   expect(tag()).toBe(before)
@@ -113,16 +113,70 @@ test('a .dockerignore leaves files out, and links among them are no error', asyn
 
 test('with a base image, the Dockerfile builds the program unless it copies ours', async () => {
   await writeFile(join(folder, 'go.mod'), 'module example.org/demo\n')
-  expect(contextOf(folder).program).toBeDefined()
+  expect(read().program).toBeDefined()
   const dockerfile = (...lines: string[]) => writeFile(join(folder, 'Dockerfile'), lines.join('\n'))
   await dockerfile('FROM golang:1.26 AS build', 'COPY . .', 'FROM scratch', 'COPY --from=build demo /demo')
-  expect(contextOf(folder).program).toBeUndefined()
+  expect(read().program).toBeUndefined()
   await dockerfile('FROM debian:12', 'COPY demo /demo')
-  expect(contextOf(folder).program).toBeDefined()
+  expect(read().program).toBeDefined()
 })
 
 test('the recipe of a base image changes the tag, and its place in the Dockerfile is known', async () => {
   await writeFile(join(folder, 'Dockerfile'), 'ARG V=24\nFROM node:$V-slim\n')
   const context = imageContext('demo', 'linux/amd64', folder)
   expect(context.bases).toEqual([{ reference: 'docker.io/library/node:24-slim', written: 'node:24-slim', line: 2 }])
+})
+
+async function write(files: Readonly<Record<string, string>>): Promise<void> {
+  for (const [path, text] of Object.entries(files)) {
+    await mkdir(join(folder, path, '..'), { recursive: true })
+    await writeFile(join(folder, path), text)
+  }
+}
+const build = (more: Partial<ImageBuild> = {}) =>
+  buildContext({ name: 'demo', folder, dockerfile: join(folder, 'docker/web'), ...more }, 'linux/amd64')
+
+test('the tag is the one that release c265968 gave', () => {
+  expect(tag()).toBe('16972cf20594effe')
+})
+
+test('links are hashed by their text, and empty folders stay', async () => {
+  await mkdir(join(folder, 'uploads'))
+  await symlink('nowhere', join(folder, 'link'))
+  expect(read().files).toEqual(['Dockerfile', 'link', 'src/main', 'uploads'])
+  const before = tag()
+  await rm(join(folder, 'link'))
+  await symlink('.', join(folder, 'link'))
+  expect(tag()).not.toBe(before)
+})
+
+test("the Dockerfile's own ignore file wins, with exceptions below ignored folders", async () => {
+  await write({ '.dockerignore': 'src', 'c++/a': '', 'c++/kept/b': '', README: '' })
+  await write({ 'Dockerfile.dockerignore': '\ufeffc++\r\n!c++/kept\r\nreadme\r\n*.dockerignore' })
+  expect(read().files).toEqual(['Dockerfile', 'README', 'c++/kept/b', 'src/main'])
+  await write({ 'Dockerfile.dockerignore': '[a' })
+  expect(read).toThrow('invalid pattern')
+})
+
+test('a folder of sources with the name of the module is not a program to compile', async () => {
+  await write({ 'go.mod': 'module api\n', 'api/main.go': '', Dockerfile: 'FROM golang:1.26\nCOPY api ./api' })
+  expect(read().program).toBeUndefined()
+})
+
+test("an app's build has only what the stages of its target read", async () => {
+  const stages = 'FROM scratch AS web\nCOPY ["./src/", "pack*.json", "/"]\nFROM scratch\nCOPY . /'
+  await write({ 'docker/web': stages, 'package.json': '', 'src2/a': '', 'main.ts': '' })
+  expect(build({ target: 'web' }).files).toEqual(['Dockerfile', 'package.json', 'src/main'])
+  expect(build().files).toContain('main.ts')
+  await symlink('src2/a', join(folder, 'pack.json'))
+  expect(build({ target: 'web' }).files).toContain('src2/a')
+})
+
+test("Dockerfile, target and arguments change the tag of an app's image, and .git does not", async () => {
+  await write({ 'docker/web': 'FROM scratch AS a\nCOPY . /', '.dockerignore': 'docker' })
+  const seen = [build(), build({ target: 'a' }), build({ args: { MODE: 'lab' } })].map(({ tag }) => tag)
+  await write({ '.git/index': '' })
+  expect(build().tag).toBe(seen[0])
+  await write({ 'docker/web': 'FROM scratch AS a\nCOPY . /srv' })
+  expect(new Set([...seen, build().tag]).size).toBe(4)
 })

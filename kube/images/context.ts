@@ -1,21 +1,37 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { join, normalize, relative } from 'node:path'
+import { closeSync, existsSync, lstatSync, openSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type AndamioError, usageError } from '../../engine/errors.ts'
+import { usageError } from '../../engine/errors.ts'
 import { madeImage, recipeOf } from './base-images.ts'
-import { type BaseImage, baseImages, type Instruction, readDockerfile } from './dockerfile.ts'
+import { listContext } from './context-files.ts'
+import { type BaseImage, contextSources, neededStages, readDockerfile } from './dockerfile.ts'
 import type { ImageProgram, ImageSource } from './program.ts'
 import { programOf } from './programs.ts'
 
-/**
- * Build context of an image: `images/<path>`, with a Dockerfile, the files it copies, and the sources of its program.
- */
-export interface ImageContext extends ImageSource {
+/** The arguments of a `docker build`. */
+export interface ImageBuild {
+  /** Name of the image in the lab's registry. */
+  readonly name: string
+  /** Absolute path of the build context. */
+  readonly folder: string
+  /** Absolute path; it may be outside of `folder`. */
+  readonly dockerfile: string
+  readonly target?: string
+  /** Values for `ARG`. */
+  readonly args?: Readonly<Record<string, string>>
+}
+
+/** A build whose Dockerfile and files have been read. */
+export interface ImageContext extends ImageSource, ImageBuild {
   /** 16 hex digits of a hash over everything that affects the image, so that changed sources get a new tag. */
   readonly tag: string
-  /** Images that its Dockerfile takes from a registry; none if it is `FROM scratch`. */
-  readonly bases?: readonly BaseImage[]
+  /** Images that the build takes from a registry; none if it is `FROM scratch`. */
+  readonly bases: readonly BaseImage[]
+  /** Files, symbolic links and empty folders that the build gets, relative to `folder`. */
+  readonly files: readonly string[]
+  /** Kind of the program that is built into the context before the Dockerfile runs. */
+  readonly program?: ImageProgram
 }
 
 /** Increase when the build itself changes: this changes the tag of every image. */
@@ -24,101 +40,87 @@ const recipe = '1'
 const imagesFolder = fileURLToPath(new URL('../../images', import.meta.url))
 
 /**
- * Reads and hashes a build context; builds nothing. The hash covers file names, contents and execute bits, the
- * platform, the recipes of base images that we make, and what the program's kind adds; not owners, times or tests.
- * `path` may name a nested folder, whose image has dashes in its name, because not every registry accepts nested names.
- * Throws on links and devices, which cannot be hashed.
+ * Reads and hashes the folder of a system's image; builds nothing. `path` may name a nested folder, whose image has
+ * dashes in its name, because not every registry accepts nested names.
  */
 export function imageContext(path: string, platform: string, folder = join(imagesFolder, path)): ImageContext {
-  if (!existsSync(join(folder, 'Dockerfile'))) throw noDockerfile(path, folder)
-  const { files, program, bases } = contextOf(folder, platform)
-  const hash = createHash('sha256').update(JSON.stringify([recipe, platform]))
-  for (const path of files) {
-    const executable = (statSync(join(folder, path)).mode & 0o111) !== 0
-    const content = createHash('sha256')
-      .update(readFileSync(join(folder, path)))
-      .digest('hex')
-    hash.update(JSON.stringify([path, executable, content]))
+  const build = { name: repositoryName(path), folder, dockerfile: join(folder, 'Dockerfile') }
+  const { bases, sources } = readBuild(build, platform)
+  const files = listContext(build)
+  const program = programOf(folder, files)
+  // With a base image, the Dockerfile usually compiles the program itself, unless it copies one that is not there yet.
+  const awaits = (result: string) => sources.includes(result) && !isFolder(join(folder, result))
+  if (!program || (bases.length > 0 && !awaits(program.result(folder))))
+    return addTag({ ...build, platform, bases, files }, [])
+  const kept = files.filter(file => !program.leavesOut(file))
+  return addTag({ ...build, platform, bases, files: kept, program }, program.identity(folder))
+}
+
+/** Reads and hashes the build of an app's image. As in BuildKit, files that no instruction reads are not part of it. */
+export function buildContext(build: ImageBuild, platform: string): ImageContext {
+  const { bases, sources, text } = readBuild(build, platform)
+  // ONBUILD instructions of a base image may copy anything.
+  const mayInherit = sources.length === 0 || bases.some(({ written }) => written.includes('onbuild'))
+  const files = listContext(build, mayInherit ? ['.'] : sources)
+  const options = JSON.stringify([build.target, Object.entries(build.args ?? {}).sort()])
+  return addTag({ ...build, platform, bases, files }, [text, options])
+}
+
+/** The base images of a build, and what it reads from its context. Throws `image-folder` and `dockerfile-invalid`. */
+export function readBuild({ name, dockerfile, args, target }: ImageBuild, platform: string) {
+  if (!existsSync(dockerfile) || isFolder(dockerfile))
+    throw usageError({
+      code: 'image-folder',
+      message: `There is no Dockerfile for the image ${name}`,
+      place: dockerfile,
+      next: 'Create it, or correct the name or the paths of the image.',
+    })
+  const text = readFileSync(dockerfile, 'utf8')
+  const stages = neededStages(readDockerfile(text, dockerfile), dockerfile, platform, args, target)
+  return {
+    text,
+    bases: stages.flatMap(({ images }) => images),
+    sources: stages.flatMap(({ instructions }) => instructions).flatMap(contextSources),
   }
-  const recipes = bases.flatMap(({ reference }) => madeImage(reference) ?? []).flatMap(recipeOf)
-  for (const part of [...(program?.identity(folder) ?? []), ...recipes]) hash.update(JSON.stringify([part]))
-  return { name: path.replaceAll('/', '-'), folder, platform, tag: hash.digest('hex').slice(0, 16), bases }
 }
 
-const noDockerfile = (path: string, folder: string): AndamioError =>
-  usageError({
-    code: 'image-folder',
-    message: `There is no Dockerfile for the image ${path}`,
-    place: join(folder, 'Dockerfile'),
-    next: 'Create it, or correct the name of the image.',
-  })
+export const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory()
 
-interface ContextParts {
-  /** Relative to the folder, sorted by bytes, which gives the same order on every machine. */
-  readonly files: readonly string[]
-  /** Kind of the program that is built beside the Dockerfile. */
-  readonly program?: ImageProgram
-  readonly bases: readonly BaseImage[]
-}
+/** `../Shop/api` -> `shop-api`: a name that every registry accepts. */
+export const repositoryName = (path: string): string =>
+  path
+    .toLowerCase()
+    .replace(/[^a-z0-9]+/g, separator => (/^(\.|__?|-+)$/.test(separator) ? separator : '-'))
+    .replace(/^[._-]+|[._-]+$/g, '')
 
 /**
- * Reads the Dockerfile and lists the files that its build gets. With a base image, the Dockerfile itself usually builds
- * the program of the folder: we do so only if it copies the result.
+ * The hash covers names, contents and execute bits of files, the platform, and the recipes of base images that we make.
+ * It leaves out owners, times, and `.git`, which changes even at a `git status`.
  */
-export function contextOf(folder: string, platform = 'linux/amd64'): ContextParts {
-  const file = join(folder, 'Dockerfile')
-  const instructions = readDockerfile(readFileSync(file, 'utf8'), file)
-  const bases = baseImages(instructions, file, platform)
-  const all = filesIn(folder)
-  const program = programOf(folder, all)
-  if (!program || (bases.length > 0 && !copies(instructions, program.result(folder)))) return { files: all, bases }
-  return { files: all.filter(path => !program.leavesOut(path)), program, bases }
+function addTag(context: Omit<ImageContext, 'tag'>, more: readonly string[]): ImageContext {
+  const { folder, platform, files, bases } = context
+  const hash = createHash('sha256').update(JSON.stringify([recipe, platform]))
+  for (const path of files)
+    if (!path.startsWith('.git/')) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
+  const recipes = bases.flatMap(({ reference }) => madeImage(reference) ?? []).flatMap(recipeOf)
+  for (const part of [...more, ...recipes]) hash.update(JSON.stringify([part]))
+  return { ...context, tag: hash.digest('hex').slice(0, 16) }
 }
 
-/** Whether one of them is `COPY name ...`, from the build context. */
-const copies = (instructions: readonly Instruction[], copied: string): boolean =>
-  instructions.some(({ name, text }) => {
-    const words = text.split(/\s+/)
-    return name === 'COPY' && !words.some(word => word.startsWith('--from=')) && words.slice(0, -1).includes(copied)
-  })
+const chunk = Buffer.allocUnsafe(256 * 1024)
 
-function filesIn(folder: string): readonly string[] {
-  const isIgnored = ignoredBy(join(folder, '.dockerignore'))
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).flatMap(entry => {
-    const path = relative(folder, join(entry.parentPath, entry.name))
-    if (entry.isDirectory() || (path !== 'Dockerfile' && isIgnored(path))) return []
-    if (!entry.isFile()) throw unfitFile(join(folder, path))
-    return [path]
-  })
-  return files.sort((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)))
+function fingerprint(path: string): readonly unknown[] {
+  const stats = lstatSync(path)
+  if (stats.isSymbolicLink()) return ['link', readlinkSync(path)]
+  if (stats.isDirectory()) return ['folder']
+  const hash = createHash('sha256')
+  const file = openSync(path, 'r')
+  try {
+    for (let size = readSync(file, chunk); size > 0; size = readSync(file, chunk)) hash.update(chunk.subarray(0, size))
+  } finally {
+    closeSync(file)
+  }
+  return [(stats.mode & 0o111) !== 0, hash.digest('hex')]
 }
 
-const unfitFile = (path: string): AndamioError =>
-  usageError({
-    code: 'image-folder',
-    message: `${path} is neither a file nor a directory`,
-    place: path,
-    cause: 'the tag of an image is a hash of its files, and a link may change without them',
-    next: 'Replace it by a file, or name it in the .dockerignore of the image.',
-  })
-
-/** Reads a `.dockerignore`: the last pattern that matches a path or a folder above it decides. */
-function ignoredBy(file: string): (path: string) => boolean {
-  if (!existsSync(file)) return () => false
-  const lines = readFileSync(file, 'utf8').split(/\r?\n/)
-  const patterns = lines.flatMap(line => {
-    const [, not, pattern = ''] = /^(!?)\s*\/?(.*?)\/?\s*$/.exec(line.replace(/^#.*/, '').trim()) ?? []
-    return pattern === '' ? [] : [{ ignores: not === '', matches: expressionFor(normalize(pattern)) }]
-  })
-  return path => path === '.dockerignore' || (patterns.findLast(({ matches }) => matches.test(path))?.ignores ?? false)
-}
-
-/** `**` matches any number of folders, `*` and `?` no slash. */
-function expressionFor(pattern: string): RegExp {
-  const parts = pattern.split(/(\*\*\/|\*\*|\*|\?|\[[^\]]+\])/).map((part, index) => {
-    if (index % 2 === 0) return part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
-    if (part.startsWith('[')) return part
-    return { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' }[part]
-  })
-  return new RegExp(`^${parts.join('')}(?:/.*)?$`)
-}
+export const contextOf = (folder: string, platform = 'linux/amd64') => imageContext('image', platform, folder)

@@ -52,6 +52,8 @@ FROM \${IMAGE}\${VARIANT}
 ARG RELEASE=11
 FROM debian:\${RELEASE:-9}
 FROM debian:\${NONE:-13}\${RELEASE:+-slim}
+COPY --from=0 a a
+COPY --from=1 b b
 `
   expect(references(text)).toEqual(['12-slim', '12', '13-slim'].map(tag => `docker.io/library/debian:${tag}`))
   expect(refusal('ARG TAG\nFROM $TAG')).toMatch(/^dockerfile-invalid Dockerfile:2 \$TAG is empty/)
@@ -96,4 +98,18 @@ test('bad input is refused with its line', () => {
   expect(refusal('FROM debian:12\nRUN <<EOF\na\n')).toContain('Dockerfile:2 the text after <<EOF has no end')
   for (const name of ['debian:', 'debian:a:b', '/debian', 'deb!an', 'http://debian:12'])
     expect(refusal(`FROM ${name}`)).toBe(`dockerfile-invalid Dockerfile:1 ${name} is not the name of an image`)
+})
+
+test('quotes and nested variables are read as Docker reads them', () => {
+  for (const image of ['"debian:12"', 'debian:"12"', `\${HUB:+\${HUB}/}debian:12`, `\${HUB:-\${NONE-debian}}:12`])
+    expect(references(`ARG HUB\nFROM ${image}`)).toEqual(['docker.io/library/debian:12'])
+  expect(references(`ARG HUB=hub.test\nFROM \${HUB:+\${HUB}/}debian:12`)).toEqual(['hub.test/debian:12'])
+})
+
+test('only the stages that the target needs count', () => {
+  const text = 'FROM alpine AS lint\nFROM node AS node\nFROM debian\nRUN --mount=type=cache --mount=from=node true'
+  const of = (target?: string) =>
+    baseImages(readDockerfile(text, ''), '', 'linux/amd64', {}, target).map(({ written }) => written)
+  expect([of(), of('Lint')]).toEqual([['node', 'debian'], ['alpine']])
+  expect(() => of('final')).toThrow('has no stage final')
 })

@@ -1,3 +1,4 @@
+import { DockerfileParser, Keyword, ModifiableInstruction } from 'dockerfile-ast'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 
 /** One instruction of a Dockerfile, without comments and with its continuation lines joined. */
@@ -30,51 +31,17 @@ export interface BaseImage {
   readonly line: number
 }
 
-const names =
-  'ADD ARG CMD COPY ENTRYPOINT ENV EXPOSE FROM HEALTHCHECK LABEL MAINTAINER ONBUILD RUN SHELL STOPSIGNAL USER VOLUME WORKDIR'.split(
-    ' ',
-  )
-
 /** Reads a Dockerfile. `file` is its path, for errors. Throws `dockerfile-invalid`. */
 export function readDockerfile(text: string, file: string): readonly Instruction[] {
   const lines = text.replace(/^\ufeff/, '').split(/\r?\n/)
-  const escapes = escapeOf(lines)
-  const continued = new RegExp(`${escapes === '`' ? '`' : '\\\\'}[ \\t]*$`)
-  const isComment = (line: string) => /^\s*#/.test(line)
   const instructions: Instruction[] = []
-  for (let at = 0; at < lines.length; at++) {
-    const line = at + 1
-    let joined = lines[at] ?? ''
-    if (joined.trim() === '' || isComment(joined)) continue
-    while (continued.test(joined)) {
-      joined = joined.replace(continued, '')
-      at += 1
-      // Comments and empty lines between continuation lines are left out.
-      while (at < lines.length && (isComment(lines[at] ?? '') || lines[at]?.trim() === '')) at += 1
-      if (at >= lines.length) break
-      joined += lines[at]
-    }
-    const [, word = '', rest = ''] = /^\s*(\S+)\s*([\s\S]*?)\s*$/.exec(joined) ?? []
-    const name = word.toUpperCase()
-    if (!names.includes(name)) throw invalidDockerfile(file, line, `${word} is not an instruction`)
-    const heredocs: Heredoc[] = []
-    for (const { name: end, quoted, indented } of heredocsIn(name, rest)) {
-      const from = at + 1
-      const plain = (line: string | undefined) => (indented ? (line ?? '').replace(/^\t+/, '') : (line ?? ''))
-      do at += 1
-      while (at < lines.length && plain(lines[at]) !== end)
-      if (at >= lines.length)
-        throw invalidDockerfile(file, line, `the text after <<${end} has no end: no line is ${end}`)
-      heredocs.push({
-        name: end,
-        quoted,
-        text: lines
-          .slice(from, at)
-          .map(line => `${plain(line)}\n`)
-          .join(''),
-      })
-    }
-    instructions.push({ name, text: rest, line, last: Math.min(at + 1, lines.length), heredocs })
+  let parsed = parseLines(lines)
+  for (let next = parsed[0]; next; next = parsed[instructions.length]) {
+    if (!Object.hasOwn(Keyword, next.name))
+      throw invalidDockerfile(file, next.line, `${next.name} is not an instruction`)
+    const instruction = readHeredocs(next, lines, file)
+    instructions.push(instruction)
+    if (instruction.last > next.last) parsed = parseLines(lines.fill('', next.last, instruction.last))
   }
   const first = instructions.find(({ name }) => name !== 'ARG')
   if (first === undefined) throw invalidDockerfile(file, 1, 'it has no FROM')
@@ -82,60 +49,131 @@ export function readDockerfile(text: string, file: string): readonly Instruction
   return instructions
 }
 
-/** The directive `# escape=` changes the character at the end of continued lines; only at the top of the file. */
-function escapeOf(lines: readonly string[]): string {
-  for (const line of lines) {
-    const [, name, value] = /^\s*#\s*(\w+)\s*=\s*(\S+)\s*$/.exec(line) ?? []
-    if (name === undefined) break
-    if (name.toLowerCase() === 'escape') return value ?? '\\'
+/** Hides `<<` from the parser, whose heredocs are experimental: it starts one at `echo "a <<b"`, and none at `3<<EOF`. */
+const parseLines = (lines: readonly string[]): readonly Instruction[] =>
+  DockerfileParser.parse(lines.join('\n').replaceAll('<<', '\0'))
+    .getInstructions()
+    .map(instruction => ({
+      name: instruction.getKeyword(),
+      text: [...flagsOf(instruction), instruction.getArgumentsContent()].join(' ').replaceAll('\0', '<<').trim(),
+      line: instruction.getRange().start.line + 1,
+      last: instruction.getRange().end.line + 1,
+      heredocs: [],
+    }))
+
+const flagsOf = (instruction: object): readonly string[] =>
+  instruction instanceof ModifiableInstruction ? instruction.getFlags().map(String) : []
+
+/** `$((1 << x))` and `<<<` start no heredoc. */
+const heredocStart = /(?<=^|\s)\d*<<(-?)(["']?)([A-Za-z_][\w.-]*)\2(?=$|[\s;&|)>])/g
+
+/** Extends an instruction by the heredocs that it starts. */
+function readHeredocs(instruction: Instruction, lines: readonly string[], file: string): Instruction {
+  if (!['RUN', 'COPY', 'ADD'].includes(instruction.name)) return instruction
+  const heredocs: Heredoc[] = []
+  let { last } = instruction
+  for (const [, dash, quote, name = ''] of instruction.text.matchAll(heredocStart)) {
+    const rest = lines.slice(last).map(line => (dash ? line.replace(/^\t+/, '') : line))
+    const end = rest.indexOf(name)
+    if (end < 0)
+      throw invalidDockerfile(file, instruction.line, `the text after <<${name} has no end: no line is ${name}`)
+    heredocs.push({ name, quoted: quote !== '', text: [...rest.slice(0, end), ''].join('\n') })
+    last += end + 1
   }
-  return '\\'
+  return { ...instruction, last, heredocs }
 }
 
-/** Only these instructions can have heredocs. `$((1 << x))` and `<<<` begin none. */
-function heredocsIn(name: string, text: string) {
-  if (!['RUN', 'COPY', 'ADD'].includes(name)) return []
-  return [...text.matchAll(/(?<=^|\s)\d*<<(-?)(["']?)([A-Za-z_][\w.]*)\2(?=$|[\s;&|)>])/g)].map(
-    ([, dash, quote, name = '']) => ({ name, quoted: quote !== '', indented: dash === '-' }),
-  )
+/** A `FROM` with the instructions up to the next one. */
+export interface Stage {
+  /** In lower case. */
+  readonly name: string | undefined
+  readonly instructions: Instruction[]
+  /** Images that it takes from a registry: by `FROM`, `COPY --from` and `RUN --mount=from=`. */
+  readonly images: BaseImage[]
 }
 
-/**
- * All images that the instructions take from a registry, in order: of `FROM`, `COPY --from` and `RUN --mount=from=`.
- * Stages of the file and `scratch` are none. Throws `dockerfile-invalid`.
- */
-export function baseImages(
+/** The stages that a build of `target` runs, in order; the default target is the last. Throws `dockerfile-invalid`. */
+export function neededStages(
   instructions: readonly Instruction[],
   file: string,
   platform: string,
   args: Readonly<Record<string, string>> = {},
-): readonly BaseImage[] {
+  target?: string,
+): readonly Stage[] {
   const variables = new Map(platformVariables(platform))
-  const stages = new Set<string>()
-  const found: BaseImage[] = []
-  const add = (written: string, line: number) => {
-    if (written !== 'scratch') found.push({ reference: completeName(written, file, line), written, line })
-  }
-  for (const { name, text, line } of instructions) {
+  const stages: Stage[] = []
+  for (const instruction of instructions) {
     // Only variables that are declared before the first FROM apply in a FROM.
-    if (name === 'ARG' && stages.size === 0) declare(variables, text, args)
-    if (name === 'FROM') {
-      const [image, as, stage, ...more] = text.split(/\s+/).filter(word => !word.startsWith('--'))
-      const isNamed = as?.toUpperCase() === 'AS' && stage !== undefined
-      if (image === undefined || image === '') throw invalidDockerfile(file, line, 'FROM names no image')
-      if (more.length > 0 || (as !== undefined && !isNamed))
-        throw invalidDockerfile(file, line, `FROM takes an image and perhaps \`AS stage\`, not "${text}"`)
-      const written = replaced(image, variables)
-      if (written === '')
-        throw invalidDockerfile(file, line, `${image} is empty: its ARG has no value before the first FROM`)
-      if (!stages.has(written.toLowerCase())) add(written, line)
-      stages.add(isNamed ? stage.toLowerCase() : `\0${line}`)
-    }
-    const from = /^(?:--\S+\s+)*--from=(\S+)/.exec(text)?.[1] ?? /--mount=\S*\bfrom=([^,\s]+)/.exec(text)?.[1]
-    if (from === undefined || !['COPY', 'RUN'].includes(name)) continue
-    if (!/^\d+$/.test(from) && !stages.has(from.toLowerCase())) add(replaced(from, variables), line)
+    if (instruction.name === 'ARG' && stages.length === 0) declare(variables, instruction.text, args)
+    if (instruction.name === 'FROM')
+      stages.push({ name: readFrom(instruction, file).stage, instructions: [], images: [] })
+    stages.at(-1)?.instructions.push(instruction)
   }
-  return found
+  const needed = new Set([targetStage(stages, target, file)])
+  for (const stage of needed)
+    for (const instruction of stage.instructions)
+      for (const word of inputsOf(instruction, file)) {
+        const { name, line } = instruction
+        const written = expand(word, variables)
+        if (written === '')
+          throw invalidDockerfile(file, line, `${word} is empty: its ARG has no value before the first FROM`)
+        const visible = name === 'FROM' ? stages.slice(0, stages.indexOf(stage)) : stages
+        const input = visible.findLast((other, index) => [other.name, `${index}`].includes(written.toLowerCase()))
+        if (input) needed.add(input)
+        else if (written !== 'scratch') stage.images.push(baseImage(written, file, line))
+      }
+  return stages.filter(stage => needed.has(stage))
+}
+
+/** All images that a build takes from a registry, in order. Throws `dockerfile-invalid`. */
+export const baseImages = (...build: Parameters<typeof neededStages>): readonly BaseImage[] =>
+  neededStages(...build).flatMap(({ images }) => images)
+
+function targetStage(stages: readonly Stage[], target: string | undefined, file: string): Stage {
+  const stage = stages.findLast(({ name }) => target === undefined || name === target.toLowerCase())
+  if (stage) return stage
+  const names = stages.flatMap(({ name }) => name ?? [])
+  throw usageError({
+    code: 'dockerfile-invalid',
+    message: `The Dockerfile has no stage ${target}`,
+    place: file,
+    next: names.length > 0 ? `Set \`target\` to one of: ${names.join(', ')}.` : 'Remove `target`: no stage has a name.',
+  })
+}
+
+function readFrom({ text, line }: Instruction, file: string): { image: string; stage: string | undefined } {
+  const [image, as, stage, ...more] = splitFlags(text).rest.split(/\s+/)
+  if (!image) throw invalidDockerfile(file, line, 'FROM names no image')
+  if (more.length > 0 || (as !== undefined && (as.toUpperCase() !== 'AS' || stage === undefined)))
+    throw invalidDockerfile(file, line, `FROM takes an image and perhaps \`AS stage\`, not "${text}"`)
+  return { image, stage: stage?.toLowerCase() }
+}
+
+function splitFlags(text: string): { flags: readonly string[]; rest: string } {
+  const [flags = ''] = /^(?:--\S+\s*)*/.exec(text) ?? []
+  return { flags: flags.match(/\S+/g) ?? [], rest: text.slice(flags.length) }
+}
+
+const fromOf = (flag: string): string | undefined => /^--(?:mount=(?:.*,)?)?from=([^,]+)/.exec(flag)?.[1]
+
+/** The images and stages that an instruction reads, as written. */
+function inputsOf(instruction: Instruction, file: string): readonly string[] {
+  if (instruction.name === 'FROM') return [readFrom(instruction, file).image]
+  if (!['COPY', 'RUN'].includes(instruction.name)) return []
+  return splitFlags(instruction.text).flags.flatMap(flag => fromOf(flag) ?? [])
+}
+
+/** Paths and patterns that an instruction reads from the build context; `.` if only the build can tell. */
+export function contextSources({ name, text }: Instruction): readonly string[] {
+  const { flags, rest } = splitFlags(text)
+  const bindsContext = (flag: string) => /^--mount=(?!.*type=(cache|tmpfs|secret|ssh))/.test(flag) && !fromOf(flag)
+  if (name === 'ONBUILD' || (name === 'RUN' && flags.some(bindsContext))) return ['.']
+  if (!['COPY', 'ADD'].includes(name) || flags.some(fromOf)) return []
+  const words = /^\[\s*"/.test(rest) ? [...rest.matchAll(/"([^"]*)"/g)].map(([, word = '']) => word) : rest.split(/\s+/)
+  return words
+    .slice(0, -1)
+    .filter(word => !/^(<<|\w+:\/\/|git@)/.test(word))
+    .map(word => (/[$\\"']/.test(word) ? '.' : word))
 }
 
 const platformVariables = (platform: string): [string, string][] => {
@@ -149,30 +187,41 @@ const platformVariables = (platform: string): [string, string][] => {
 
 /** Sets the variables of an `ARG`: to the given value, or else to their default. */
 function declare(variables: Map<string, string>, text: string, args: Readonly<Record<string, string>>): void {
-  for (const [, name = '', standard] of text.matchAll(/(\w+)(?:=("[^"]*"|'[^']*'|\S*))?/g)) {
-    const value = args[name] ?? standard
-    if (value !== undefined) variables.set(name, replaced(value.replace(/^(["'])(.*)\1$/, '$2'), variables))
+  for (const [, name = '', standard] of text.matchAll(/(\w+)(?:=((?:"[^"]*"|'[^']*'|\S)*))?/g)) {
+    const value = args[name] ?? (standard && expand(standard, variables))
+    if (value !== undefined) variables.set(name, value)
   }
 }
 
-/** Replaces `$NAME`, `${NAME}`, `${NAME:-default}` and `${NAME:+other}`. */
-function replaced(text: string, variables: ReadonlyMap<string, string>): string {
-  return text.replace(/\$(?:(\w+)|\{(\w+)(?::?([-+])([^}]*))?\})/g, (_, plain, braced, sign, word) => {
-    const value = variables.get(plain ?? braced) ?? ''
-    if (sign === '-') return value === '' ? word : value
-    if (sign === '+') return value === '' ? '' : word
-    return value
-  })
+/** Removes quotes and replaces `$NAME`, `${NAME}`, `${NAME:-default}` and `${NAME:+other}`, the innermost first. */
+function expand(word: string, variables: ReadonlyMap<string, string>): string {
+  const expanded = word.replace(
+    /\$(?:(\w+)|\{(\w+)(?:(:?)([-+?])([^${}]*))?\})/g,
+    (_, plain, braced, colon, sign, other) => {
+      const value = variables.get(plain ?? braced)
+      const isSet = value !== undefined && !(colon && value === '')
+      if (sign === '+') return isSet ? other : ''
+      // No image name has a `$`, and one in a value would be expanded again.
+      return sign === '-' && !isSet ? other : (value ?? '').replaceAll('$', '?')
+    },
+  )
+  return expanded === word ? word.replace(/["']/g, '') : expand(expanded, variables)
 }
 
-/** `debian` -> `docker.io/library/debian:latest`, as Docker completes names. */
-function completeName(written: string, file: string, line: number): string {
+function baseImage(written: string, file: string, line: number): BaseImage {
+  const reference = completeName(written)
+  if (reference === undefined) throw invalidDockerfile(file, line, `${written} is not the name of an image`)
+  return { reference, written, line }
+}
+
+/** `debian` -> `docker.io/library/debian:latest`, as Docker completes names; undefined for an invalid one. */
+export function completeName(written: string): string | undefined {
   const [, name = '', version = ''] = /^(.+?)((?::\w[\w.-]*)?(?:@sha256:[0-9a-f]{64})?)$/.exec(written) ?? []
   const [first = '', ...rest] = name.split('/')
   const hasHost = rest.length > 0 && (/[.:]/.test(first) || first === 'localhost')
   const [host, path] = hasHost ? [first, rest] : ['docker.io', [first, ...rest]]
   const isName = path.every(part => /^[a-z0-9]+(?:[._-]+[a-z0-9]+)*$/.test(part)) && /^[\w.-]+(?::\d+)?$/.test(host)
-  if (!isName) throw invalidDockerfile(file, line, `${written} is not the name of an image`)
+  if (!isName) return undefined
   const owner = host === 'docker.io' && path.length === 1 ? ['library'] : []
   return [host, ...owner, ...path].join('/') + (version || ':latest')
 }

@@ -128,7 +128,7 @@ test('refuses a password file that others can read', async () => {
 })
 
 test('uses the image name that nodes will pull', () => {
-  const source = { name: 'probe', folder, platform: 'linux/amd64', tag: 'x' }
+  const source = { name: 'probe', folder, platform: 'linux/amd64', tag: 'x', dockerfile: '', files: [], bases: [] }
   const place = imagePlace(named({ registry: 'docker.io' }))
   expect(imageReference(source, place)).toBe('docker.io/somebody/probe:x')
   expect(image(source, place).id).toBe('docker.io/somebody/probe')
@@ -147,7 +147,7 @@ test.each([
 ])('accepts login names of %s, independent of the image names', (_, over, id, repository) => {
   const place = imagePlace(named({ registry: 'r.example.org', ...over }))
   expect([
-    image({ name: 'probe', folder, platform: 'linux/amd64', tag: 'x' }, place).id,
+    image({ name: 'probe', folder, platform: 'linux/amd64', tag: 'x', dockerfile: '', files: [], bases: [] }, place).id,
     place.repositoryOf('probe'),
   ]).toEqual([id, repository])
 })

@@ -6,6 +6,8 @@ import type { Run } from '../../engine/play/run.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { didYouMean } from '../../engine/suggest.ts'
+import type { ImageBuild } from '../../kube/images/context.ts'
+import type { ReadObject } from '../../kube/manifest/read/reading.ts'
 
 type Vars = Readonly<Record<string, Var>>
 
@@ -15,6 +17,12 @@ export interface Use {
   readonly images?: readonly string[]
   /** Folders in manifests/, applied in this order. */
   readonly manifests?: readonly string[]
+  /** Of an app: its images, by the names that its objects have for them. */
+  readonly builds?: Readonly<Record<string, ImageBuild>>
+  /** Of an app: its objects, which are not templates. */
+  readonly documents?: readonly ReadObject[]
+  /** Of an app: the namespace of objects that name none. */
+  readonly namespace?: string
   /** Data for templates of manifests, as `it.NAME.…`; dashed names are in camel case: `it.fileManager`. */
   readonly data?: TemplateData
   /** Created once, kept in the lab's state folder, and available to templates as `it.NAME.credentials.…`. */
@@ -111,7 +119,7 @@ const systemFields: Record<keyof System, true> = {
 }
 const useFields: Record<keyof Use, true> = {
   ...{ images: true, manifests: true, data: true, credentials: true, storage: true, opens: true, needs: true },
-  ...{ disturbs: true, shows: true, next: true },
+  ...{ disturbs: true, shows: true, next: true, builds: true, documents: true, namespace: true },
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 
@@ -131,6 +139,12 @@ function refuseSlips(name: string, where: string, given: object, fields: object)
 
 /** Name of the fact with the systems that a lab may have. */
 export const systemsFact = 'systems'
+
+/** Name of the fact with the value of `up --app`. */
+export const selectedAppFact = 'selected app'
+
+/** The only system whose images and objects this run builds, applies and prunes; undefined without `up --app`. */
+export const selectedApp = (view: RoleView): string | undefined => view.lab.fact<string>(selectedAppFact).value
 
 export interface UsedSystem {
   readonly system: AnySystem

@@ -1,0 +1,130 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import { buildContext, type ImageContext, imageContext, isFolder, repositoryName } from '../../kube/images/context.ts'
+import { type AnySystem, ownFolder, type UsedSystem } from './system.ts'
+
+export interface SystemImage {
+  readonly system: string
+  /** What the system's templates or objects call it. */
+  readonly key: string
+  readonly context: ImageContext
+}
+
+/**
+ * The images of these systems and apps, or of the one called `only`. An image that several of them use is listed for
+ * each. Different images have different names: where two want the same, the system's name is put in front.
+ */
+export function systemImages(systems: readonly UsedSystem[], platform: string, only?: string): readonly SystemImage[] {
+  // The images of this project keep their names.
+  const shipped = ['probe', ...systems.flatMap(({ system, use }) => (system.folder ? [] : (use.images ?? [])))]
+  const sources = new Map<string, unknown>(shipped.map(path => [repositoryName(path), undefined]))
+  const reserve = (system: string, name: string, source: unknown): string => {
+    if (sources.has(name) && sources.get(name) !== source) return reserve(system, `${system}-${name}`, source)
+    sources.set(name, source)
+    return name
+  }
+  const ofFolders = systems.flatMap(({ system, use }) =>
+    (use.images ?? []).map(key => {
+      const folder = ownFolder(system, 'images', key)
+      const name = reserve(system.name, repositoryName(key), folder)
+      return { system, key, name, read: () => imageContext(key, platform, folder) }
+    }),
+  )
+  const ofBuilds = systems.flatMap(({ system, use }) =>
+    Object.entries(use.builds ?? {}).map(([key, build]) => {
+      const name = reserve(system.name, build.name, JSON.stringify(build))
+      return { system, key, name, read: () => buildContext(build, platform) }
+    }),
+  )
+  return [...ofFolders, ...ofBuilds]
+    .filter(({ system }) => only === undefined || system.name === only)
+    .map(({ system, key, name, read }) => ({
+      system: system.name,
+      key,
+      context: { ...readOnce(system, `${platform} ${key}`, read), name },
+    }))
+}
+
+const contexts = new WeakMap<AnySystem, Map<string, ImageContext>>()
+
+/** Each run loads its systems anew. Within a run, the build and the manifests must agree on a tag while files change. */
+function readOnce(system: AnySystem, key: string, read: () => ImageContext): ImageContext {
+  const known = contexts.get(system) ?? new Map<string, ImageContext>()
+  const context = known.get(key) ?? read()
+  contexts.set(system, known.set(key, context))
+  return context
+}
+
+/** How the manifests of one system get the references of built images. */
+export function imagesOfSystem(
+  systems: readonly UsedSystem[],
+  name: string | undefined,
+  platform: string,
+  referenceOf: (context: ImageContext) => string,
+) {
+  const own = systems.find(({ system }) => system.name === name)
+  const references = new Map<string, string>()
+  /** `it.image(key)` in templates: the system's own image, else another system's, else one of this project. */
+  function image(key: string): string {
+    const known = references.get(key)
+    if (known !== undefined) return known
+    const owner = own?.use.builds?.[key] ? own : [own, ...systems].find(used => used?.use.images?.includes(key))
+    const found = owner && systemImages(systems, platform, owner.system.name).find(image => image.key === key)
+    const reference = referenceOf(found?.context ?? imageContext(key, platform))
+    references.set(key, reference)
+    return reference
+  }
+  const keys = own ? [...Object.keys(own.use.builds ?? {}), ...plainlyNamed(own)] : []
+  /** Returns the object with built images in place of the names that it has for them. */
+  function replace(object: AnyObject): AnyObject {
+    if (!containersIn(object).some(container => keyFor(container.image, keys))) return object
+    const copy = structuredClone(object)
+    for (const container of containersIn(copy)) {
+      const key = keyFor(container.image, keys)
+      if (key === undefined) continue
+      container.image = image(key)
+      if (container.imagePullPolicy === 'Never') container.imagePullPolicy = 'IfNotPresent'
+    }
+    return copy
+  }
+  return { image, replace }
+}
+
+/** The images of a user's system, unless it uses `it.image`: then a plain `redis:7` means the public image. */
+function plainlyNamed({ system, use: { images = [], manifests = [] } }: UsedSystem): readonly string[] {
+  if (!system.folder || images.length === 0) return []
+  const usesTemplates = manifests
+    .flatMap(name => ownFolder(system, 'manifests', name) ?? [])
+    .filter(isFolder)
+    .flatMap(folder => readdirSync(folder, { recursive: true, withFileTypes: true }))
+    .filter(entry => /\.(ya?ml|json)$/.test(entry.name) && !entry.isDirectory())
+    .some(entry => readFileSync(join(entry.parentPath, entry.name), 'utf8').includes('it.image'))
+  return usesTemplates ? [] : images
+}
+
+export interface Container {
+  readonly name?: string
+  image: string
+  imagePullPolicy?: string
+}
+
+/** Containers at any depth, as kustomize finds them, so that those in custom resources count. */
+export function containersIn(value: unknown): readonly Container[] {
+  if (value === null || typeof value !== 'object') return []
+  return Object.entries(value).flatMap(([field, inner]) =>
+    (field === 'containers' || field === 'initContainers') && Array.isArray(inner)
+      ? inner.filter(container => typeof container?.image === 'string')
+      : containersIn(inner),
+  )
+}
+
+const withoutHub = (image: string): string => image.replace(/^(index\.)?docker\.io\//, '').replace(/^library\//, '')
+
+/** `docker.io/ana/web:1.0` -> `ana/web`. Placeholders such as `${REGISTRY}/web:<tag>` are allowed. */
+export const repositoryOf = (image: string): string => withoutHub(image).replace(/[:@][^/]*$/, '')
+
+/** The key that stands for an image: one with its tag, or else one without any. */
+export const keyFor = (image: string, keys: readonly string[]): string | undefined =>
+  keys.find(key => [withoutHub(image), `${withoutHub(image)}:latest`].includes(withoutHub(key))) ??
+  keys.find(key => withoutHub(key) === repositoryOf(image))
