@@ -1,4 +1,4 @@
-import type { Duplex } from 'node:stream'
+import { Duplex } from 'node:stream'
 import type { Client, ClientChannel } from 'ssh2'
 import { unreachable } from './failures.ts'
 import type { Running } from './running-command.ts'
@@ -109,7 +109,7 @@ export class SshLink {
   forward(address: string, port: number): Promise<Duplex> {
     return this.untilLost((resolve, reject) =>
       this.#client.forwardOut('127.0.0.1', 0, address, port, (error, stream) =>
-        error ? reject(error) : resolve(stream),
+        error ? reject(error) : resolve(asSocket(stream)),
       ),
     )
   }
@@ -126,4 +126,25 @@ export class SshLink {
     clearTimeout(timer)
     this.#socket.destroy()
   }
+}
+
+/** A destroyed channel of ssh2 emits nothing until the host agrees, so timeouts of HTTP and TLS would never fire. */
+function asSocket(channel: ClientChannel): Duplex {
+  const socket = new Duplex({
+    allowHalfOpen: false,
+    read: () => void channel.resume(),
+    write: (chunk, _, written) => (channel.writable ? void channel.write(chunk, written) : written()),
+    final(done) {
+      channel.end()
+      done()
+    },
+    destroy(error, done) {
+      channel.resume().destroy()
+      done(error)
+    },
+  })
+  channel.on('data', (chunk: Buffer) => socket.destroyed || socket.push(chunk) || channel.pause())
+  channel.on('end', () => socket.push(null)).on('error', (error: Error) => socket.destroy(error))
+  channel.on('close', () => (socket.readableEnded ? socket.destroy() : socket.once('end', () => socket.destroy())))
+  return socket
 }

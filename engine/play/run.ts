@@ -16,6 +16,7 @@ import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
 import type { Holder } from './lab-lock.ts'
 import { Lease } from './lease.ts'
 import { PlaybookError } from './playbook-error.ts'
+import { loopback, Ports } from './ports.ts'
 import { givenVars, type RoleView, resolveVars } from './role.ts'
 import { byUp, type OnAnswers, type RunCore, type RunOptions, type RunParts, type UnderWay } from './run-parts.ts'
 
@@ -49,6 +50,7 @@ export class Run implements RunCore {
   readonly unlessDone: (() => Words | undefined)[] = []
   /** Names of the APIs that were used. */
   readonly apis = new Set<string>()
+  readonly ports: Ports = new Ports(this)
   found: ReadonlyMap<string, Found> = new Map()
 
   readonly #connect: RunParts['connect']
@@ -269,6 +271,7 @@ export class Run implements RunCore {
   }
 
   async close(): Promise<void> {
+    this.ports.close()
     const hosts = await Promise.allSettled([...this.#hosts.values()])
     const apis = await Promise.allSettled([...this.#apis.values()])
     await Promise.allSettled([
@@ -296,7 +299,7 @@ function notRunning(host: string, found: Found, next: string): AndamioError {
 const sentence = (words: string): string => `${words.slice(0, 1).toUpperCase()}${words.slice(1)}`
 
 /** The parts of a run that targets with their own sessions use. */
-function reachOf(run: RunCore): Reach {
+function reachOf(run: Run): Reach {
   return {
     lab: run.lab.name,
     stateFolder: run.stateFolder,
@@ -311,12 +314,10 @@ function reachOf(run: RunCore): Reach {
       return found?.is === 'running' ? found.published?.get(port) : undefined
     },
     readOn: (host, script) => readOn(run, host, script),
-    tunnelTo: host => {
-      const found = run.found.get(host)
-      if (found?.is !== 'running' || (found.endpoint.jump.length === 0 && !found.published)) return undefined
-      return async (port, at = 'itself') =>
-        (await run.session(host)).connection.forward(at === 'itself' ? '127.0.0.1' : found.address, port)
-    },
+    tunnelTo: host =>
+      run.found.get(host)?.is === 'running'
+        ? (port, at = 'itself') => run.ports.connect(host, port, at === 'itself' ? loopback : undefined)
+        : undefined,
     mayWrite: async () => {
       await run.lease?.permit()
     },

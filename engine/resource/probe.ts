@@ -112,9 +112,8 @@ export interface Reach {
   /** Runs a read-only script on a host and returns its output; absent while the host does not exist. */
   readOn(host: string, script: string): Promise<Answer<string>>
   /**
-   * For a host that is reached only through others: opens a stream to one of its ports through its connection. `among`
-   * reaches a program that listens only on the address that the lab's hosts use. Undefined if the host is reached at
-   * its address.
+   * Opens streams to the ports of a running host: directly if possible, else through SSH. `among` reaches a program
+   * that listens only on the address that the lab's hosts use.
    */
   tunnelTo(host: string): ((port: number, at?: 'itself' | 'among') => Promise<Duplex>) | undefined
   /** Number under which a port of the host is published at `addressOf`, if that is how it is reached. */

@@ -11,6 +11,8 @@ import { ClusterWriter } from './writer.ts'
 /** Group whose first host runs the control plane. */
 export const controlPlaneGroup = 'control-plane'
 
+export const apiPort = 6443
+
 /**
  * Name in the API server's certificate of every kubeadm cluster. Verifying it against the cluster's own CA works at any
  * address: behind a jump host, a forwarded port, or a public address that has changed.
@@ -69,14 +71,12 @@ export async function adminConf(lab: Reach): Promise<Answer<ReachedAdminConf>> {
   }
 }
 
-/**
- * Behind a jump host, the API is reached through the control plane's SSH connection; its certificate is still verified.
- */
+/** The API's certificate is verified on both routes, directly and through SSH. */
 function wireTo(lab: Reach, { conf, address, port }: ReachedAdminConf): Wire {
   const { ca, cert, key } = conf
   const [host = ''] = lab.hostsOf(controlPlaneGroup)
-  const tunnel = port === conf.port ? lab.tunnelTo(host) : undefined
-  return new Wire({ host: address, port, serverName, ca, cert, key }, tunnel && (() => tunnel(port)))
+  const tunnel = lab.tunnelTo(host)
+  return new Wire({ host: address, port, serverName, ca, cert, key }, tunnel && (() => tunnel(conf.port)))
 }
 
 /** Address at which nodes reach the API: the first control plane. Never known in a lab that has none. */

@@ -132,11 +132,10 @@ test("reports a write's wait under the name of its host", async () => {
   await close()
 })
 
-test('without a jump host there is no tunnel', async () => {
-  expect(run.reach().tunnelTo('cp')).toBeDefined()
+test('without a jump host the API is reached directly', async () => {
   run = runBehind([])
   await run.find()
-  expect(run.reach().tunnelTo('cp')).toBeUndefined()
+  expect(await run.ports.isDirect('cp', (server.address() as AddressInfo).port)).toBe(true)
 })
 
 test('refuses a server of another authority behind the tunnel, and sends it no request', async () => {

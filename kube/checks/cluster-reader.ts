@@ -21,14 +21,16 @@ export async function writerOf(run: Run): Promise<ClusterWriter> {
   return session.state.writerFor(cluster.name)
 }
 
-/** Addresses at which the operator reaches each node, by name; the check fails if one is missing. */
+/** The nodes' addresses for `run.ports`, by name; the check fails if one is missing. */
 export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
-  const reach = run.reach()
-  const addresses = reach.hostsOf('cluster').map((host): [string, string] => {
-    const address = reach.addressOf(host)
-    expect(address !== undefined, `${host} is not running`)
-    return [host, address]
-  })
+  const addresses = run
+    .reach()
+    .hostsOf('cluster')
+    .map((host): [string, string] => {
+      const address = run.ports.addressOf(host)
+      expect(address !== undefined, `${host} is not running`)
+      return [host, address]
+    })
   return new Map(addresses)
 }
 

@@ -2,6 +2,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
 import type { Run } from '../../engine/play/run.ts'
+import { directPorts } from '../../engine/play/testing/ports.ts'
 import { until } from './cluster-reader.ts'
 import { ask, untilAllAnswer } from './http.ts'
 
@@ -20,7 +21,7 @@ async function startServer(...statuses: readonly number[]): Promise<string> {
 
 function runWith(waits: unknown[]): Run {
   const waiting = (...words: unknown[]) => waits.push(words)
-  return { signal: new AbortController().signal, reach: () => ({ waiting }) } as unknown as Run
+  return { signal: new AbortController().signal, ports: directPorts(), reach: () => ({ waiting }) } as unknown as Run
 }
 
 it('waits for a node that forwards the port late, and names it', async () => {
@@ -41,7 +42,7 @@ it('a wait continues after a request without an answer', async () => {
   const [run, url] = [runWith(waits), await startServer(200)]
   server.once('connection', socket => socket.destroy())
   await until(run, 'the page', 60, async () => {
-    const answer = await ask('GET', url, { limitMs: 30_000, signal: run.signal })
+    const answer = await ask('GET', url, { limitMs: 30_000, run })
     answer.destroy()
     return undefined
   })

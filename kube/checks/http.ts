@@ -1,9 +1,11 @@
 import { once } from 'node:events'
-import { type IncomingMessage, type OutgoingHttpHeaders, type RequestOptions, request } from 'node:http'
+import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { request as requestByTls } from 'node:https'
 import { isIP } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { connect as connectTls } from 'node:tls'
+import { unlessAborted } from '../../engine/connection/failures.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { NoAnswer, until } from './cluster-reader.ts'
 
@@ -21,8 +23,7 @@ interface Question extends Way {
   readonly body?: Iterable<Buffer>
   /** Limit for the whole exchange, including the answer's body. */
   readonly limitMs: number
-  /** Aborted if the run is interrupted. */
-  readonly signal: AbortSignal
+  readonly run: Pick<Run, 'ports' | 'signal'>
 }
 
 /**
@@ -32,29 +33,31 @@ interface Question extends Way {
 export async function ask(
   method: 'GET' | 'POST' | 'PUT',
   url: string,
-  { headers = {}, body, limitMs, signal, ca, address }: Question,
+  { headers = {}, body, limitMs, run, ca, address }: Question,
 ): Promise<IncomingMessage> {
-  const limit = AbortSignal.any([AbortSignal.timeout(limitMs), signal])
-  const send = url.startsWith('https:') ? requestByTls : request
-  const question = send(url, { method, headers, agent: false, signal: limit, ...(ca && { ca }), ...at(address) })
-  const answer = once(question, 'response') as Promise<[IncomingMessage]>
-  // Later errors are reported by the answer, or by its reader.
-  question.on('error', () => undefined)
-  if (body) pipeline(Readable.from(body), question).catch(() => undefined)
-  else question.end()
+  const limit = AbortSignal.any([AbortSignal.timeout(limitMs), run.signal])
+  const { protocol, hostname, port } = new URL(url)
+  const host = hostname.replace(/^\[|\]$/g, '')
+  const secure = protocol === 'https:'
+  const defaultPort = secure ? 443 : 80
   try {
+    const connecting = run.ports.connect(address ?? host, Number(port || defaultPort))
+    const socket = await unlessAborted(limit, connecting, late => late.destroy())
+    const createConnection = () =>
+      secure ? connectTls({ socket, host, ca, servername: isIP(host) ? undefined : host }) : socket
+    const send = secure ? requestByTls : request
+    const question = send(url, { method, headers, defaultPort, createConnection, signal: limit })
+    const answer = once(question, 'response') as Promise<[IncomingMessage]>
+    // Later errors are reported by the answer, or by its reader.
+    question.on('error', () => undefined)
+    if (body) pipeline(Readable.from(body), question).catch(() => undefined)
+    else question.end()
     const [message] = await answer
     return message
   } catch (error) {
     throw new NoAnswer(`${method} ${url}: ${reason(error, limit)}`)
   }
 }
-
-/** Options of a request to this address, whatever the name in its URL. */
-const at = (address: string | undefined): Pick<RequestOptions, 'family' | 'lookup'> =>
-  address === undefined
-    ? {}
-    : { family: isIP(address), lookup: (_name, _options, found) => found(null, address, isIP(address)) }
 
 /** The beginning of an answer's text. */
 export async function wordsOf(answer: IncomingMessage): Promise<string> {
@@ -76,15 +79,15 @@ export const settleSeconds = 60
 /** The check fails with the last error if a node has not answered successfully by then. */
 export async function untilAllAnswer(run: Run, urls: readonly string[], limitSeconds: number): Promise<void> {
   await until(run, 'the NodePort on every node', limitSeconds, async () => {
-    const silent = await Promise.all(urls.map(url => trouble(url, run.signal)))
+    const silent = await Promise.all(urls.map(url => trouble(url, run)))
     return silent.filter(words => words !== undefined).join(', ') || undefined
   })
 }
 
 /** Describes why a request failed; undefined if it succeeded. */
-async function trouble(url: string, signal: AbortSignal): Promise<string | undefined> {
+async function trouble(url: string, run: Run): Promise<string | undefined> {
   try {
-    const answer = await ask('GET', url, { limitMs: 20_000, signal })
+    const answer = await ask('GET', url, { limitMs: 20_000, run })
     const words = await wordsOf(answer)
     return answer.statusCode === 200 ? undefined : `GET ${url}: ${answer.statusCode} ${words}`
   } catch (error) {

@@ -8,9 +8,10 @@ import { setTimeout } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { directPorts } from '../../engine/play/testing/ports.ts'
 import { describeLoad, noneLost, underLoad } from './load.ts'
 
-const run = { signal: new AbortController().signal } as Run
+const run = { signal: new AbortController().signal, ports: directPorts() } as Run
 let server: Server
 afterEach(() => new Promise(resolve => server.close(resolve)))
 

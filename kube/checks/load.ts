@@ -100,10 +100,10 @@ export function noneLost(writes: Writes, kept: readonly string[]): string {
 }
 
 /** Sends one request, and returns the kind of its failure. */
-async function failureOf({ signal }: Run, request: Request): Promise<string | undefined> {
+async function failureOf(run: Run, request: Request): Promise<string | undefined> {
   const { method = 'GET', url, body, limitMs = 10_000, answered, ...others } = request
   try {
-    const answer = await ask(method, url, { ...others, ...(body && { body: [Buffer.from(body)] }), limitMs, signal })
+    const answer = await ask(method, url, { ...others, ...(body && { body: [Buffer.from(body)] }), limitMs, run })
     const text = await wordsOf(answer)
     if ((answer.statusCode ?? 0) >= 300) return `status ${answer.statusCode}`
     answered?.(text)

@@ -14,7 +14,7 @@ export async function siteOf(
   name: string,
   worker = run.lab.groups.get('workers')?.[0] ?? '',
 ): Promise<Required<Way> & { readonly url: string }> {
-  const [address, authority] = [run.reach().addressOf(worker), await existingAuthority(run.stateFolder)]
+  const [address, authority] = [run.ports.addressOf(worker), await existingAuthority(run.stateFolder)]
   expect(address !== undefined, `${worker} is not running`)
   expect(authority !== undefined, 'the lab has no certificate authority')
   return { url: `https://${name}.${domainOf(run.view(sharedTarget))}/`, address, ca: authority.certificate }

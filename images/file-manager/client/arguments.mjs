@@ -3,7 +3,7 @@ import { Command, CommanderError } from 'commander'
 // @ts-check
 // Plain JavaScript, because it runs before TypeScript is loaded, which on Node 20 takes longer than all else that `--help` does.
 /**
- * @typedef {{ lab?: string, config?: string, plainText?: boolean, force?: boolean, json?: boolean }} Flags
+ * @typedef {{ lab?: string, config?: string, server?: string, plainText?: boolean, force?: boolean, json?: boolean }} Flags
  * @typedef {{ node: string, words: string[], flags: Flags }} Call
  */
 
@@ -59,6 +59,7 @@ export function readArguments(argv) {
     .argument('[COMMAND...]', 'a command and what it takes; without one, a session')
     .option('--lab <NAME>', 'the lab whose credentials to use, where the address does not tell')
     .option('--config <FILE>', 'the credentials to use, wherever they are')
+    .option('--server <HOST:PORT>', 'where the servers are, if their port is forwarded under another number')
     .option('--plain-text', 'without TLS, for a lab that was built so')
     .option('-f, --force', 'let downloads replace files that are here')
     .option('--json', 'one event a line on stdout; what people are to know on stderr')

@@ -11,6 +11,8 @@ import type { Word } from './words.ts'
 interface LinkOptions {
   /** Address of the broker: any node of the lab. */
   readonly node: Address
+  /** Replaces the address that the broker gives for the servers. */
+  readonly server?: Address | undefined
   readonly access: Access
   /** 32 hex digits: see `Identity`. */
   readonly client: string
@@ -56,7 +58,7 @@ export class Link {
 
   async #open(): Promise<Session> {
     const server = await this.#locate()
-    const session = await this.#reach(server)
+    const session = await this.#reach(this.#options.server ?? server)
     this.#server = server
     this.#current = session
     this.#keep(session)

@@ -4,8 +4,8 @@ import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline/promises'
-import { parseAddress } from '../protocol/dial.ts'
-import { brokerPort } from '../protocol/limits.ts'
+import { type Address, parseAddress } from '../protocol/dial.ts'
+import { brokerPort, serverPort } from '../protocol/limits.ts'
 import { findAccess } from './access.ts'
 import type { Context } from './commands/command.ts'
 import { commandOf, perform } from './commands/index.ts'
@@ -24,6 +24,7 @@ export interface Call {
   readonly flags: {
     readonly lab?: string
     readonly config?: string
+    readonly server?: string
     readonly plainText?: boolean
     readonly force?: boolean
     readonly json?: boolean
@@ -73,13 +74,12 @@ async function connected(
   prompt: Prompt | undefined,
 ): Promise<number> {
   if (words[0] !== undefined) commandOf(words[0])
-  const address = parseAddress(node, brokerPort)
-  if (address === undefined)
-    throw usageProblem(`${node} is no address`, 'Give the address of a node: clienteFileManager 10.55.0.11')
+  const address = readAddress(node, brokerPort)
+  const server = flags.server === undefined ? undefined : readAddress(flags.server, serverPort)
   const warn = (line: string): unknown => stderr.write(`note: ${line}\n`)
   const access = findAccess(address.host, flags, env, warn)
   const { client, nonce } = openIdentity(env)
-  const link = new Link({ node: address, access, client, report })
+  const link = new Link({ node: address, server, access, client, report })
   const context: Context = {
     link,
     report,
@@ -182,4 +182,10 @@ function make(folder: string, file: string): string {
   } catch {
     return read(file) ?? nonce
   }
+}
+
+function readAddress(text: string, defaultPort: number): Address {
+  const address = parseAddress(text, defaultPort)
+  if (address) return address
+  throw usageProblem(`${text} is no address`, 'Give the address of a node: clienteFileManager 10.55.0.11')
 }

@@ -1,3 +1,4 @@
+import { loopback } from '../../../engine/play/ports.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import { defineSystem } from '../system.ts'
 import { credentials, localFolder, noVariant, sharedFolder, type Variant, variantOf } from './variants.ts'
@@ -24,7 +25,10 @@ export default defineSystem({
             'This deletes servers of the file manager, stops a worker, and restarts all workers: pods on them end.',
           shows: 'The demo deletes one of the file manager’s servers.',
         }),
-        next: node => `npx clienteFileManager ${node}, or any other node, for the file manager`,
+        next: node =>
+          node === loopback
+            ? `npx clienteFileManager --lab ${view.lab.name} ${node} for the file manager`
+            : `npx clienteFileManager ${node}, or any other node, for the file manager`,
       }
     )
   },

@@ -209,7 +209,7 @@ async function backupRestored(run: Run): Promise<string> {
 async function withEntry(run: Run, look: (entry: Entry) => Promise<string>): Promise<string> {
   const text = `verify ${new Date().toISOString()}`
   const { url, ...way } = await siteOf(run, 'fullstack')
-  const options = { ...way, limitMs: 30_000, signal: run.signal }
+  const options = { ...way, limitMs: 30_000, run }
   const answer = await ask('POST', `${url}api/entries`, { ...options, body: [Buffer.from(JSON.stringify({ text }))] })
   const words = await wordsOf(answer)
   expect(answer.statusCode === 201, `POST ${url}api/entries: ${answer.statusCode} ${words}`)
@@ -225,7 +225,7 @@ async function withEntry(run: Run, look: (entry: Entry) => Promise<string>): Pro
 async function read(run: Run, words: string) {
   const { url, ...way } = await siteOf(run, 'fullstack')
   const query = new URLSearchParams({ q: words })
-  const answer = await ask('GET', `${url}api/entries?${query}`, { ...way, limitMs: 30_000, signal: run.signal })
+  const answer = await ask('GET', `${url}api/entries?${query}`, { ...way, limitMs: 30_000, run })
   let text = ''
   for await (const chunk of answer) text += chunk
   expect(answer.statusCode === 200, `GET ${url}api/entries?${query}: ${answer.statusCode} ${text.slice(0, 200)}`)

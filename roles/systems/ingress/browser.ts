@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { configFolder, configsFolder } from '../../../engine/play/folders.ts'
+import { loopback, unprivileged } from '../../../engine/play/ports.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../../engine/resources/host-names.ts'
 import { operatorFile, operatorFileAbsent } from '../../../engine/resources/operator-file.ts'
@@ -55,13 +56,19 @@ function namesOf(view: RoleView): readonly string[] {
 }
 
 /** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
-export function wayIn(view: RoleView): string {
+export function wayIn(view: RoleView, node?: string): string {
   const names = namesOf(view)
   const [address = 'ADDRESS'] = view.lab.fact<readonly string[]>(wayInFact).value ?? []
-  const missing = namesWithoutHost(names)
-  const pages = names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}`).join(', ')
+  const forwarded = node === loopback
+  const port = forwarded ? `:${unprivileged(443)}` : ''
+  // Lines that `up` wrote have the hosts' own addresses.
+  const missing = forwarded && address !== loopback ? names : namesWithoutHost(names)
+  const pages =
+    names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}${port}`).join(', ')
   return [
     `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/systems/platform.md)`,
-    ...(missing.length === 0 ? [] : [`add this line to ${hostsFile}: ${address} ${missing.join(' ')}`]),
+    ...(missing.length === 0
+      ? []
+      : [`add this line to ${hostsFile}: ${forwarded ? loopback : address} ${missing.join(' ')}`]),
   ].join('\n')
 }

@@ -10,7 +10,7 @@ export const checks = (): readonly Check[] => [
       const workers = run.lab.groups.get('workers') ?? []
       const seen = workers.map(async worker => {
         const { url, ...way } = await siteOf(run, 'verify', worker)
-        const options = { ...way, limitMs: 20_000, signal: run.signal }
+        const options = { ...way, limitMs: 20_000, run }
         // No Ingress has this name: the answer is 404, by a connection that had to be valid first.
         const secure = await ask('GET', url, options)
         secure.destroy()

@@ -1,9 +1,9 @@
-import { Resolver } from 'node:dns/promises'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
+import { resolveAt } from '../../../kube/checks/dns.ts'
 import { canStart, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
 import { ask, type Way, wordsOf } from '../../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
@@ -38,7 +38,7 @@ const everyNode: Check = {
     const { url, ca } = await siteOf(run, 'verify')
     const seen = [...nodeAddresses(run)].map(async ([node, address]) => {
       const get = async (place: string) => {
-        const answer = await ask('GET', place, { address, ca, limitMs, signal: run.signal })
+        const answer = await ask('GET', place, { address, ca, limitMs, run })
         return `${answer.statusCode} ${answer.headers.location ?? (await wordsOf(answer))}`
       }
       const plain = url.replace('https:', 'http:')
@@ -63,7 +63,7 @@ const newApplication: Check = {
   look: run =>
     inTrial(run, 'names', async trial => {
       const { saw, ...way } = await publish(trial)
-      const answer = await ask('GET', way.url, { ...way, limitMs, signal: run.signal })
+      const answer = await ask('GET', way.url, { ...way, limitMs, run })
       return `${saw}, ${way.url} answers with ${answer.statusCode}: ${await wordsOf(answer)}`
     }),
 }
@@ -99,7 +99,7 @@ export async function publishAt(
   await trial.untilReady('app')
   const way = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
   await trial.until(way.url, async () => {
-    const answer = await ask('GET', way.url, { ...way, limitMs, signal: run.signal })
+    const answer = await ask('GET', way.url, { ...way, limitMs, run })
     answer.destroy()
     return answer.statusCode === 200 ? undefined : `status ${answer.statusCode}`
   })
@@ -109,11 +109,9 @@ export async function publishAt(
 /** Asks the lab's name server. */
 async function addressOf(run: Run, host: string): Promise<string> {
   const balancer = balancerOf(run.view(sharedTarget)) ?? ''
-  const server = run.reach().addressOf(balancer)
+  const server = run.ports.addressOf(balancer)
   expect(server !== undefined, `${balancer} is not running`)
-  const resolver = new Resolver({ timeout: 5000, tries: 3 })
-  resolver.setServers([server])
-  const [address = ''] = await resolver.resolve4(host).catch((error: Error) => {
+  const [address = ''] = await resolveAt(run.ports, server, host).catch((error: Error) => {
     expect(false, `${server} does not know ${host}: ${error.message}`)
     return []
   })

@@ -30,7 +30,7 @@ export default defineSystem({
         disturbs: 'This powers off a worker, and starts it again.',
         shows: 'The demo follows a request from the name server to a pod.',
       }),
-      next: () => wayIn(view),
+      next: node => wayIn(view, node),
     }
   },
   access: browserAccess,

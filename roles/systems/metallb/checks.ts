@@ -53,7 +53,7 @@ const hasAddress: Check = {
     const { address, node } = await announced(run)
     const site: Way & { readonly url: string } = { ...(await siteOf(run, 'verify')), address }
     // No Ingress has this name: the answer is 404, by a connection with a valid certificate.
-    const answer = await ask('GET', site.url, { ...site, limitMs: 20_000, signal: run.signal })
+    const answer = await ask('GET', site.url, { ...site, limitMs: 20_000, run })
     answer.destroy()
     return `${address}, for which ${node} answers: ${answer.statusCode} to ${site.url}`
   },

@@ -192,7 +192,7 @@ const order = (run: Run, item: string): Promise<Order> => shop(run, 'POST', 'ord
 async function shop<T>(run: Run, method: 'GET' | 'POST', path: string, body?: object): Promise<T> {
   const { url, ...way } = await siteOf(run, 'orders')
   const sent = body && { body: [Buffer.from(JSON.stringify(body))] }
-  const answer = await ask(method, `${url}${path}`, { ...way, ...sent, limitMs: 20_000, signal: run.signal })
+  const answer = await ask(method, `${url}${path}`, { ...way, ...sent, limitMs: 20_000, run })
   const value = await json(answer)
   expect((answer.statusCode ?? 0) < 300, `${method} ${url}${path}: ${answer.statusCode} ${JSON.stringify(value)}`)
   return value as T

@@ -92,7 +92,7 @@ async function isFiring(run: Run, namespace: string): Promise<boolean> {
 /** Answer of the page's server, or of a program behind it. */
 async function answerOf(run: Run, path: string): Promise<Buffer> {
   const { url, ...way } = await siteOf(run, 'monitoring')
-  const answer = await ask('GET', url + path, { ...way, limitMs: 20_000, signal: run.signal })
+  const answer = await ask('GET', url + path, { ...way, limitMs: 20_000, run })
   const text = Buffer.concat(await answer.toArray())
   expect(answer.statusCode === 200, `GET ${url}${path}: ${answer.statusCode} ${text.toString().slice(0, 200)}`)
   return text

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Run } from '../../../engine/play/run.ts'
+import { directPorts } from '../../../engine/play/testing/ports.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
@@ -21,6 +22,7 @@ async function listen(answer: RequestListener, port = 0, address = '127.0.0.1'):
 }
 
 const signal = new AbortController().signal
+const run = { signal, ports: directPorts() } as Run
 const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest('base64')
 
 describe('test bytes', () => {
@@ -71,7 +73,8 @@ async function nodes(
     signal,
     lab: { groups: new Map([['workers', workers]]) },
     api: async () => present({ reader: { list: async () => pods } }),
-    reach: () => ({ hostsOf: () => names, addressOf: (name: string) => addresses.get(name) }),
+    reach: () => ({ hostsOf: () => names }),
+    ports: directPorts(addresses),
   }
   return { run: run as unknown as Run, connections }
 }
@@ -107,26 +110,26 @@ it('a truncated body fails the check, and is not reported as a bug', async () =>
     answer.writeHead(200, { 'content-length': 10 })
     answer.write('abc', () => answer.destroy())
   })
-  await expect(sameBytes(url, '', signal)).rejects.toThrow(`GET ${url}: cut after 3 bytes: aborted`)
+  await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: cut after 3 bytes: aborted`)
 })
 
 it('reports the reason of a refusal, also if the server does not read the whole body', async () => {
   const url = await listen((_, answer) => answer.writeHead(507).end('the disk is full'))
-  await expect(sameBytes(url, '', signal)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
+  await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
   const body = new TestBytes(50_000_000).pieces()
-  const answer = await ask('PUT', url, { body, limitMs: 20_000, signal })
+  const answer = await ask('PUT', url, { body, limitMs: 20_000, run })
   expect(answer.statusCode).toBe(507)
   answer.destroy()
 })
 
 it('reports why there is no answer: connection refused, timeout, or interrupted', async () => {
   const silent = await listen(() => undefined)
-  await expect(ask('GET', 'http://127.0.0.1:1/', { limitMs: 20_000, signal })).rejects.toThrow(
+  await expect(ask('GET', 'http://127.0.0.1:1/', { limitMs: 20_000, run })).rejects.toThrow(
     'GET http://127.0.0.1:1/: connect ECONNREFUSED',
   )
-  await expect(ask('GET', silent, { limitMs: 50, signal })).rejects.toThrow(/^GET \S+: .*timeout/)
+  await expect(ask('GET', silent, { limitMs: 50, run })).rejects.toThrow(/^GET \S+: .*timeout/)
   const interrupt = new AbortController()
-  const asking = ask('GET', silent, { limitMs: 20_000, signal: interrupt.signal })
+  const asking = ask('GET', silent, { limitMs: 20_000, run: { ...run, signal: interrupt.signal } })
   interrupt.abort(new Error('interrupted'))
   await expect(asking).rejects.toThrow(`GET ${silent}: interrupted`)
   servers.at(-1)?.closeAllConnections()

@@ -31,17 +31,17 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
       const [writer = '', ...readers] = nodes
       const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
       const began = performance.now()
-      await put(at(writer, probe.localNodePort), bytes, sha256, run.signal)
+      await put(at(writer, probe.localNodePort), bytes, sha256, run)
       const wroteIn = (performance.now() - began) / 1000
       // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
       const reads = [
         ...(bothWays ? readers : []).map(node => at(node, probe.localNodePort)),
         ...[...addresses.keys()].map(node => at(node, probe.nodePort)),
       ]
-      for (const url of reads) await sameBytes(url, sha256, run.signal)
+      for (const url of reads) await sameBytes(url, sha256, run)
       for (const node of bothWays ? addresses.keys() : []) {
-        await put(at(node, probe.nodePort), bytes, sha256, run.signal)
-        await sameBytes(at(writer, probe.localNodePort), sha256, run.signal)
+        await put(at(node, probe.nodePort), bytes, sha256, run)
+        await sameBytes(at(writer, probe.localNodePort), sha256, run)
       }
       return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
     },
@@ -60,20 +60,20 @@ async function nodesWithPods(run: Run): Promise<string[]> {
     .sort()
 }
 
-async function put(url: string, bytes: TestBytes, sha256: string, signal: AbortSignal): Promise<void> {
+async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Promise<void> {
   const headers = {
     'Content-Digest': `sha-256=:${sha256}:`,
     'Content-Type': 'application/octet-stream',
     'Content-Length': bytes.length,
   }
-  const answer = await ask('PUT', url, { body: bytes.pieces(), headers, limitMs, signal })
+  const answer = await ask('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
   const words = await wordsOf(answer)
   expect(answer.statusCode === 201, `PUT ${url}: ${answer.statusCode} ${words}`)
 }
 
 /** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
-export async function sameBytes(url: string, sha256: string, signal: AbortSignal): Promise<void> {
-  const answer = await ask('GET', url, { limitMs, signal })
+export async function sameBytes(url: string, sha256: string, run: Run): Promise<void> {
+  const answer = await ask('GET', url, { limitMs, run })
   if (answer.statusCode !== 200) expect(false, `GET ${url}: ${answer.statusCode} ${await wordsOf(answer)}`)
   const hash = createHash('sha256')
   let bytes = 0

@@ -201,7 +201,7 @@ export const inWordPress = (run: Run, code: string): Promise<string> => {
 /** First answer of a name of the lab. */
 async function page(run: Run, name: string, path = '') {
   const { url, ...way } = await siteOf(run, name)
-  const answer = await ask('GET', url + path, { ...way, limitMs: 30_000, signal: run.signal })
+  const answer = await ask('GET', url + path, { ...way, limitMs: 30_000, run })
   answer.destroy()
   const { link, 'x-served-by': pod } = answer.headers
   const madeByWordPress = String(link).includes('wp-json')

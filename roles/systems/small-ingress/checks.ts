@@ -39,7 +39,7 @@ const installed: Check = {
         },
       })
       await trial.untilReady('app')
-      const before = await ask('GET', url, { ...traefik, limitMs, signal: run.signal })
+      const before = await ask('GET', url, { ...traefik, limitMs, run })
       before.destroy()
       expect(before.statusCode === 404, `status ${before.statusCode} without a controller of that class`)
 
@@ -47,7 +47,7 @@ const installed: Check = {
       const place = { url: `http://${host}:${port}/`, address: traefik.address }
       let answer = ''
       const seconds = await trial.until(place.url, async () => {
-        const after = await ask('GET', place.url, { ...place, limitMs, signal: run.signal })
+        const after = await ask('GET', place.url, { ...place, limitMs, run })
         answer = `${after.statusCode}: ${await wordsOf(after)}`
         return after.statusCode === 200 ? undefined : `status ${after.statusCode}`
       })
@@ -112,7 +112,7 @@ async function pagesOf(run: Run): Promise<readonly URL[]> {
 async function pageAt(run: Run, url: URL, way: Way, port = 443): Promise<string> {
   const place = new URL(url)
   place.port = String(port)
-  const answer = await ask('GET', place.href, { ...way, limitMs, signal: run.signal })
+  const answer = await ask('GET', place.href, { ...way, limitMs, run })
   const title = /<title>(.*?)<\/title>/.exec(await wordsOf(answer))?.[1]
   return [answer.statusCode, answer.headers['content-type'], title].filter(Boolean).join(' ')
 }
@@ -162,7 +162,7 @@ const swapped = (shown: boolean): Check => ({
     /** Traefik redirects with 301, nginx with 308. */
     const untilRedirected = (by: string, status: number) =>
       until(run, `answers by ${by}`, limitSeconds, async () => {
-        const answer = await ask('GET', `http://${page.host}:${http}/`, { ...way, limitMs, signal: run.signal })
+        const answer = await ask('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
         answer.destroy()
         return answer.statusCode === status ? undefined : `status ${answer.statusCode}`
       })

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { type Check, expect } from '../../../../engine/play/checks.ts'
+import { brokerPort, serverPort } from '../../../../images/file-manager/protocol/limits.ts'
 import type { Visit } from './visit.ts'
 
 const program = fileURLToPath(new URL('../../../../images/file-manager/client/clienteFileManager.mjs', import.meta.url))
@@ -51,7 +52,7 @@ export async function startClient(
 ): Promise<Ended> {
   const { run } = visit
   const flags = ['--lab', run.lab.name, ...(json ? ['--json'] : [])]
-  const child = spawn(process.execPath, [program, ...flags, node, ...words], {
+  const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(visit, node)), ...words], {
     cwd: await visit.place(place),
     // The identity belongs to the visit; the credentials are the user's own.
     env: { ...process.env, XDG_STATE_HOME: join(visit.folder, 'state') },
@@ -64,6 +65,13 @@ export async function startClient(
   const ended = Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
   const [stdout, stderr] = await Promise.race([ended, failed])
   return { exit: child.exitCode, events: json ? eventsOf(stdout) : [], stdout, stderr }
+}
+
+/** The node's address, or local ports that lead to it if only SSH does. */
+async function addressArguments({ run: { ports } }: Visit, node: string): Promise<readonly string[]> {
+  const [broker, server] = await Promise.all([ports.expose(node, brokerPort), ports.expose(node, serverPort)])
+  if (broker.port === brokerPort && server.port === serverPort) return [broker.host]
+  return ['--server', `${server.host}:${server.port}`, `${broker.host}:${broker.port}`]
 }
 
 /** The same, but the check fails unless all commands succeeded. */

@@ -9,14 +9,14 @@ import { namespace, podsOf } from './pods.ts'
 import type { Visit } from './visit.ts'
 
 /** Connects to a server through the broker on `node`; the cluster chooses the server. The caller closes the session. */
-async function meet({ access }: Pick<Visit, 'access'>, node: string): Promise<Session> {
+async function meet({ access, run }: Visit, node: string): Promise<Session> {
   const { authority, token } = access
   const client = randomBytes(16).toString('hex')
   const hello = { role: 'client', host: node, client, ...(token !== undefined && { token }) } as const
-  const broker = await connect({ host: node, port: brokerPort, authority, hello })
+  const broker = await connect({ ...(await run.ports.expose(node, brokerPort)), authority, hello })
   try {
     const server = await broker.request({ type: 'locate' })
-    return await connect({ ...server, authority, hello })
+    return await connect({ ...(await run.ports.expose(server.host, server.port)), authority, hello })
   } finally {
     await broker.close()
   }

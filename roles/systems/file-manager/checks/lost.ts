@@ -27,7 +27,7 @@ export const workerLost = (visit: Visit): Check => ({
     const victim = (await readyPods(writer, 'server')).find(pod => !brokers.has(nodeOf(pod)))
     expect(victim !== undefined, "every server runs on the broker's node")
     const worker = nodeOf(victim)
-    const gone = run.reach().addressOf(worker)
+    const gone = run.ports.addressOf(worker)
     const others = visit.nodes.filter(address => address !== gone)
     const served = new Set<string>()
     let replaced: number

@@ -41,7 +41,11 @@ export const services = (visit: Visit): Check => ({
         ports.map(async ([app, port]) => {
           try {
             // TLS with the lab's own authority; role `health` needs no token.
-            const session = await connect({ host, port, authority, hello: { role: 'health' } })
+            const session = await connect({
+              ...(await run.ports.expose(host, port)),
+              authority,
+              hello: { role: 'health' },
+            })
             await session.close()
             return session.welcome.role === app ? undefined : `${node} port ${port}: a ${session.welcome.role} answers`
           } catch (error) {

@@ -128,7 +128,7 @@ export const cluster: readonly Lesson[] = [
 /** Whether there is any answer within three seconds. */
 async function answers(run: Run, url: string): Promise<boolean> {
   try {
-    const answer = await ask('GET', url, { limitMs: 3000, signal: run.signal })
+    const answer = await ask('GET', url, { limitMs: 3000, run })
     answer.destroy()
     return true
   } catch {
