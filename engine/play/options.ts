@@ -109,8 +109,8 @@ export interface OptionsFor {
   readonly extraOptions?: readonly Flag[]
   /** Positional arguments, in order; by default any argument is refused. */
   readonly args?: readonly { readonly name: string; readonly help: string; readonly required?: boolean }[]
-  /** Further arguments, passed on to another program; after `--` they may look like flags. */
-  readonly rest?: { readonly name: string; readonly help: string }
+  /** Further arguments, passed on to another program; after `--`, or with `flags`, they may look like flags. */
+  readonly rest?: { readonly name: string; readonly help: string; readonly flags?: boolean }
   /** Lines below `Examples:`, without the program's name: `--check  what would change`. By default the name alone. */
   readonly examples?: readonly string[]
   /** Exit statuses it can end with; all by default. */

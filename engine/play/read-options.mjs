@@ -19,8 +19,21 @@ import { teaching } from './teaching.mjs'
  */
 export function readOptions(playbook, argv, about) {
   const called = calledAs(playbook)
-  const read = readArguments(commandFor(called, about), argv)
+  const read = readArguments(commandFor(called, about), about.rest?.flags ? separateRest(argv) : argv)
   return 'help' in read ? { help: read.help + teaching(called, about) } : read
+}
+
+/**
+ * Puts `--` before the arguments of another program. Ours are a leading `--help` or `-i`, and `--inventory` anywhere.
+ * @param {readonly string[]} argv
+ */
+function separateRest(argv) {
+  if (argv[0] === '--help' || argv[0] === '-h') return argv
+  const end = argv.includes('--') ? argv.indexOf('--') : argv.length
+  const at = argv[0] === '-i' ? 0 : argv.slice(0, end).findIndex(arg => /^--inventory(=|$)/.test(arg))
+  const rest = [...argv]
+  const own = at < 0 ? [] : rest.splice(at, argv[at]?.includes('=') ? 1 : 2)
+  return rest[0] === '--' ? [...own, ...rest] : [...own, '--', ...rest]
 }
 
 /**

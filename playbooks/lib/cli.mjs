@@ -14,6 +14,8 @@ const commands = {
   down: 'remove the lab',
   restart: 'replace all pods of a system',
   ssh: 'open a shell on a host',
+  forward: 'forward local ports to the lab, for clients and browsers',
+  kubectl: 'run kubectl on the cluster; it need not be installed',
   kubeconfig: 'fetch the kubeconfig',
   doctor: 'look for problems that would stop an up',
   drift: 'list what differs from the inventory, for cron and CI',

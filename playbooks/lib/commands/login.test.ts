@@ -151,6 +151,7 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
   const events: Event[] = []
   const run = {
     lab: {},
+    ports: { isDirect: async () => true },
     stateFolder,
     emit: (event: Event) => events.push(event),
     reach: () => ({
@@ -166,7 +167,9 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
     await kubeconfig(undefined).perform(run as unknown as Run)
     const path = join(stateFolder, 'kubeconfig')
     expect(await readFile(path, 'utf8')).toContain('198.51.100.7')
-    const text = expect.stringMatching(`Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .* cp -- `)
+    const text = expect.stringMatching(
+      `Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .*kubectl.mjs get nodes`,
+    )
     expect(events).toEqual([{ type: 'notice', level: 'info', text, path }])
   } finally {
     await rm(stateFolder, { recursive: true })

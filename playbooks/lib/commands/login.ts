@@ -5,13 +5,15 @@ import { join, resolve } from 'node:path'
 import type { SshEndpoint } from '../../../engine/connection/connection.ts'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { loopback, type SocketAddress } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { byUp } from '../../../engine/play/run-parts.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { refuseUnwritable } from '../../../engine/report/file.ts'
+import type { Reach } from '../../../engine/resource/probe.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { adminConfPath, cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { apiPort, cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
@@ -37,27 +39,42 @@ export function login(host: string, command: readonly string[] = [], stdio: Stdi
           next: didYouMean(host, names, 'there are'),
         })
       }
-      const found = run.found.get(host)
-      if (found?.is !== 'running') {
-        throw new AndamioError(
-          { code: 'host-not-running', message: `${host} is not running`, next: byUp(run, 'Start it') },
-          exitCode.unreachable,
-        )
-      }
-      const ssh = spawn('ssh', [...sshArguments(found.endpoint), ...command], { stdio, signal: run.signal })
-      const status = await statusOf(ssh)
-      // ssh has printed its own error. Any other status is that of the remote shell.
-      if (status === sshFailed) throw new RunStopped(exitCode.unreachable)
-      if (status !== 0) throw new RunStopped(status as ExitCode)
+      await runSsh(run, host, command, { stdio })
     },
   }
 }
 
-/** Returns the exit status as a shell would. Throws `no-ssh`, or an `AbortError` if the run was interrupted. */
+/** Runs the system's ssh, and ends the run unless its status is 0. `terminal` gives the command one on the host. */
+export async function runSsh(
+  run: Run,
+  host: string,
+  command: readonly string[],
+  { stdio = 'inherit', terminal = false }: { readonly stdio?: StdioOptions; readonly terminal?: boolean },
+): Promise<void> {
+  const found = run.found.get(host)
+  if (found?.is !== 'running') {
+    throw new AndamioError(
+      { code: 'host-not-running', message: `${host} is not running`, next: byUp(run, 'Start it') },
+      exitCode.unreachable,
+    )
+  }
+  const args = [...(terminal ? ['-t', '-o', 'LogLevel=ERROR'] : []), ...sshArguments(found.endpoint), ...command]
+  const status = await statusOf(spawn('ssh', args, { stdio, signal: run.signal }))
+  // ssh has printed its own error. Any other status is that of the remote shell.
+  if (status === sshFailed) throw new RunStopped(exitCode.unreachable)
+  if (status !== 0) throw new RunStopped(status as ExitCode)
+}
+
+/** Returns the exit status as a shell would. */
+export async function exitStatusOf(child: ChildProcess): Promise<number> {
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
+  return code ?? 128 + (signal ? constants.signals[signal] : 0)
+}
+
+/** Throws `no-ssh`, or an `AbortError` if the run was interrupted. */
 async function statusOf(ssh: ChildProcess): Promise<number> {
   try {
-    const [code, signal] = (await once(ssh, 'exit')) as [number | null, NodeJS.Signals | null]
-    return code ?? 128 + (signal ? constants.signals[signal] : 0)
+    return await exitStatusOf(ssh)
   } catch (error) {
     if ((error as Error).name === 'AbortError') throw error
     throw new AndamioError({
@@ -103,11 +120,12 @@ const escaped = (word: string): string => word.replace(/[^\w@%+=:,./-]/g, '\\$&'
 
 const literal = (text: string): string => text.replaceAll('%', '%%')
 
-/** A command that runs the control plane's own kubectl. */
-function onMaster(run: Run): string {
-  const [host = ''] = run.reach().hostsOf(controlPlaneGroup)
-  return `${commandFor(run.lab, 'ssh', host)} -- sudo kubectl --kubeconfig ${adminConfPath} get nodes`
-}
+/** For a kubeconfig that names this address. */
+export const withApiAt = (reach: Reach, { host, port }: SocketAddress): Reach => ({
+  ...reach,
+  addressOf: () => host,
+  publishedPort: () => port,
+})
 
 /** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
 export function kubeconfig(file: string | undefined): Step {
@@ -118,13 +136,18 @@ export function kubeconfig(file: string | undefined): Step {
     async perform(run: Run): Promise<void> {
       const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
       if (file) await refuseUnwritable(path)
-      await writeKubeconfig(run.reach(), path, byUp(run, 'Build it'))
-      run.emit({
-        type: 'notice',
-        level: 'info',
-        text: `Wrote ${path}\nUse it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: ${onMaster(run)}`,
-        path,
-      })
+      const reach = run.reach()
+      const [host = ''] = reach.hostsOf(controlPlaneGroup)
+      const direct = reach.addressOf(host) === undefined || (await run.ports.isDirect(host, apiPort))
+      const forwarded = withApiAt(reach, { host: loopback, port: apiPort })
+      await writeKubeconfig(direct ? reach : forwarded, path, byUp(run, 'Build it'))
+      const lines = [
+        `Wrote ${path}`,
+        ...(direct ? [] : [`Only SSH reaches the API, so keep this running: ${commandFor(run.lab, 'forward')}`]),
+        `Use it: KUBECONFIG=${path} kubectl get nodes`,
+        `Without kubectl here: ${commandFor(run.lab, 'kubectl', 'get', 'nodes')}`,
+      ]
+      run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), path })
     },
   }
 }

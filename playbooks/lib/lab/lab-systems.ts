@@ -4,15 +4,12 @@ import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { usageError } from '../../../engine/errors.ts'
-import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import type { Check } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { Step } from '../../../engine/play/step.ts'
 import { resources } from '../../../engine/resources/catalogue.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import {
   type AnySystem,
   type CheckedLab,
@@ -102,31 +99,3 @@ export async function withLab<T>(
 /** Adds the ids that checks leave out: `kv-1`, `kv-2`. */
 export const numbered = ({ name }: AnySystem, list: readonly SystemCheck[]): readonly Check[] =>
   list.map((check, index) => ({ ...check, id: check.id ?? `${name}-${index + 1}` }))
-
-/** Prints, after a run that has changed something, the commands to start using the lab. */
-export const whatNow = (): Step => ({
-  title: 'Print the next commands',
-  roles: [],
-  groups: [],
-  async perform(run: Run): Promise<void> {
-    const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
-    if (run.options.check || !changed) return
-    if (run.limited) {
-      const text = `Next: ${commandFor(run.lab, 'up')} without --limit, for what the other hosts must know, such as the NFS export.`
-      run.emit({ type: 'notice', level: 'info', text })
-      return
-    }
-    const ways = [
-      `${commandFor(run.lab, 'status')} for what is there`,
-      `${commandFor(run.lab, 'kubeconfig')} for kubectl`,
-    ]
-    run.emit({ type: 'notice', level: 'info', text: ['Next:', ...ways, ...ofSystems(run)].join('\n') })
-  },
-})
-
-/** Commands to start using each system, by the address of the control plane. */
-function ofSystems(run: Run): readonly string[] {
-  const found = run.found.get(run.lab.groups.get(controlPlaneGroup)?.[0] ?? '')
-  if (found?.is !== 'running') return []
-  return systemsIn(run).flatMap(({ use }) => use.next?.(found.endpoint.address) ?? [])
-}

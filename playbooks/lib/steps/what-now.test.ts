@@ -3,7 +3,8 @@ import { Run } from '../../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
 import type { Emit } from '../../../engine/report/events.ts'
 import { systemsFact } from '../../../roles/systems/system.ts'
-import { systems, whatNow } from '../lab/lab-systems.ts'
+import { systems } from '../lab/lab-systems.ts'
+import { whatNow } from './what-now.ts'
 
 const endpoint = { address: '192.0.2.10', port: 22, user: 'root', identityFiles: [], agent: false, jump: [] } as const
 const cp = { is: 'running', address: '10.0.0.10', endpoint: { ...endpoint, knownHostsFile: 'none' } } as const
@@ -30,7 +31,7 @@ async function noticesOf(variant: string, changed: number, check = false): Promi
 it("suggests commands with the lab's inventory and the address of a node", async () => {
   expect(await noticesOf('advanced2', 1)).toEqual([
     "Next:\nnpx zx playbooks/status.mjs --inventory 'my lab.yaml' for what is there\n" +
-      "npx zx playbooks/kubeconfig.mjs --inventory 'my lab.yaml' for kubectl\n" +
+      "npx zx playbooks/kubectl.mjs --inventory 'my lab.yaml' get pods for kubectl\n" +
       'npx clienteFileManager 192.0.2.10, or any other node, for the file manager',
   ])
 })

@@ -1,0 +1,20 @@
+#!/usr/bin/env zx
+// Forwards ports of this machine to the lab, through SSH if need be.   npx zx playbooks/forward.mjs [PORT...]
+import { playbook } from './lib/playbook.mjs'
+
+/** @type {import('./lib/program/about.ts').About} */
+const about = {
+  summary: 'Forwards ports of 127.0.0.1 to the lab until Ctrl-C, for clients and browsers. Needs only SSH.',
+  uses: ['inventory', 'json', 'verbose'],
+  rest: { name: 'port', help: '[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT; below 1024, LOCAL defaults to PORT + 8000' },
+  examples: [
+    '                    all NodePorts under their own numbers, and ingress as 8080 and 8443',
+    '9000:30080          one NodePort, as local port 9000',
+    '9000:shop/web:80    port 80 of the Service web in the namespace shop',
+    'worker1:9100        a port of a host',
+  ],
+  exits: [64, 65, 69, 70, 130],
+  readOnly: true,
+}
+
+await playbook('forward', about, ({ needCluster, forward }, { rest }) => [needCluster(), forward(rest)])

@@ -1,0 +1,44 @@
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { loopback } from '../../../engine/play/ports.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { masterOf } from '../../../kube/checks/scene.ts'
+import { clientPorts, listServices, usageHints } from '../lab/client-ports.ts'
+
+/** Prints, after a run that has changed something, the commands to start using the lab. */
+export const whatNow = (): Step => ({
+  title: 'Print the next commands',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
+    if (run.options.check || !changed) return
+    if (run.limited) {
+      const text = `Next: ${commandFor(run.lab, 'up')} without --limit, for what the other hosts must know, such as the NFS export.`
+      run.emit({ type: 'notice', level: 'info', text })
+      return
+    }
+    const lines = [
+      'Next:',
+      `${commandFor(run.lab, 'status')} for what is there`,
+      `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
+      ...(await reachableHints(run)),
+    ]
+    run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+  },
+})
+
+/** The systems' hints, with an address that works from this machine. */
+async function reachableHints(run: Run): Promise<readonly string[]> {
+  const address = run.ports.addressOf(masterOf(run))
+  if (address === undefined) return []
+  // The lab is complete by now: a hint must not fail the run.
+  const ports = clientPorts(run, await listServices(run).catch(() => []))
+  const direct = await Promise.all(ports.map(({ target, port }) => run.ports.isDirect(target, port)))
+  if (direct.every(Boolean)) return usageHints(run, address)
+  return [
+    `${commandFor(run.lab, 'forward')} in another terminal, because this machine reaches the lab only by SSH`,
+    ...usageHints(run, loopback),
+  ]
+}
