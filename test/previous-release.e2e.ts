@@ -1,7 +1,7 @@
 /**
- * Upgrades a lab of the first release, with files in its file manager: data and credentials stay the same, a plan of
- * that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a clone with
- * its history; about half an hour.
+ * Takes over a lab of an earlier release, with data in every system that stores any: data and credentials stay the same,
+ * a plan of that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a
+ * clone with its history; about half an hour. With KEEP_LAB=1 the lab stays at the end.
  * npm run e2e -- previous-release [COMMIT]
  */
 import { execFile } from 'node:child_process'
@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import pRetry from 'p-retry'
 import { parse, stringify } from 'yaml'
+import { quote } from '../engine/shell/quote.ts'
 import { nameOfThisRun } from './e2e/lab-name.ts'
 import { killHost, leftovers } from './e2e/local-lab.ts'
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
@@ -18,7 +19,7 @@ import { checkOut, runPlaybookOf } from './e2e/release.ts'
 import { changedIds, project, runPlaybook } from './e2e/run-playbook.ts'
 
 const run = promisify(execFile)
-const commit = process.argv[2] ?? 'f7dc5fe'
+const commit = process.argv[2] ?? 'c265968'
 const lab = nameOfThisRun('e2e-old')
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-previous-'))
 const old = join(scratch, 'release')
@@ -47,11 +48,71 @@ async function client(release: string, cwd: string, ...words: readonly string[])
   return (await run(process.execPath, args, { cwd, env: { ...process.env, ...env } })).stdout
 }
 
+/** Runs a command in a pod, through the earlier release's `ssh`. */
+async function exec(namespace: string, pod: string, ...command: readonly string[]): Promise<string> {
+  const words = [
+    'sudo',
+    'kubectl',
+    '--kubeconfig=/etc/kubernetes/admin.conf',
+    '-n',
+    namespace,
+    'exec',
+    pod,
+    '--',
+    ...command,
+  ]
+  const args = ['playbooks/ssh.mjs', '--inventory', inventory, 'cp', '--', words.map(quote).join(' ')]
+  return (await run(process.execPath, args, { cwd: old, env: { ...process.env, ...env } })).stdout
+}
+
+const marker = `written-by-${commit}`
+const raft = (...words: readonly string[]) => exec('default', 'cliente', 'cliente', ...words)
+const notebook = (request: RequestInit) =>
+  exec(
+    'fullstack',
+    'deployment/api',
+    'node',
+    '-e',
+    `fetch('http://127.0.0.1:3000/api/entries', ${JSON.stringify(request)}).then(response => response.text()).then(console.log)`,
+  )
+const wordpress = (php: string) =>
+  exec(
+    'site',
+    'deployment/wordpress',
+    'php',
+    '-r',
+    `$_SERVER['HTTP_HOST'] = 'localhost'; require '/usr/share/wordpress/wp-load.php'; ${php}`,
+  )
+
+/** The first release has only the file manager. */
+const hasSystems = commit !== 'f7dc5fe'
+const systemVars = hasSystems ? { raft: { replicas: 3 }, fullstack: { replicas: 1 }, site: { replicas: 1 } } : {}
+const stores = hasSystems
+  ? [
+      { name: 'the Raft store', write: () => raft('put', 'release', marker), read: () => raft('get', 'release') },
+      {
+        name: 'the notebook',
+        write: () => notebook({ method: 'POST', body: JSON.stringify({ text: marker }) }),
+        read: () => notebook({}),
+      },
+      {
+        name: "the site's database",
+        write: () => wordpress(`add_option('release', '${marker}');`),
+        read: () => wordpress(`echo get_option('release');`),
+      },
+      {
+        name: "the site's uploads",
+        write: () => wordpress(`wp_upload_bits('release.txt', null, '${marker}');`),
+        read: () => wordpress(`readfile(wp_upload_dir()['path'] . '/release.txt');`),
+      },
+    ]
+  : []
+
 async function steps(): Promise<void> {
-  await prove(`${commit} builds a lab, and its client uploads files`, async () => {
+  await prove(`${commit} builds a lab, and its systems store data`, async () => {
     await checkOut(commit, old)
     const builtin = parse(await readFile(join(old, 'inventory/local.yaml'), 'utf8'))
-    await writeFile(inventory, stringify({ ...builtin, lab }))
+    await writeFile(inventory, stringify({ ...builtin, lab, vars: { ...builtin.vars, ...systemVars } }))
     equal((await playbook(old, 'up')).exit, 0, 'exit status of its up')
     const place = join(scratch, 'uploaded')
     await mkdir(place)
@@ -62,6 +123,7 @@ async function steps(): Promise<void> {
       factor: 1,
       shouldRetry: ({ error }) => error.message.includes('ECONNREFUSED'),
     })
+    for (const { write } of stores) await write()
   })
   const before = await checksums()
 
@@ -99,10 +161,12 @@ async function steps(): Promise<void> {
       for (const [file, content] of Object.entries(files))
         equal(await readFile(join(place, file), 'utf8'), content, `${file}, read by the client of ${name}`)
     }
+    for (const { name, read } of stores) holds((await read()).includes(marker), `${name} has kept its data`)
     equal((await now('verify')).exit, 0, 'exit status of verify')
     equal((await playbook(old, 'status')).exit, 0, "exit status of that release's status")
   })
 
+  if (process.env.KEEP_LAB) return
   await prove('down leaves nothing', async () => {
     equal((await now('down', '--yes')).exit, 0, 'exit status')
     equal(await leftovers(lab, env.XDG_STATE_HOME), [], 'leftovers')
@@ -110,6 +174,7 @@ async function steps(): Promise<void> {
 }
 
 await proof(`upgrading a lab of ${commit}`, steps, async () => {
+  if (process.env.KEEP_LAB) return say(`kept: the lab ${lab}, with inventory and state in ${scratch}`)
   if ((await leftovers(lab, env.XDG_STATE_HOME)).length > 0) await now('down', '--yes')
   await rm(scratch, { recursive: true, force: true })
 })
