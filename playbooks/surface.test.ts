@@ -1,20 +1,28 @@
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Event } from '../engine/report/events.ts'
 import { upstreamVars } from '../kube/upstream.ts'
-import type { Event as RecordedEvent } from './fixtures/surface-events.ts'
-import type { Resources } from './fixtures/surface-resources.ts'
+import type { System, Use } from '../roles/systems/system.ts'
+import type * as second from './fixtures/releases/c265968/types.ts'
+import type { Event as RecordedEvent } from './fixtures/releases/f7dc5fe/events.ts'
+import type { Resources } from './fixtures/releases/f7dc5fe/resources.ts'
+import * as systems from './lib/lab/systems.ts'
 import * as vocabulary from './lib/program/vocabulary.ts'
 
 /*
- * What users' programs rely on, as in the first release. More may be added; what is recorded here must keep working.
+ * What users' programs rely on, as each release had it. More may be added; what is recorded here must keep working.
  * The compiler checks the types: events may get new fields, and resources may accept more.
  */
-export const resourcesAsRecorded: Resources = vocabulary.resources
+export const resourcesAsRecorded: Resources & second.Resources = vocabulary.resources
 export const eventAsRecorded = (event: Event): RecordedEvent => event
+export const eventFieldAsRecorded = (field: second.EventField): FieldOf<Event> => field
+export const systemFieldAsRecorded = (field: second.SystemField): keyof System => field
+export const useAsRecorded = (use: second.Use): Pick<Use, keyof second.Use> => use
+
+type FieldOf<Union> = Union extends unknown ? keyof Union : never
 
 interface Program {
   readonly args: string
@@ -28,9 +36,17 @@ interface Surface {
   readonly upstream: Readonly<Record<string, string>>
   readonly resources: readonly string[]
   readonly errors: readonly string[]
+  /** The first release had no package and no systems. */
+  readonly commands?: readonly string[]
+  readonly exports?: readonly string[]
+  readonly inventories?: readonly string[]
+  readonly systems?: Surface['roles']
+  readonly checks?: readonly string[]
 }
 const project = fileURLToPath(new URL('..', import.meta.url))
-const recorded: Surface = JSON.parse(readFileSync(`${project}/playbooks/fixtures/surface.json`, 'utf8'))
+const releases = `${project}/playbooks/fixtures/releases`
+const runNode = async (...args: string[]) =>
+  (await promisify(execFile)(process.execPath, args, { cwd: project })).stdout
 const missing = (wanted: readonly string[], there: Iterable<string>) => {
   const found = new Set(there)
   return wanted.filter(name => !found.has(name))
@@ -45,25 +61,57 @@ const part = (help: string, name: string): string[] => {
   return lines.slice(start + 1, end < 0 ? undefined : end)
 }
 
-test.each(
-  Object.entries(recorded.programs),
-)('%s still has its recorded arguments, options and exit codes', async (file, program) => {
-  const { stdout: help } = await promisify(execFile)(process.execPath, [file, '--help'], { cwd: project })
-  const options = part(help, 'Options').flatMap(line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [])
-  const exits = part(help, 'Exit codes').flatMap(line => /^ +(\d+) {2}/.exec(line)?.[1] ?? [])
-  expect(missing(program.options, options)).toEqual([])
-  expect(missing(program.exits.map(String), exits)).toEqual([])
-  expect(help).toContain(`[options]${program.args && ` ${program.args}`}`)
-})
+describe.each(readdirSync(releases))('release %s', release => {
+  const recorded: Surface = JSON.parse(readFileSync(`${releases}/${release}/surface.json`, 'utf8'))
 
-test('playbooks still have the recorded words, roles, variables and defaults', () => {
-  expect(missing(recorded.words, Object.keys(vocabulary))).toEqual([])
-  expect(missing(recorded.resources, Object.keys(vocabulary.resources))).toEqual([])
-  expect(vocabulary.roles).toMatchObject(recorded.roles)
-  expect(upstreamVars).toMatchObject(recorded.upstream)
-})
+  test.each(
+    Object.entries(recorded.programs),
+  )('%s still has its recorded arguments, options and exit codes', async (file, program) => {
+    const help = await runNode(file, '--help')
+    const options = part(help, 'Options').flatMap(line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [])
+    const exits = part(help, 'Exit codes').flatMap(line => /^ +(\d+) {2}/.exec(line)?.[1] ?? [])
+    expect(missing(program.options, options)).toEqual([])
+    expect(missing(program.exits.map(String), exits)).toEqual([])
+    expect(help).toContain(`[options]${program.args && ` ${program.args}`}`)
+  })
 
-test('every recorded error code still has its explanation', () => {
-  const errors = [...readFileSync(`${project}/docs/errors.md`, 'utf8').matchAll(/^## (.*)$/gm)].map(([, code]) => code)
-  expect(missing(recorded.errors, errors as string[])).toEqual([])
+  test('playbooks still have the recorded words, roles, variables and defaults', () => {
+    expect(missing(recorded.words, Object.keys(vocabulary))).toEqual([])
+    expect(missing(recorded.resources, Object.keys(vocabulary.resources))).toEqual([])
+    expect(vocabulary.roles).toMatchObject(recorded.roles)
+    expect(upstreamVars).toMatchObject(recorded.upstream)
+  })
+
+  test('every recorded error code still has its explanation', () => {
+    const errors = [...readFileSync(`${project}/docs/errors.md`, 'utf8').matchAll(/^## (.*)$/gm)].map(
+      ([, code]) => code,
+    )
+    expect(missing(recorded.errors, errors as string[])).toEqual([])
+  })
+
+  const { commands, exports = [], inventories = [], checks = [] } = recorded
+  if (!commands) return
+
+  test('the package still has its commands, exports and inventories', async () => {
+    const help = await runNode('playbooks/lib/cli.mjs', '--help')
+    expect(
+      missing(
+        commands,
+        part(help, 'Commands').flatMap(line => /^ {2}(\S+)/.exec(line)?.[1] ?? []),
+      ),
+    ).toEqual([])
+    const exported = await runNode('-e', "import('andamio').then(all => console.log(Object.keys(all).join()))")
+    expect(missing(exports, exported.trim().split(','))).toEqual([])
+    expect(missing(inventories, readdirSync(`${project}/inventory`))).toEqual([])
+  })
+
+  test('systems still have their variables, defaults and check ids', () => {
+    expect(systems).toMatchObject(recorded.systems ?? {})
+    const sources = ['roles', 'kube/checks', 'playbooks/lib'].flatMap(folder =>
+      readdirSync(`${project}/${folder}`, { recursive: true, encoding: 'utf8' })
+        .filter(file => /(?<!\.test)\.ts$/.test(file))
+        .map(file => readFileSync(`${project}/${folder}/${file}`, 'utf8')),
+    )
+    expect(checks.filter(id => !sources.some(source => source.includes(`'${id}'`)))).toEqual([])
+  })
 })
