@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { exitCode } from '../errors.ts'
 import type { Event } from '../report/events.ts'
-import { lookAt } from './checks.ts'
+import { lookAt, skipUnless } from './checks.ts'
 import { Run } from './run.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
-test('an interrupted check does not count as failed', async () => {
+function startRun() {
   const interrupt = new AbortController()
   const events: Event[] = []
   const run = new Run({
@@ -14,6 +14,19 @@ test('an interrupted check does not count as failed', async () => {
     emit: event => void events.push(event as Event),
     connect: () => Promise.reject(new Error('unexpected connection')),
   })
+  return { run, events, interrupt }
+}
+
+test('a check without its prerequisite is skipped with the reason, and does not fail the run', async () => {
+  const { run, events } = startRun()
+  const failing = { id: 'a', title: 'It answers', look: () => Promise.reject(new Error('refused')) }
+  expect(await lookAt(run, [skipUnless(false, 'needs two workers', failing)])).toBe(0)
+  expect(events.at(-1)).toMatchObject({ type: 'check.end', skipped: true, saw: 'needs two workers' })
+  expect(await lookAt(run, [skipUnless(true, 'needs two workers', failing)])).toBe(1)
+})
+
+test('an interrupted check does not count as failed', async () => {
+  const { run, events, interrupt } = startRun()
   const waiting = {
     id: 'slow',
     title: 'It answers',

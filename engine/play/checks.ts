@@ -10,9 +10,15 @@ export interface Check {
   /** Stable, e.g. `S1-A1`. */
   readonly id: string
   readonly title: string
+  /** Why it cannot run on this lab. */
+  readonly skip?: string
   /** Returns what it saw. Throws an error with what it saw if the check fails. */
   look(run: Run): Promise<string>
 }
+
+/** The check, to be reported as skipped if its prerequisite is missing. */
+export const skipUnless = (prerequisite: boolean, reason: string, check: Check): Check =>
+  prerequisite ? check : { ...check, skip: reason }
 
 /** Runs all checks in order, also after a failure; the run fails if any check failed. */
 export function checks(title: string, list: readonly Check[]): Step {
@@ -46,9 +52,10 @@ export async function lookAt(run: Run, list: readonly Check[]): Promise<number> 
   return failed
 }
 
-type Seen = Pick<CheckEnd, 'passed' | 'saw' | 'next'>
+type Seen = Pick<CheckEnd, 'passed' | 'saw' | 'next' | 'skipped'>
 
 async function look(check: Check, run: Run): Promise<Seen> {
+  if (check.skip !== undefined) return { passed: true, skipped: true, saw: check.skip }
   try {
     return { passed: true, saw: await check.look(run) }
   } catch (error) {

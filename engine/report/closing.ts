@@ -44,6 +44,7 @@ function verdictWords({ exit }: RunEnd, total: HostCount, { check, checks }: Tal
       ? `${checks.failed} of ${counted(checks.passed + checks.failed, 'check')} failed`
       : `Failed (exit ${exit})${counts}`
   }
+  if (checks.skipped > 0) return `${counted(checks.passed, 'check')} passed, ${checks.skipped} skipped`
   if (checks.passed === 1) return '1 check passed'
   if (checks.passed > 0) return `All ${counted(checks.passed, 'check')} passed`
   if (none) return check ? 'Nothing to do' : 'Done'

@@ -137,8 +137,11 @@ export type CheckEnd = Stamped<
   {
     id: string
     title: string
+    /** False only for a failure. */
     passed: boolean
     saw: string
+    /** The check did not run; `saw` is the reason. */
+    skipped?: true
     /** What to do if it failed. */
     next?: string
   }

@@ -52,6 +52,8 @@ function suite(name: string, cases: readonly string[]): string {
 function testCase(event: Case): string {
   if (event.type === 'host.unreachable') return element(event.host, 'reachable', 0, failed(event.failure))
   if (event.type === 'check.end') {
+    if (event.skipped)
+      return element('checks', `${event.id} ${event.title}`, 0, `<skipped message="${escapeMarkup(event.saw)}"/>`)
     const saw = event.passed
       ? ''
       : `<failure message="${escapeMarkup(`saw: ${event.saw}`)}" type="${escapeMarkup(event.id)}"${event.next === undefined ? '/>' : `>${escapeMarkup(printable(event.next))}</failure>`}`

@@ -1,6 +1,6 @@
 import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { HANG, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
-import { countWords } from './tally.ts'
+import { countWords, resultOf } from './tally.ts'
 import { counted, duration, foldNames, oneLine, withoutName, wrap } from './text.ts'
 import { type Told, timeWords } from './told.ts'
 
@@ -136,10 +136,12 @@ export class Lines {
     return this.#laidOut({ word: ended === 'ok' ? 'done' : 'failed', paint, label: oneLine(task), what, details: [] })
   }
 
-  check({ id, title, passed, saw }: CheckEnd): readonly string[] {
+  check(event: CheckEnd): readonly string[] {
+    const { id, title, saw } = event
     const { style } = this.#options
     this.#makeRoom([id])
-    const [word, paint] = passed ? (['passed', style.good] as const) : (['failed', style.bad] as const)
+    const word = resultOf(event)
+    const paint = { passed: style.good, failed: style.bad, skipped: style.dim }[word]
     return this.#laidOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
   }
 

@@ -1,4 +1,4 @@
-import type { Event, Failure, HostCount, Progress } from './events.ts'
+import type { CheckEnd, Event, Failure, HostCount, Progress } from './events.ts'
 import { oneLine, withThousands } from './text.ts'
 
 /** The current activity of a host. */
@@ -36,7 +36,7 @@ export class Tally {
   readonly tasks = new Map<string, Progress>()
   readonly counts = new Map<string, HostCount>()
   readonly failures: FailedAt[] = []
-  readonly checks = { passed: 0, failed: 0 }
+  readonly checks = { passed: 0, failed: 0, skipped: 0 }
   /** Running plays, with their counts so far. */
   readonly plays = new Map<string, Play>()
   check = false
@@ -93,7 +93,7 @@ export class Tally {
       case 'check.end':
         // Waits during the check have ended with it.
         this.activities.clear()
-        this.checks[event.passed ? 'passed' : 'failed'] += 1
+        this.checks[resultOf(event)] += 1
         break
       case 'run.end':
         this.activities.clear()
@@ -170,4 +170,9 @@ export function countWords(count: HostCount, check: boolean): string {
   return (some.length > 0 ? some : parts.slice(-1))
     .map(([number, word]) => `${withThousands(number)} ${word}`)
     .join(', ')
+}
+
+export function resultOf({ passed, skipped }: CheckEnd): 'passed' | 'failed' | 'skipped' {
+  if (skipped) return 'skipped'
+  return passed ? 'passed' : 'failed'
 }

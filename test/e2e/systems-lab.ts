@@ -54,7 +54,7 @@ export async function systemsLab(builtIn: string) {
   /** Returns the ids of the checks that pass. One that fails is a missed figure, so that the proof continues. */
   async function verify(...args: readonly string[]): Promise<readonly string[]> {
     const { exit, events } = await run('verify', '--yes', '--verbose', ...args)
-    const ends = events.filter(event => event.type === 'check.end')
+    const ends = events.filter(event => event.type === 'check.end').filter(event => !event.skipped)
     const passed = ends.filter(event => event.passed).map(({ id }) => id)
     if (passed.length === ends.length) equal(exit, 0, 'exit status of verify')
     figure(`${['verify', ...args].join(' ')}: checks that pass`, passed.length, { atLeast: ends.length }, '')
