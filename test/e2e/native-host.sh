@@ -47,7 +47,7 @@ for cgroup in $cgroups; do mkdir "$cgroup"; done
     done
     systemd-nspawn --boot --quiet --keep-unit \
       --register=no --console=read-only --link-journal=no --resolv-conf=off --timezone=off --machine="$id" \
-      --directory="$folder/root" --network-namespace-path="/run/netns/$id" "$@" || status=$?
+      --directory="$folder/root" --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$id" "$@" || status=$?
   done
 ) </dev/null &
 cat >/dev/null
