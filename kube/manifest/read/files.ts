@@ -50,12 +50,28 @@ export function readText(path: string): string {
 
 /** Says what a file is if it is clearly no manifest. A damaged manifest must not pass: its objects would be pruned. */
 function describeOtherFile(text: string): string | undefined {
-  const hasKey = (key: string): boolean => new RegExp(`^["']?${key}["']?:`, 'm').test(text)
-  if (hasKey('kind') || /^apiVersion:(?! *\d)/m.test(text) || !/^[ \t]*[^\s#-]/m.test(text)) return undefined
-  if (hasKey('services')) return 'a Compose file'
-  if (['jobs', 'stages', 'steps', 'pipelines'].some(hasKey)) return 'a CI workflow'
-  const fields = ['apiVersion', 'kind', 'metadata'].filter(key => new RegExp(`\\b${key}\\W? ?:`, 'i').test(text))
-  return fields.length < 2 ? 'a file without apiVersion and kind' : undefined
+  const keys = findTopLevelKeys(text)
+  const has = (key: string): boolean => keys.has(key)
+  // Grafana's files have `apiVersion: 1`.
+  if (has('kind') || (has('apiversion') && !/^apiVersion: *\d/m.test(text)) || (has('metadata') && has('spec')))
+    return undefined
+  if (has('services')) return 'a Compose file'
+  if (['jobs', 'stages', 'steps', 'pipelines'].some(has)) return 'a CI workflow'
+  if (has('hosts') && (has('tasks') || has('roles'))) return 'an Ansible playbook'
+  const hasNestedObject = /apiVersion/.test(text) && /kind/.test(text) && /metadata/.test(text)
+  return hasNestedObject || /^\s*\{\s*"(apiVersion|kind)"/.test(text) ? undefined : 'a file without apiVersion and kind'
+}
+
+/** In lower case. Works on text that does not parse: these are the keys with the least indentation. */
+function findTopLevelKeys(text: string): ReadonlySet<string> {
+  const keys = new Set<string>()
+  let least = Number.POSITIVE_INFINITY
+  for (const [, indentation = '', key = ''] of text.matchAll(/^([ \t-]*)["']?(\w+)["']? *:/gm)) {
+    if (indentation.length < least) keys.clear()
+    least = Math.min(least, indentation.length)
+    if (indentation.length === least) keys.add(key.toLowerCase())
+  }
+  return keys
 }
 
 /** Reads a file as it is. Files of other tools are skipped with a note. */
@@ -63,7 +79,7 @@ export function readManifestFile(path: string): Reading {
   const file = showPath(path)
   try {
     const text = readText(path)
-    const other = describeOtherFile(text)
+    const other = describeOtherFile(text.replace(/^[ \t]*#.*/gm, ''))
     if (other) return { objects: [], mistakes: [], notes: [{ place: file, message: `Skipped: ${other}` }] }
     const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
     return joinReadings([

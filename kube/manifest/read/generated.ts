@@ -85,7 +85,7 @@ function matchByName(path: FieldPath, object: AnyObject, live: AnyObject): Field
 }
 
 /** What can be generated inside a longer text: a PEM block, a bcrypt hash, a time, or a run of base64 or UUID digits. */
-const word = String.raw`-----BEGIN [^-]+-----[^-]+-----END [^-]+-----|\$2[aby]\$[\w$./]+|\d{4}-\d\d-\d\d[T ][\d:.]+(?:[-+][\d:]+)?|[\w+/-]+`
+const word = String.raw`-----BEGIN [^-]+-----[^-]+-----END [^-]+-----|\$2[aby]\$[\w$./]+|\d{4}-\d\d-\d\d[T ][\d:.]+(?: ?[-+][\d:]+|Z)?(?: \S+ m=\S+)?|[\w+/-]+`
 
 /** The text before, between and after the words in which two renderings differ. Empty if all of it is generated. */
 function findFixedParts(text: string, other: string): readonly string[] {

@@ -46,7 +46,7 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
     else requirePinned(source)
     const helm = { program: await findRenderer('helm', progress), scratch, progress }
     const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
-    return requireObjects(await renderChart(helm, { ...source, chart }, place), place)
+    return requireObjects(await renderRelease(helm, { ...source, chart }, place), place)
   } catch (error) {
     return failedReading(error)
   } finally {
@@ -127,7 +127,7 @@ async function addDependencies(helm: Helm, chart: string, parents: readonly stri
   return copy
 }
 
-async function renderChart({ program, scratch }: Helm, source: ChartSource, place: string): Promise<Reading> {
+async function renderRelease({ program, scratch }: Helm, source: ChartSource, place: string): Promise<Reading> {
   const { release, chart, namespace = 'default', valuesFiles = [], values = {} } = source
   // Values may hold passwords, so they are no arguments.
   const valuesFile = join(scratch, 'values.json')
@@ -142,11 +142,14 @@ async function renderChart({ program, scratch }: Helm, source: ChartSource, plac
     `--api-versions=${builtIn.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
     ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
   ]
+  return renderCharts(program, args, place)
+}
+
+/** Runs Helm, or kustomize with charts, twice: what differs between the two renderings is generated. */
+export async function renderCharts(program: string, args: readonly string[], place: string): Promise<Reading> {
+  const text = await runRenderer(program, args, place, { TZ: 'UTC' })
   // In another time zone, a timestamp differs even if both renderings fall into the same second.
-  const [text, secondText] = await Promise.all([
-    runRenderer(program, args, place, { TZ: 'UTC' }),
-    runRenderer(program, args, place, { TZ: 'Pacific/Chatham' }),
-  ])
+  const secondText = await runRenderer(program, args, place, { TZ: 'Pacific/Chatham' })
   const first = parseChartOutput(text, place)
   if (text === secondText) return first
   const second = parseChartOutput(secondText, place)

@@ -26,6 +26,7 @@ test.each([
   ['[&a 1, &b [*a], &a 2, *b, *a]', [1, [1], 2, [1], 2]],
   ['\n  a: \'[\n    1, 2\n  ]\'\n  b: |\n    "x\n    y"\n  c: "p\nq"', { a: '[ 1, 2 ]', b: '"x\ny"\n', c: 'p q' }],
   ['\n  - a: [\n"x",\n{ b: 1\n}]\n    c: 2', [{ a: ['x', { b: 1 }], c: 2 }]],
+  ['[apply, -, -f, -]', ['apply', '-', '-f', '-']],
   ['"a"# comment', 'a'],
   ['|\r\n  <%= 1 %>\r\n  b', '<%= 1 %>\nb\n'],
 ])('reads %j as kubectl does', (text, value) => {
@@ -81,8 +82,11 @@ test.each([
     '1:13 Ingress of extensions/v1beta1 was removed in Kubernetes 1.22',
     'apiVersion: extensions/v1beta1\nkind: Ingress\nmetadata: { name: a }',
   ],
-  ['nested more than 200', `${note}a: ${'['.repeat(100_000)}`],
+  ['nested more than 200', `${note}a: ${'['.repeat(10_000)}`],
   ['nested more than 200', `${note}a: &a [*a]`],
+  ['no kind "configmap" in v1', configMap.replace('ConfigMap', 'configmap')],
+  ['no kind "Deployment" in v1', configMap.replace('ConfigMap', 'Deployment')],
+  ['1:1 Neither JSON nor YAML has comments', '// web\n{\n"kind": "Pod"\n}'],
   ['Aliases expand', `${note}a: &a [x]\n${aliasBomb}`],
 ])('refuses with "%s"', (message, text) => {
   expect(mistakesOf(text)).toEqual([expect.stringContaining(message)])

@@ -13,13 +13,21 @@ import {
   type ReadObject,
   visitLeaves,
 } from './reading.ts'
-import { findRemoval, isBooleanField, isBuiltInGroup, isTextField, isToolConfiguration } from './schema.ts'
+import {
+  findMisspelling,
+  findRemoval,
+  isBooleanField,
+  isBuiltInGroup,
+  isTextField,
+  isToolConfiguration,
+} from './schema.ts'
 import {
   findHiddenCause,
   findSyntaxError,
   indentFlowNodes,
   joinJsonStream,
   parseDocuments,
+  quoteLoneDashes,
   TextError,
 } from './syntax.ts'
 import { toJson } from './values.ts'
@@ -41,8 +49,8 @@ export function parseManifests(content: string, file: string, options: ParseOpti
   const text = options.system ? content : normalizeLines(content)
   const reading = parseText(text, file, options)
   if (reading.mistakes.length === 0) return reading
-  const indented = indentFlowNodes(text)
-  return indented === text ? reading : parseText(indented, file, options)
+  const repaired = quoteLoneDashes(indentFlowNodes(text))
+  return repaired === text ? reading : parseText(repaired, file, options)
 }
 
 /** kubectl ends every line with a line feed, and needs no space between `---` and a comment. */
@@ -83,7 +91,7 @@ function readDocument(document: Document.Parsed, source: Source): Reading {
     const offset = findOffset(document, path)
     if (isMapping(value) && isToolConfiguration(value as AnyObject)) {
       note(offset, `Skipped: ${value.kind} of ${value.apiVersion} configures a tool, and is no object of a cluster`)
-    } else if (isList(value)) {
+    } else if (isList(value) && !(source.system && fieldAt(value, ['metadata', 'name']))) {
       for (const [index, item] of listItems(value).entries()) collect(item, [...path, 'items', index])
     } else {
       const object = addGeneratedName(value)
@@ -138,7 +146,7 @@ function addGeneratedName(value: Json): Json {
   if (!isMapping(value) || !isMapping(value.metadata)) return value
   const { name, generateName } = value.metadata
   if (name || typeof generateName !== 'string') return value
-  return { ...value, metadata: { ...value.metadata, name: generateName.slice(0, 58) + hashSuffix(value.metadata) } }
+  return { ...value, metadata: { ...value.metadata, name: generateName.slice(0, 58) + hashSuffix(value) } }
 }
 
 interface Problem {
@@ -158,8 +166,8 @@ function findProblems(value: Json, { system }: ParseOptions): readonly Problem[]
     if (typeof text !== 'string') return [notText(field, text)]
   }
   const object = value as AnyObject
-  const removal = findRemoval(object)
-  const problems: Problem[] = removal ? [{ field: ['apiVersion'], ...removal }] : []
+  const unserved = findRemoval(object) ?? findMisspelling(object)
+  const problems: Problem[] = unserved ? [{ field: ['apiVersion'], ...unserved }] : []
   if (system) return problems
   const namespace = fieldAt(value, ['metadata', 'namespace']) ?? ''
   if (typeof namespace !== 'string') problems.push(notText(['metadata', 'namespace'], namespace))

@@ -1,4 +1,5 @@
 /** What must be known of the Kubernetes API to read manifests before a cluster exists. */
+import { builtIn, builtInKind } from '../../api/kinds.ts'
 import type { KindRef } from '../../api/objects.ts'
 import type { FieldPath } from './reading.ts'
 
@@ -31,6 +32,21 @@ export function findRemoval({ apiVersion, kind }: KindRef): { message: string; n
   return {
     message: `${kind} of ${apiVersion} was removed in Kubernetes ${release}`,
     next: `${change}. For the fields that differ, see kubernetes.io/docs/reference/using-api/deprecation-guide.`,
+  }
+}
+
+/** Finds `kind: deployment`, or a Deployment of `v1` or `app/v1`. */
+export function findMisspelling(ref: KindRef): { message: string; next: string } | undefined {
+  const { apiVersion, kind } = ref
+  if (builtInKind(ref) || !isBuiltInGroup(apiVersion)) return undefined
+  const letters = kind.normalize('NFKC').replace(/\W/g, '').toLowerCase()
+  const meant = builtIn.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
+  const isOtherVersion = meant?.kind === kind && meant.apiVersion.split('/')[0] === apiVersion.split('/')[0]
+  // Events exist in two groups.
+  if (!meant || isOtherVersion || kind === 'Event') return undefined
+  return {
+    message: `Kubernetes has no kind "${kind}" in ${apiVersion}`,
+    next: `Write apiVersion: ${meant.apiVersion} and kind: ${meant.kind}.`,
   }
 }
 

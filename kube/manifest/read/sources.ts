@@ -12,6 +12,7 @@ import {
   readText,
   withoutBases,
 } from './files.ts'
+import { renderCharts } from './helm.ts'
 import { failedReading, joinReadings, type Reading, requireObjects, showPath } from './reading.ts'
 import { findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
@@ -71,7 +72,8 @@ async function readKustomization(folder: string, progress?: Progress): Promise<R
   const place = showPath(files[0] ?? folder)
   const program = await findRenderer('kustomize', progress)
   const args = [program === 'kubectl' ? 'kustomize' : 'build', folder]
-  if (files.some(file => /^helmCharts:/m.test(readText(file))))
-    args.push('--enable-helm', `--helm-command=${await findRenderer('helm', progress)}`)
-  return parseRendered(await runRenderer(program, args, place), place)
+  const hasCharts = files.some(file => /^helmCharts:/m.test(readText(file)))
+  if (!hasCharts) return parseRendered(await runRenderer(program, args, place), place)
+  const helm = await findRenderer('helm', progress)
+  return renderCharts(program, [...args, '--enable-helm', `--helm-command=${helm}`], place)
 }

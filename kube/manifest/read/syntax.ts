@@ -47,12 +47,13 @@ export function findSyntaxError({ errors }: Document.Parsed): TextError | undefi
     error.code === 'TAB_AS_INDENT'
       ? 'Indent with spaces.'
       : 'Check the indentation, colons and quotes of this line and the next.'
-  return new TextError(error.pos[0], error.message.replace(/: .*/s, ''), next)
+  return new TextError(error.pos[0], error.message.replace(/\b: .*/s, ''), next)
 }
 
 /** Usual causes of errors whose own message does not name them. */
 const hiddenCauses = [
   [/^(```|~~~)/m, 'A Markdown fence is not YAML', 'Remove the lines that open and close the code block.'],
+  [/^ *\/[/*]/m, 'Neither JSON nor YAML has comments with // or /*', 'Remove the comment, or use # in YAML.'],
   [/^<{7} /m, 'The file has a merge conflict', 'Resolve the conflict and remove its markers.'],
   [
     /[\u00a0\u2000-\u200b\u202f\u3000\ufeff](?<=^[ -]*(?:[\w./-]+:)?.)/m,
@@ -97,6 +98,13 @@ export function indentFlowNodes(text: string): string {
     rest = rest.slice(node.end)
   }
   return result + rest
+}
+
+/** To go-yaml, the last dash of `[apply, -f, -]` is text. */
+export function quoteLoneDashes(text: string): string {
+  const indicators = new Set<number>()
+  for (const { type, start } of scan(text)) if (type === 'seq-item-ind') indicators.add(start)
+  return text.replace(/-(?=[,\]}])/g, (dash, offset) => (indicators.has(offset) ? '"-"' : dash))
 }
 
 function findMultilineFlowNode(text: string): { readonly start: number; readonly end: number } | undefined {

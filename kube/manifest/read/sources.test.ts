@@ -1,0 +1,128 @@
+import { symlinkSync, truncateSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { needs } from '../../../engine/testing/needs.ts'
+import { findSources } from './files.ts'
+import { limits } from './reading.ts'
+import { readManifests } from './sources.ts'
+import { configMap, summarize, writeFolder } from './testing/folder.ts'
+
+const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le')
+
+test('reads any file name and encoding, and subfolders, in the order of kubectl', async () => {
+  const root = writeFolder({
+    'Web App.yml': `\ufeff${configMap('bom')}`,
+    'a/b.json': '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"json"}}',
+    'b.yaml': utf16(configMap('little')),
+    'c.yaml': utf16(configMap('big')).swap16(),
+    'empty.yaml': '# nothing\n',
+    'named.txt': configMap('named'),
+    '._b.yaml': '\0',
+    '.git/a.yaml': configMap('hidden'),
+  })
+  symlinkSync(root, join(root, 'loop'))
+  expect(summarize(await readManifests([root, join(root, 'named.txt')]))).toEqual([
+    'bom',
+    'json',
+    'little',
+    'big',
+    'named',
+  ])
+})
+
+test('skips the files of other tools, and says so', async () => {
+  const root = writeFolder({
+    'a.yaml': configMap('a'),
+    'chart/Chart.yaml': 'apiVersion: v2',
+    'ci.yml': 'on: push\njobs: {}',
+    'compose.yaml': 'services:\n  web: { image: web }',
+    'grafana.yaml': 'apiVersion: 1\ndatasources: []',
+    'kind.yaml': 'apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster',
+    'tsconfig.json': '{ // comment\n}',
+    'values.yaml': 'controller:\n  kind: DaemonSet\n  metadata: {}',
+  })
+  const reading = await readManifests([root])
+  expect(summarize(reading)).toEqual(['a'])
+  expect(reading.notes.map(({ message }) => message)).toEqual(
+    ['Helm chart', 'CI workflow', 'Compose file', 'without', 'a tool', 'without', 'without'].map(text =>
+      expect.stringContaining(text),
+    ),
+  )
+})
+
+test('collects the mistakes of all files, and skips no damaged manifest', async () => {
+  const root = writeFolder({
+    'a.yaml': 'apiVersion: apps/v1\n',
+    'b.yaml': 'apiversion: v1\nKind: Pod\n',
+    'c.yaml': Buffer.from(configMap('c'), 'utf16le'),
+    'd.yaml': '',
+    'f.json': '{"apiVersion": "v1", "ki',
+  })
+  truncateSync(join(root, 'd.yaml'), limits.fileBytes + 1)
+  symlinkSync('nowhere', join(root, 'e.yaml'))
+  expect(summarize(await readManifests([root]))).toEqual([
+    'kind is missing',
+    'apiVersion is missing',
+    'The file is binary, or UTF-16 without a byte order mark',
+    'The file is larger than 16 MiB',
+    'e.yaml does not exist',
+    'Missing closing "quote',
+  ])
+})
+
+test('an empty or missing folder is a mistake', async () => {
+  const root = writeFolder({})
+  expect(summarize(await readManifests([root, join(root, 'k8s')]))).toEqual([
+    'No Kubernetes object was found here',
+    'k8s does not exist',
+  ])
+})
+
+const overlay = (name: string) => ({ [`${name}/kustomization.yaml`]: `namePrefix: ${name}-\nresources: [../base]` })
+const base = { 'base/kustomization.yaml': 'resources: [a.yaml]', 'base/a.yaml': configMap('a') }
+
+test('lists the overlays in place of choosing one', async () => {
+  const { mistakes } = await readManifests([writeFolder({ ...base, ...overlay('dev'), ...overlay('prod') })])
+  expect(mistakes).toMatchObject([{ next: expect.stringMatching(/\/dev, .*\/prod\./) }])
+})
+
+test('finds what a project can deploy', () => {
+  const root = writeFolder({
+    ...base,
+    ...overlay('dev'),
+    'c/Chart.yaml': '',
+    'k8s/a.yaml': 'kind: Pod',
+    'package.json': '{}',
+  })
+  expect(findSources(root).map(({ type, path }) => `${type} ${relative(root, path)}`)).toEqual([
+    'chart c',
+    'kustomization dev',
+    'plain k8s',
+  ])
+})
+
+describe.runIf(needs('kustomize'))('kustomize', () => {
+  test('renders the only overlay of a folder, without its base', async () => {
+    expect(summarize(await readManifests([writeFolder({ ...base, ...overlay('dev') })]))).toEqual(['dev-a'])
+  })
+
+  test('explains its own errors', async () => {
+    const root = writeFolder({ 'kustomization.yaml': 'resources: [gone.yaml]' })
+    expect(summarize(await readManifests([root]))).toEqual([
+      expect.stringMatching(/^kustomize build failed.*gone.yaml/),
+    ])
+  })
+
+  test.runIf(needs('helm'))('marks what a chart inside it generates', async () => {
+    const root = writeFolder({
+      'kustomization.yaml': 'helmCharts: [{ name: db, releaseName: db }]',
+      'charts/db/Chart.yaml': 'apiVersion: v2\nname: db\nversion: 1.0.0',
+      'charts/db/values.yaml': '{}',
+      'charts/db/templates/a.yaml': `${configMap('a')}data: { id: "{{ uuidv4 }}" }`,
+    })
+    expect(await readManifests([root])).toMatchObject({
+      mistakes: [],
+      objects: [{ generated: [{ path: ['data', 'id'] }] }],
+    })
+  })
+})
