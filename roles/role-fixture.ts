@@ -35,6 +35,7 @@ export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixtur
   const view: RoleView = {
     host,
     groups: Object.keys(groups).filter(group => groups[group]?.includes(host)),
+    facts: new Late<never>(`facts of ${host}`, () => undefined),
     asked: { limited: false, takeOver: false, pruneData: false },
     lab: {
       name: 'demo',

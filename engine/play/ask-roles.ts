@@ -1,11 +1,12 @@
 import { AndamioError } from '../errors.ts'
 import type { Json } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { type AnyResource, absent, type Ref, unknown } from '../resource/resource.ts'
+import { type AnyResource, absent, flatResources, type Ref, unknown } from '../resource/resource.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { type AnyRole, resolveVars } from './role.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf } from './stop.ts'
+import { withDefinedVars } from './undefined-vars.ts'
 
 /** A resource and the name of the role that declares it. */
 export interface Wanted {
@@ -40,7 +41,11 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
     const before = missed.length
     asked = role.name
     try {
-      return listOf(role[part]?.(resolveVars(role, run.varsOf(target, role.name), view), view), role.name)
+      const resolved = resolveVars(role, run.varsOf(target, role.name), view)
+      return listOf(
+        withDefinedVars(resolved, vars => role[part]?.(vars, view)),
+        role.name,
+      )
     } catch (error) {
       // The role continued with an unknown fact, so its error means nothing.
       if (missed.length > before) return []
@@ -54,14 +59,12 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
   return { wanted: [...listed('sources'), ...listed('resources')], missed }
 }
 
-/** Flattens nested lists and drops the `false` of `condition && file(...)`. */
 function listOf(given: unknown, role: string): readonly AnyResource[] {
-  if (!Array.isArray(given)) throw new PlaybookError(`the role ${role} does not return a list of resources`)
-  const list = given.flat(Number.POSITIVE_INFINITY).filter(Boolean)
-  const odd = list.find(one => typeof one?.kind !== 'string' || typeof one.diff !== 'function')
-  if (odd !== undefined)
-    throw new PlaybookError(`the role ${role} lists what is not a resource: ${JSON.stringify(odd)}`)
-  return list
+  try {
+    return flatResources(given, `the role ${role}`)
+  } catch (error) {
+    throw new PlaybookError((error as Error).message)
+  }
 }
 
 async function factsOf(run: Run, host: string, target: string): Promise<void> {
@@ -95,17 +98,38 @@ function undecided(host: string, role: string): Wanted {
  * differ: the last one would win, and the next run would find the first one unmet.
  */
 export function joinTwins(wanted: readonly Wanted[]): readonly Wanted[] {
-  const joined = new Map<string, Wanted>()
+  const joined = new Map<string | Wanted, Wanted>()
   for (const one of wanted) {
-    const key = `${one.resource.kind} ${one.resource.id}`
+    const { kind, id, attempt, expand } = one.resource
+    const name = `${kind} ${id}`
+    // A step of an attempt may be skipped, and two reads may expand differently: neither can stand for another.
+    const key = attempt || expand ? one : name
     const other = joined.get(key)
     if (other === undefined) joined.set(key, one)
     else {
-      refuseDifferent(key, other, one)
-      joined.set(key, { ...other, resource: withRefs(other.resource, one.resource) })
+      const combined = other.resource.join?.(one.resource)
+      if (!combined) refuseDifferent(name, other, one)
+      joined.set(key, { ...other, resource: withRefs({ ...other.resource, ...combined }, one.resource) })
     }
   }
   return [...joined.values()]
+}
+
+/** Throws if a `freshAfter` names a resource whose changes would not be recorded before it. */
+export function refuseUnseenChanges(list: readonly AnyResource[], before: readonly AnyResource[] = []): void {
+  const nameOf = ({ kind, id }: Ref) => `${kind} ${id}`
+  const seen = new Set(before.map(nameOf))
+  for (const resource of list) {
+    // The content of a file shows its changes, wherever it is declared.
+    const unseen = resource.watches?.find(ref => ref.kind !== 'file' && !seen.has(nameOf(ref)))
+    if (unseen)
+      throw new PlaybookError(
+        `the freshAfter of ${nameOf(resource)} names ${nameOf(unseen)}, which does not change this host before it`,
+        'List that resource earlier in the same role. In place of a read, name the resources within it.',
+        resource,
+      )
+    if (!resource.expand && resource.probe.of !== 'api') seen.add(nameOf(resource))
+  }
 }
 
 function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
@@ -120,6 +144,7 @@ function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
   throw new PlaybookError(
     `${who} ${key} in two ways (${told(one.role, mine)}; ${told(other.role, theirs)})`,
     'Give both the same options, or leave it to one of them.',
+    other.resource,
   )
 }
 

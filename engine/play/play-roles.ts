@@ -1,11 +1,12 @@
 import type { Connection, UploadEntry } from '../connection/connection.ts'
-import type { Json } from '../report/events.ts'
+import type { Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
-import { convergeList } from '../resource/converge.ts'
+import { convergeList, NotConverged } from '../resource/converge.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { type Answer, type AnyResource, operator, type Ref, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
-import { askRoles, joinTwins, type Wanted } from './ask-roles.ts'
+import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
+import { declaredAt } from './playbook-error.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf, isUnreachable } from './stop.ts'
@@ -34,10 +35,12 @@ export async function playList(
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
   const roleOf = new Map<AnyResource, string>()
+  const parentOf = new Map<AnyResource, AnyResource>()
   const naming = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
   try {
     for (const { resource, role } of joinTwins(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
+    refuseUnseenChanges(list)
     const sources: Sources = {
       session: api => run.api(api),
       ...(isHost ? { host: await hostSource(run, target) } : {}),
@@ -60,8 +63,20 @@ export async function playList(
           return answers
         },
         writerFor: (resource, bundle) => writerFor(run, target, resource, bundle),
+        admit: (parent, children) => {
+          const { attempt } = parent
+          const role = roleOf.get(parent) ?? ''
+          const wanted = children.map(child => ({ role, resource: { ...(attempt && { attempt }), ...child } }))
+          const admitted = joinTwins(wanted).map(({ resource }) => resource)
+          refuseUnseenChanges(admitted, [...roleOf.keys()])
+          for (const child of admitted) {
+            roleOf.set(child, role)
+            parentOf.set(child, parent)
+          }
+          return admitted
+        },
         claim: async resource => {
-          run.options.permits?.(target, resource)
+          requirePlanned(run, target, resource, parentOf)
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()
@@ -78,15 +93,16 @@ export async function playList(
           current = { resource, since: performance.now() }
           run.emit({ type: 'resource.start', ...naming(resource, roleOf.get(resource) ?? '') })
         },
-        ends: (resource, { output, ...verdict }, seconds) => {
+        ends: (resource, { output, ignored, ...verdict }, seconds) => {
           current = undefined
+          if (ignored) run.emit({ type: 'notice', level: 'warning', text: describeIgnored(target, resource, ignored) })
           run.count(target, verdict.outcome)
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
           run.emit({
             ...{ type: 'resource.end', ...naming(resource, roleOf.get(resource) ?? '') },
             ...{ seconds, ...verdict, ...printed },
-            ...(failure && { failure: { place: target, ...failure }, goesOn: true }),
+            ...(failure && { failure: locate(failure, target, resource), goesOn: true }),
           })
         },
       },
@@ -94,8 +110,9 @@ export async function playList(
   } catch (error) {
     // Interrupts and a lost lease concern the whole run, which ends with them.
     if (run.signal.aborted || run.lease?.refused) return
-    const failure = { place: target, ...failureOf(error) }
     const exit = exitOf(error)
+    const culprit = error instanceof NotConverged ? error.resource : current?.resource
+    const failure = locate(failureOf(error), target, isUnreachable(exit) ? undefined : culprit)
     run.failures.set(target, exit)
     if (isUnreachable(exit)) {
       run.count(target, 'unreachable')
@@ -108,6 +125,33 @@ export async function playList(
       ? naming(current.resource, roleOf.get(current.resource) ?? '')
       : naming({ kind: 'play', id: play }, '')
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
+  }
+}
+
+/** The place of a failure is the line of the user's role, unless it has a more exact one in the user's files. */
+function locate(failure: Failure, target: string, resource: AnyResource | undefined): Failure {
+  const isExact = ['playbook-invalid', 'template-invalid', 'plan-outdated'].includes(failure.code) && failure.place
+  return { ...failure, place: (!isExact && resource && declaredAt(resource)) || (failure.place ?? target) }
+}
+
+function describeIgnored(target: string, resource: AnyResource, { message, cause, stderr }: Failure): string {
+  const reason = [message, cause, stderr?.at(-1)].filter(Boolean).join(': ')
+  return `${target} continues after a failed attempt at ${declaredAt(resource) ?? resource.id}. ${reason}`
+}
+
+/** A plan that lists a `read` as unknown also permits the resources that it expands to. */
+function requirePlanned(
+  run: Run,
+  target: string,
+  resource: AnyResource,
+  parentOf: ReadonlyMap<AnyResource, AnyResource>,
+): void {
+  try {
+    run.options.permits?.(target, resource)
+  } catch (error) {
+    const parent = parentOf.get(resource)
+    if (!parent) throw error
+    requirePlanned(run, target, parent, parentOf)
   }
 }
 
@@ -158,6 +202,7 @@ async function writerFor(
     begins: what => run.underWay?.order(host, what),
     writerOf: target => writerOf(run, host, target),
     bundle,
+    rebooted: () => run.refreshFacts(host),
   })
 }
 

@@ -1,13 +1,16 @@
 import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../report/events.ts'
+import type { AnyResource } from '../resource/resource.ts'
 import { cacheFolder } from './folders.ts'
 
 /** A mistake in a playbook or role that the engine detects itself, as opposed to an exception in their code. */
 export class PlaybookError extends Error {
   readonly next: string | undefined
-  constructor(message: string, next?: string) {
+  /** With `resource`, the error names the line that declared it. */
+  constructor(message: string, next?: string, resource?: AnyResource) {
     super(message)
+    if (resource?.site?.stack) this.stack = resource.site.stack
     this.name = 'PlaybookError'
     this.next = next
   }
@@ -37,11 +40,17 @@ export function playbookFailure(error: unknown): (Failure & { readonly place?: s
 /** Returns the line of a playbook or role from which the caller was called, if there is one. */
 export const calledFrom = (): string | undefined => placeInPlaybook(new Error().stack ?? '')
 
+/** Returns the line that declared a resource, also in a role that is an npm package. */
+export const declaredAt = ({ site }: AnyResource): string | undefined => placeInPlaybook(site?.stack ?? '', () => false)
+
+/** Folders of the npm packages that the inventory names as roles: their lines count as the user's. */
+export const rolePackages = new Set<string>()
+
 /**
  * Returns the innermost stack line of the user's own code, e.g. `site.mjs:12:5`: not the library's, a package's or
  * Node's. The line that started the program and awaits its end does not count.
  */
-function placeInPlaybook(stack: string): string | undefined {
+function placeInPlaybook(stack: string, isOurs = isLibrary): string | undefined {
   const frames = [...stack.matchAll(/^\s+at (async )?.*?((?:file:\/\/)?\/[^()\n]*):(\d+):(\d+)\)?$/gm)].map(
     ([, waits, file = '', line, column]) => {
       const path = file.startsWith('file:') ? fileURLToPath(file.replace(/[?#].*$/, '')) : file
@@ -56,7 +65,7 @@ function placeInPlaybook(stack: string): string | undefined {
   return `${fromHere.startsWith('..') ? found.path : fromHere}:${found.line}:${found.column}`
 }
 
-const isOurs = (path: string): boolean =>
-  path.includes(`${sep}node_modules${sep}`) ||
+const isLibrary = (path: string): boolean =>
+  (path.includes(`${sep}node_modules${sep}`) && ![...rolePackages].some(folder => path.startsWith(folder + sep))) ||
   path.startsWith(cacheFolder() + sep) ||
   (path.startsWith(root) && !forPeople.test(path.slice(root.length)))

@@ -1,7 +1,9 @@
 import { AddressesOf, addressesOf, type LabHosts } from '../inventory/lab.ts'
 import type { Json } from '../report/events.ts'
+import type { RoleFacts } from '../resource/facts.ts'
 import { Late } from '../resource/late.ts'
-import type { AnyResource } from '../resource/resource.ts'
+import type { AnyResource, ResourceList } from '../resource/resource.ts'
+import { isStrict } from '../shell/placeholder.ts'
 import { closest } from '../suggest.ts'
 import { PlaybookError } from './playbook-error.ts'
 
@@ -10,6 +12,8 @@ export interface RoleView {
   /** Host name, or the target's name if the role is played on an API. */
   readonly host: string
   readonly groups: readonly string[]
+  /** `facts.map(...)` gives a late value; `facts.now()` gives them at once, for one more round trip. */
+  readonly facts: Late<RoleFacts>
   /** Options of the run that are not in the inventory. */
   readonly asked: {
     /** Some hosts or roles take no part in this run. */
@@ -26,8 +30,8 @@ export interface RoleView {
     /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>
     /**
-     * A fact by its name: `os of HOST`, `addresses of HOST`, or one that an earlier step provides. Throws for a name
-     * that no step provides.
+     * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
+     * Throws for a name that no step provides.
      */
     fact<T>(name: string): Late<T>
     /** Variables of a role on another host. */
@@ -75,13 +79,26 @@ export type AnyRole = Role<any>
 
 const parts = ['name', 'summary', 'vars', 'needs', 'sources', 'resources']
 
+/** A role as it is written: its list may be nested and have conditions. */
+export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'resources'> {
+  resources(vars: Resolved<V>, view: RoleView): ResourceList
+}
+
+const defined = new WeakSet<object>()
+
+/** Whether this copy of andamio has defined the role. Secrets and late values of another copy are not recognised. */
+export const isDefinedRole = (value: unknown): value is AnyRole => defined.has(value as object)
+
 /** Playbooks have no type checker: variables may be left out there, and a misspelt part would otherwise be ignored. */
-export function defineRole<const V extends Readonly<Record<string, Var>>>(role: Role<V>): Role<V> {
+export function defineRole<const V extends Vars>(role: RoleDefinition<V>): Role<V> {
   for (const part of Object.keys(role).filter(part => !parts.includes(part))) {
     const meant = closest(part, parts)
     if (meant) throw new PlaybookError(`the role ${role.name} has no part ${part}`, `Did you mean ${meant}?`)
   }
-  return role.vars === undefined ? { ...(role as Role<V>), vars: {} as V } : role
+  // A play flattens the list.
+  const complete = (role.vars === undefined ? { ...(role as object), vars: {} } : role) as Role<V>
+  defined.add(complete)
+  return complete
 }
 
 /** Merges the inventory's values over the defaults, with generated defaults resolved. */
@@ -105,6 +122,7 @@ const misspelt: ProxyHandler<object> = {
     if (typeof name === 'symbol' || name in vars || name === 'then' || name === 'toJSON') return Reflect.get(vars, name)
     const meant = closest(name, Object.keys(vars))
     if (meant) throw new PlaybookError(`the role has no variable ${name}`, `Did you mean ${meant}?`)
+    if (isStrict()) throw new PlaybookError(`the role has no variable ${name}`, 'Give it a default in vars.')
     return undefined
   },
 }
@@ -118,6 +136,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
   const view: RoleView = {
     host,
     groups: lab.hosts.find(({ name }) => name === host)?.groups ?? [],
+    facts: new Late<RoleFacts>(`facts of ${host}`, () => undefined),
     asked: { limited: false, takeOver: false, pruneData: false },
     lab: {
       name: lab.name,

@@ -6,6 +6,7 @@ import type { LabHosts } from '../inventory/lab.ts'
 import { userName } from '../process/identity.ts'
 import type { Found, Provider, Words } from '../provider/provider.ts'
 import type { Emit, HostCount, Json, Outcome } from '../report/events.ts'
+import { type RoleFacts, roleFacts } from '../resource/facts.ts'
 import type { HostFacts } from '../resource/host.ts'
 import { Late } from '../resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
@@ -135,7 +136,19 @@ export class Run implements RunCore {
       address: found.endpoint.address,
       seconds: (performance.now() - began) / 1000,
     })
+    return this.#readFacts(host, connection)
+  }
+
+  /** After a reboot, the host's kernel and uptime are different. */
+  async refreshFacts(host: string): Promise<void> {
+    const session = this.#readFacts(host, (await this.session(host)).connection)
+    this.#hosts.set(host, Promise.resolve(session))
+    await session.facts
+  }
+
+  #readFacts(host: string, connection: Connection): HostSession {
     const firstBoot = factsAfterFirstBoot(connection, this).then(found => {
+      this.tell(`facts of ${host}`, roleFacts(found.facts))
       this.tell(`os of ${host}`, found.facts.os)
       this.tell(
         `addresses of ${host}`,
@@ -203,6 +216,7 @@ export class Run implements RunCore {
     const view: RoleView = {
       host,
       groups: inventoryHost?.groups ?? [],
+      facts: new Late(`facts of ${host}`, () => view.lab.fact<RoleFacts>(`facts of ${host}`).value),
       asked: {
         limited: this.#leavesHostsOut,
         takeOver: this.options.takeOver?.includes(host) ?? false,
@@ -242,9 +256,9 @@ export class Run implements RunCore {
    * Returns the host that a fact is about, undefined for a fact that a step provides. Throws if nothing provides it.
    */
   #hostOfFact(name: string): string | undefined {
-    if (this.#facts.has(name) && !/^(os|addresses) of /.test(name)) return undefined
+    if (this.#facts.has(name) && !/^(facts|os|addresses) of /.test(name)) return undefined
     if (this.#factNames?.includes(name)) return undefined
-    const [, host] = /^(?:os|addresses) of (.+)$/.exec(name) ?? []
+    const [, host] = /^(?:facts|os|addresses) of (.+)$/.exec(name) ?? []
     if (host !== undefined && this.#hasHost(host)) return host
     if (this.#factNames === undefined) return undefined
     if (host !== undefined) throw this.#noHost(host)

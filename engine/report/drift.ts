@@ -59,7 +59,8 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (event.type === 'host.unreachable') failures.push({ place: event.host, ...event.failure })
       if (event.type === 'resource.end') {
         looked += 1
-        if (event.failure) failures.push({ place: event.host, ...event.failure, goesOn: event.goesOn })
+        if (event.failure)
+          failures.push({ ...event.failure, place: placeOn(event.host, event.failure), goesOn: event.goesOn })
         else if (differs(event)) found.push(event)
       }
       if (event.type !== 'run.end') return
@@ -79,6 +80,10 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
     close(): void {},
   }
 }
+
+/** A line of a role does not say on which host it failed. */
+const placeOn = (host: string, { place = host }: Failure): string =>
+  /:\d+:\d+$/.test(place) ? `${host}, ${place}` : place
 
 interface Failed extends Failure {
   readonly goesOn?: true | undefined

@@ -81,7 +81,9 @@ function mergeProbes(probes: readonly AnyHostProbe[]): readonly (readonly AnyHos
   const groups = new Map<unknown, AnyHostProbe[]>()
   for (const probe of probes) {
     const key = probe.merge ?? probe
-    groups.set(key, [...(groups.get(key) ?? []), probe])
+    const group = groups.get(key)
+    if (group) group.push(probe)
+    else groups.set(key, [probe])
   }
   return [...groups.values()]
 }

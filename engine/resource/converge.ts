@@ -1,11 +1,13 @@
 import type { UploadEntry } from '../connection/connection.ts'
 import { lastLines } from '../connection/failures.ts'
-import { fitting } from '../connection/upload.ts'
-import { AndamioError } from '../errors.ts'
+import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import type { Asked } from './ask.ts'
+import { type BundleEntry, bundleOf, lookAhead } from './bundle.ts'
+import type { HostWriter } from './host.ts'
 import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
-import { readTexts } from './show-texts.ts'
+import { type Explain, readTexts } from './show-texts.ts'
+import { needsStamp, stampPath, writeStamp } from './stamp.ts'
 
 export interface Verdict {
   /** `failed` only if the run continues after the failure. */
@@ -16,6 +18,8 @@ export interface Verdict {
   readonly why?: string
   /** Output of a user's command. */
   readonly output?: string
+  /** The failure of a resource within an `attempt`, which does not fail the run. */
+  readonly ignored?: Failure
 }
 
 /** The list around a resource, as `converge` needs it, and ways to probe again. */
@@ -48,6 +52,8 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
   const start = around.start(resource)
   if (around.check) {
     if (start.is === 'unknown') return { outcome: 'unknown', changes: [], why: start.why }
+    const why = resource.unsure?.(start, around.will)
+    if (why !== undefined) return { outcome: 'unknown', changes: [], why }
     const changes = resource.diff(start, around.will)
     const refused = refusal(resource, start, changes, around.will)
     if (refused) return refused
@@ -92,11 +98,21 @@ function refusal(
 const labelled = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
   by && changes.length > 0 ? { by: `${by.kind} ${by.id}` } : {}
 
+/** May be thrown after the last resource of a list, so it names the one that it is about. */
+export class NotConverged extends AndamioError {
+  readonly resource: AnyResource
+
+  constructor(resource: AnyResource, failure: Failure) {
+    super(failure)
+    this.resource = resource
+  }
+}
+
 function notConverged(resource: AnyResource, left: readonly Change[], output?: string): AndamioError {
   const differs = left.map(
     ({ attribute, before, after }) => `${attribute} is ${JSON.stringify(before)}, not ${JSON.stringify(after)}`,
   )
-  return new AndamioError({
+  return new NotConverged(resource, {
     code: 'not-converged',
     message: `${resource.kind} ${resource.id} still differs after it was applied`,
     cause: differs.join('; '),
@@ -126,6 +142,8 @@ interface ListTarget {
   claim?(resource: AnyResource): Promise<boolean>
   /** Reads texts in one round trip; given if differences of texts are shown. */
   readText?(asked: readonly Asked[]): Promise<ReadonlyMap<Asked, Answer<Json>>>
+  /** Receives the resources that `parent` has expanded to, and returns those to converge. */
+  admit?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
   /** Resources that earlier plays of the run have changed on this target, or would change; this list adds its own. */
   readonly changed: Set<string>
   readonly signal?: AbortSignal
@@ -148,34 +166,216 @@ export async function convergeList(
   target: ListTarget,
   listener: ListListener,
 ): Promise<void> {
-  const start = await target.ask(list)
-  const explain = target.readText && (await readTexts(start, target.readText))
-  const latest = new Map(start)
-  const applied: AnyResource[] = []
-  const refused = new Set<AnyResource>()
-  // Answers older than the last apply; they are probed again before use.
-  const stale = new Set<AnyResource>()
+  await new ListRun(target, listener).converge(list)
+}
 
-  const refresh = async (resources: readonly AnyResource[]): Promise<void> => {
-    for (const [resource, answer] of await target.ask(resources)) {
-      latest.set(resource, answer)
-      stale.delete(resource)
+const refersTo = (refs: readonly Ref[] | undefined, { kind, id }: Ref): boolean =>
+  refs?.some(ref => ref.kind === kind && ref.id === id) ?? false
+
+const differs = (resource: AnyResource, is: Present<Json> | Absent): boolean => resource.diff(is, nothing).length > 0
+
+/** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
+const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
+
+/** Only a failure of the resource itself can be rescued: not a lost host or lease, an outdated plan or a bug. */
+const isRescuable = (error: unknown): error is AndamioError =>
+  error instanceof AndamioError && error.exit === exitCode.failed && error.failure.code !== 'plan-outdated'
+
+/** One pass over a list, with what is known about each resource so far. */
+class ListRun {
+  readonly #target: ListTarget
+  readonly #listener: ListListener
+  readonly #will: WillChange
+  #list: readonly AnyResource[] = []
+  readonly #start = new Map<AnyResource, Answer<Json>>()
+  readonly #latest = new Map<AnyResource, Answer<Json>>()
+  readonly #explain = new Map<AnyResource, Explain>()
+  /** Answers older than the last apply; they are probed again before anything is applied because of them. */
+  readonly #stale = new Set<AnyResource>()
+  /** Resources with an unknown outcome: they may bring about as much as those that change. */
+  readonly #unknown: Ref[] = []
+  /** By key: the last changed resource that declares that it alters this one. */
+  readonly #alteredBy = new Map<string, Ref>()
+  /** Keys of the resources that a `freshAfter` names. */
+  readonly #watched = new Set<string>()
+  readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
+  #hasApplied = false
+
+  constructor(target: ListTarget, listener: ListListener) {
+    this.#target = target
+    this.#listener = listener
+    this.#will = {
+      change: other => target.changed.has(keyOf(other)),
+      earlier: () => [...this.#unknown, ...[...target.changed].map(refOf)],
     }
   }
-  const answerOf = (resource: AnyResource): Answer<Json> => latest.get(resource) as Answer<Json>
-  const refersTo = (refs: readonly Ref[] | undefined, other: Ref): boolean =>
-    refs?.some(ref => keyOf(ref) === keyOf(other)) ?? false
 
-  /** Earlier in the list and not known: they may bring about as much as what changes. */
-  const unsure: Ref[] = []
-  const will = {
-    change: (other: Ref) => target.changed.has(keyOf(other)),
-    earlier: () => [...unsure, ...[...target.changed].map(refOf)],
+  async converge(list: readonly AnyResource[]): Promise<void> {
+    await this.#insert(0, list)
+    const reached: AnyResource[] = []
+    // The list grows when a resource expands.
+    for (let index = 0; index < this.#list.length; index++) {
+      const resource = this.#list[index] as AnyResource
+      this.#target.signal?.throwIfAborted()
+      if (this.#isSkipped(resource)) continue
+      const began = performance.now()
+      this.#listener.starts(resource)
+      const verdict = await this.#attempt(resource, index)
+      if (verdict.outcome === 'unknown') this.#unknown.push(resource)
+      else if (verdict.outcome !== 'failed' && !verdict.ignored) {
+        await this.#followUp(resource, index, verdict)
+        if (!resource.expand) reached.push(resource)
+      }
+      const changes = this.#explain.get(resource)?.(resource, verdict.changes) ?? verdict.changes
+      this.#listener.ends(resource, { ...verdict, changes }, (performance.now() - began) / 1000)
+    }
+    // A fallback may have undone the first steps of its attempt.
+    const lasting = reached.filter(resource => !this.#isSkipped(resource))
+    if (this.#hasApplied) await confirm(lasting, this.#target)
   }
-  const differs = (resource: AnyResource, is: Present<Json> | Absent): boolean =>
-    resource.diff(is, { change: () => false }).length > 0
-  const needs = (resource: AnyResource): boolean => {
-    const answer = answerOf(resource)
+
+  /** Adds resources to the list, and probes them in one round trip. */
+  async #insert(index: number, resources: readonly AnyResource[]): Promise<void> {
+    this.#list = [...this.#list.slice(0, index), ...resources, ...this.#list.slice(index)]
+    const answers = await this.#target.ask(resources)
+    const explain = this.#target.readText && (await readTexts(answers, this.#target.readText))
+    for (const [resource, answer] of answers) {
+      this.#start.set(resource, answer)
+      this.#latest.set(resource, answer)
+      if (explain) this.#explain.set(resource, explain)
+      for (const ref of resource.watches ?? []) this.#watched.add(keyOf(ref))
+    }
+  }
+
+  /** The rest of a failed attempt, and the fallback of one that has not failed. */
+  #isSkipped({ attempt }: AnyResource): boolean {
+    const state = attempt && this.#attempts.get(attempt.block)
+    return attempt?.isFallback ? state === undefined : state === 'failed'
+  }
+
+  async #attempt(resource: AnyResource, index: number): Promise<Verdict> {
+    const { attempt } = resource
+    const { check } = this.#target
+    if (attempt?.isFallback && this.#attempts.get(attempt.block) === 'may fail')
+      return { outcome: 'unknown', changes: [], why: 'it is applied only if its attempt fails' }
+    if (!attempt || attempt.isFallback) return this.#convergeOne(resource, index)
+    try {
+      const verdict = await this.#convergeOne(resource, index)
+      if (check && verdict.outcome !== 'ok') this.#attempts.set(attempt.block, 'may fail')
+      return verdict
+    } catch (error) {
+      if (!isRescuable(error)) throw error
+      this.#attempts.set(attempt.block, 'failed')
+      if (!check) await this.#refresh(this.#list.slice(index + 1))
+      const changes = [{ attribute: 'attempt', before: null, after: 'failed' }]
+      return { outcome: check ? 'would-change' : 'changed', changes, ignored: error.failure }
+    }
+  }
+
+  async #convergeOne(resource: AnyResource, index: number): Promise<Verdict> {
+    const target = this.#target
+    let bundle: readonly BundleEntry[] = []
+    const verdict = await converge(resource, {
+      check: target.check,
+      assumed: asked => target.assumed?.(asked) ?? false,
+      will: this.#will,
+      start: () => this.#start.get(resource) as Answer<Json>,
+      now: () => this.#currentAnswer(resource, index),
+      again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
+      alteredBy: other => this.#alteredBy.get(keyOf(other)),
+      writerFor: async () => {
+        bundle = bundleOf(this.#list.slice(index, index + lookAhead), other => this.#wanting(other))
+        for (const companion of bundle) await target.claim?.(companion.resource)
+        // Before the change as well as after it, so that a run that is killed between the two loses no restart.
+        if (this.#isStamped(resource, index)) await this.#stamp(resource)
+        const entries = bundle.map(({ entry }) => entry)
+        return target.writerFor(resource, entries)
+      },
+    })
+    const cause = target.check && resource.site && verdict.outcome === 'ok' && this.#unpredictableCause(resource)
+    return cause ? { outcome: 'unknown', changes: [], why: `${cause.kind} ${cause.id} may change it` } : verdict
+  }
+
+  /** A dependency whose outcome is unknown, or a command that declares that it alters the resource. */
+  #unpredictableCause(resource: AnyResource): Ref | undefined {
+    const by = this.#alteredBy.get(keyOf(resource))
+    return by?.kind === 'command' ? by : this.#unknown.find(other => refersTo(resource.after, other))
+  }
+
+  /** Passes the outcome of a resource on to those after it. */
+  async #followUp(resource: AnyResource, index: number, { outcome }: Verdict): Promise<void> {
+    const target = this.#target
+    const is = this.#answerOf(resource) as Present<Json> | Absent
+    if (outcome === 'changed' || outcome === 'would-change') await this.#recordChange(resource, index)
+    else if (!target.check) await resource.adopt?.(() => target.writerFor(resource, []), is)
+    const children = resource.expand?.(is) ?? []
+    if (children.length > 0) await this.#insert(index + 1, target.admit?.(resource, children) ?? children)
+  }
+
+  async #recordChange(resource: AnyResource, index: number): Promise<void> {
+    const { changed, check } = this.#target
+    changed.add(keyOf(resource))
+    for (const ref of resource.alters ?? []) this.#alteredBy.set(keyOf(ref), resource)
+    if (!this.#isStamped(resource, index)) return
+    changed.add(keyOf({ kind: 'file', id: stampPath(resource) }))
+    if (check) return
+    await this.#stamp(resource)
+    await this.#refresh(this.#list.slice(index + 1).filter(({ watches }) => refersTo(watches, resource)))
+  }
+
+  /** It is watched, or may be by the resources that a later one expands to. */
+  #isStamped(resource: AnyResource, index: number): boolean {
+    if (resource.probe.of === 'api' || !needsStamp(resource)) return false
+    return this.#watched.has(keyOf(resource)) || this.#list.findLastIndex(({ expand }) => expand) > index
+  }
+
+  async #stamp(resource: AnyResource): Promise<void> {
+    await writeStamp((await this.#target.writerFor(resource, [])) as HostWriter, resource)
+  }
+
+  async #currentAnswer(resource: AnyResource, index: number): Promise<Answer<Json>> {
+    if (this.#stale.has(resource) && (resource.expand || this.#needsChange(resource))) await this.#refresh([resource])
+    if (this.#answerOf(resource).is === 'unknown') await this.#refresh([resource])
+    if (this.#needsChange(resource) && (await this.#target.claim?.(resource)))
+      await this.#refresh(this.#list.slice(index))
+    return this.#answerOf(resource)
+  }
+
+  /**
+   * Probes what was applied and what it may have altered, in one round trip. The lab's own roles declare what they
+   * alter; users need not, so all their later resources are probed after anything with side effects.
+   */
+  async #probeAfterApply(index: number, applied: readonly [AnyResource, ...AnyResource[]]): Promise<Answer<Json>> {
+    const [resource] = applied
+    const written = new Set(applied.map(keyOf))
+    const altered = new Set(applied.flatMap(one => [one, ...(one.alters ?? [])]).map(keyOf))
+    const later = this.#list.slice(index + 1)
+    this.#hasApplied = true
+    for (const other of later) this.#stale.add(other)
+    const dependants = later.filter(
+      (other, distance) =>
+        distance === 0 ||
+        altered.has(keyOf(other)) ||
+        other.after?.some(ref => written.has(keyOf(ref))) ||
+        (other.site && hasSideEffects(resource)),
+    )
+    await this.#refresh([resource, ...dependants])
+    return this.#answerOf(resource)
+  }
+
+  async #refresh(resources: readonly AnyResource[]): Promise<void> {
+    for (const [resource, answer] of await this.#target.ask(resources)) {
+      this.#latest.set(resource, answer)
+      this.#stale.delete(resource)
+    }
+  }
+
+  #answerOf(resource: AnyResource): Answer<Json> {
+    return this.#latest.get(resource) as Answer<Json>
+  }
+
+  #needsChange(resource: AnyResource): boolean {
+    const answer = this.#answerOf(resource)
     return answer.is === 'unknown' || differs(resource, answer)
   }
 
@@ -183,65 +383,11 @@ export async function convergeList(
    * Uses the answers from the start. A resource that changed since then would otherwise be written early and reported
    * as ok in its turn.
    */
-  const wanting = (resource: AnyResource): Present<Json> | Absent | undefined => {
-    const [before, now] = [start.get(resource) as Answer<Json>, answerOf(resource)]
+  #wanting(resource: AnyResource): Present<Json> | Absent | undefined {
+    const [before, now] = [this.#start.get(resource) as Answer<Json>, this.#answerOf(resource)]
     if (before.is === 'unknown' || now.is === 'unknown' || !differs(resource, before)) return undefined
     return differs(resource, now) ? now : undefined
   }
-
-  for (const [index, resource] of list.entries()) {
-    target.signal?.throwIfAborted()
-    const began = performance.now()
-    let along: readonly AnyResource[] = []
-    listener.starts(resource)
-    const verdict = await converge(resource, {
-      check: target.check,
-      assumed: asked => target.assumed?.(asked) ?? false,
-      will,
-      start: () => start.get(resource) as Answer<Json>,
-      now: async () => {
-        if (stale.has(resource) && needs(resource)) await refresh([resource])
-        if (answerOf(resource).is === 'unknown') await refresh([resource])
-        if (needs(resource) && (await target.claim?.(resource))) await refresh(list.slice(index))
-        return answerOf(resource)
-      },
-      again: async () => {
-        applied.push(resource)
-        const later = list.slice(index + 1)
-        for (const other of later) stale.add(other)
-        const done = [resource, ...along]
-        const dependants = later.filter(
-          (other, distance) =>
-            distance === 0 ||
-            along.includes(other) ||
-            done.some(one => refersTo(other.after, one) || refersTo(one.alters, other)),
-        )
-        await refresh([resource, ...dependants])
-        return answerOf(resource)
-      },
-      alteredBy: other =>
-        list.slice(0, index).findLast(earlier => target.changed.has(keyOf(earlier)) && refersTo(earlier.alters, other)),
-      writerFor: async () => {
-        const bundle = bundleOf(list.slice(index), wanting)
-        for (const companion of bundle) await target.claim?.(companion.resource)
-        along = bundle.map(companion => companion.resource)
-        return target.writerFor(
-          resource,
-          bundle.map(({ entry }) => entry),
-        )
-      },
-    })
-    if (verdict.outcome === 'changed' || verdict.outcome === 'would-change') target.changed.add(keyOf(resource))
-    if (verdict.outcome === 'unknown') unsure.push(resource)
-    if (verdict.outcome === 'failed') refused.add(resource)
-    const changes = explain ? explain(resource, verdict.changes) : verdict.changes
-    listener.ends(resource, { ...verdict, changes }, (performance.now() - began) / 1000)
-  }
-  if (applied.length > 0)
-    await confirm(
-      list.filter(resource => !refused.has(resource)),
-      target,
-    )
 }
 
 /** Probes everything once more after the last apply, to detect resources that were broken by later ones. */
@@ -264,33 +410,4 @@ async function left(list: readonly AnyResource[], target: ListTarget): Promise<R
     if (changes.length > 0) differing.set(resource, { answer, changes })
   }
   return differing
-}
-
-/** Returns the state of a resource that needs a change; undefined if it needs none or is unknown. */
-type Wanting = (resource: AnyResource) => Present<Json> | Absent | undefined
-
-/** A file or directory to write, and its resource. */
-interface BundleEntry {
-  readonly resource: AnyResource
-  readonly entry: UploadEntry
-}
-
-/**
- * Returns the files and directories that can be written together with the first of a list: those that follow it
- * directly and differ as well. Empty if the first is not a file or directory itself.
- */
-function bundleOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
-  const own = first && entryOf(first, wanting)
-  if (!own) return []
-  const end = later.findIndex(({ puts }) => puts === undefined)
-  const bundle = (end < 0 ? later : later.slice(0, end)).flatMap(resource => {
-    const entry = entryOf(resource, wanting)
-    return entry ? [{ resource, entry }] : []
-  })
-  return bundle.slice(0, Math.max(0, fitting([own, ...bundle.map(({ entry }) => entry)]) - 1))
-}
-
-function entryOf(resource: AnyResource, wanting: Wanting): UploadEntry | undefined {
-  const is = resource.puts && wanting(resource)
-  return is && resource.puts?.(is)
 }

@@ -70,3 +70,33 @@ export function readFacts(answer: FragmentAnswer, clock = Date.now() / 1000, up 
     uptimeAheadSeconds: number('uptime') - up,
   }
 }
+
+/** The facts that roles may use: those that stay the same from run to run. */
+export interface RoleFacts
+  extends Pick<HostFacts, 'hostname' | 'os' | 'kernel' | 'cpus' | 'memoryBytes' | 'addresses'> {
+  /** As Debian names it: `amd64`, `arm64`. */
+  readonly architecture: string
+  /** As `uname -m` names it: `x86_64`, `aarch64`. */
+  readonly machine: string
+}
+
+const architectures: Readonly<Record<string, string>> = {
+  x86_64: 'amd64',
+  aarch64: 'arm64',
+  armv7l: 'armhf',
+  i686: 'i386',
+  ppc64le: 'ppc64el',
+}
+
+export function roleFacts({ hostname, os, kernel, cpus, memoryBytes, addresses, arch }: HostFacts): RoleFacts {
+  return {
+    hostname,
+    os,
+    kernel,
+    cpus,
+    memoryBytes,
+    addresses,
+    machine: arch,
+    architecture: architectures[arch] ?? arch,
+  }
+}

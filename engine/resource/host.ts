@@ -43,6 +43,10 @@ export interface HostWriter {
    * `command-failed`.
    */
   makeDirectory(directory: UploadDirectory): Promise<void>
+  /** Runs a read-only script without the host's lock or the lease, e.g. while the host reboots. */
+  poll(script: string): Promise<string>
+  /** Makes the run read the host's facts again. */
+  rebooted(): Promise<void>
   /** Reports what is being waited for, the time limit, and the current state. */
   waiting(what: string, limitSeconds: number, detail?: string): void
   /** Returns the writer of another target, e.g. of the cluster that creates a join token. */

@@ -1,3 +1,5 @@
+import { placeholder, refusePlaceholders } from '../shell/placeholder.ts'
+
 /**
  * A value that is not known before something is created: an address, a key. `--check` shows it as "known after create";
  * it must be known before anything is applied.
@@ -26,8 +28,18 @@ export class Late<T> {
   map<U>(make: (value: T) => U): Late<U> {
     return new Late(this.what, () => {
       const value = this.#read()
-      return value === undefined ? undefined : make(value)
+      const made = value === undefined ? undefined : make(value)
+      if (typeof made === 'string') refusePlaceholders(made)
+      return made
     })
+  }
+
+  toString(): string {
+    return placeholder(`[late: ${this.what}]`, `a late value (${this.what})`)
+  }
+
+  toJSON(): string {
+    return this.toString()
   }
 
   static all<T>(what: string, parts: readonly Late<T>[]): Late<readonly T[]> {

@@ -27,6 +27,8 @@ interface Parts {
   /** Called with the name of each command as it starts; the result is called when the command has ended. */
   begins?(what: string): (() => void) | undefined
   writerOf(target: ApiTarget<unknown, unknown>): Promise<unknown>
+  /** Called when the host has booted again. */
+  rebooted?(): Promise<void>
   /** Written together with the next file or directory. */
   readonly bundle?: readonly UploadEntry[]
 }
@@ -86,6 +88,15 @@ export class HostWriterOverSsh implements HostWriter {
   #putAndRun(file: UploadFile, script: string, guard: string, options: RunOptions) {
     const order = { file, script, ...limitsOf(options) }
     return sendAndRun(this.#parts.connection, order, { script: guard, seconds: 0 })
+  }
+
+  async poll(script: string): Promise<string> {
+    const options = { reads: true, stdin: script, timeoutSeconds: 10, signal: this.signal } as const
+    return (await this.#parts.connection.exec('sh -s', options)).stdout.toString('utf8').trimEnd()
+  }
+
+  async rebooted(): Promise<void> {
+    await this.#parts.rebooted?.()
   }
 
   async upload(file: UploadFile): Promise<void> {

@@ -1,4 +1,5 @@
 import { didYouMean } from '../suggest.ts'
+import { declaring } from './declaring.ts'
 import * as functions from './index.ts'
 
 type Functions = typeof functions
@@ -28,7 +29,13 @@ const checks: { readonly [N in Name]?: Taken } = {
     ...{ name: 'string', uri: 'any', suite: 'any', components: 'list', key: 'any', pin: 'any' },
   }),
   assertion: taken('assertion', 0, { id: 'string', script: 'string', expect: 'any', next: 'string', after: refs }),
+  attempt: taken('attempt', 1, { rescue: 'list' }),
   command: taken('command', 0, {
+    user: 'string',
+    cwd: 'string',
+    env: 'any',
+    stdin: 'any',
+    alters: refs,
     ...{ id: 'string', run: 'string', timeoutSeconds: 'number', after: refs },
     ...{ creates: 'string', done: 'string', reason: 'string', freshAfter: refs },
   }),
@@ -43,6 +50,8 @@ const checks: { readonly [N in Name]?: Taken } = {
   kernelModules: taken('kernelModules', 1, { name: 'string' }),
   mount: taken('mount', 0, { what: 'any', where: 'string', type: 'string', options: 'list' }),
   nfsExport: taken('nfsExport', 0, { path: 'string', to: 'any', options: 'list', others: 'any' }),
+  read: taken('read', 0, { id: 'string', script: 'string', user: 'string', after: refs, timeoutSeconds: 'number' }),
+  reboot: taken('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),
   symlink: taken('symlink', 0, { path: 'string', target: 'string' }),
   sysctl: taken('sysctl', 1, { name: 'string' }),
   systemdUnit: taken('systemdUnit', 0, {
@@ -63,7 +72,7 @@ const checks: { readonly [N in Name]?: Taken } = {
  * at its line instead of being ignored.
  */
 export const resources: Functions = Object.fromEntries(
-  Object.entries(functions).map(([name, make]) => [name, checked(name, make as Make)]),
+  Object.entries(functions).map(([name, make]) => [name, declaring(checked(name, make as Make))]),
 ) as unknown as Functions
 
 type Make = (...args: readonly unknown[]) => unknown

@@ -1,28 +1,35 @@
 import type { HostWriter } from '../resource/host.ts'
+import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import {
-  type Absent,
-  absent,
-  type Present,
-  present,
-  type Ref,
-  type Resource,
-  type WillChange,
-} from '../resource/resource.ts'
+import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
+import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
+import { asUser } from '../shell/as-user.ts'
+import { quote } from '../shell/quote.ts'
+import { Secret, secretDigest } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { compare, sha256 } from './content.ts'
+import { bytes, type Content, compare, sha256 } from './content.ts'
 import { pathProbe } from './file.ts'
-import { checkPath } from './names.ts'
-import { pathsOf, sumInputs } from './systemd-probe.ts'
+import { checkName, checkPath } from './names.ts'
+import { sumInputs } from './systemd-probe.ts'
 
 interface Common {
   /** Description for people and plans: `unpack the CNI plugins`. */
   readonly id: string
-  /** POSIX sh, as root, under `set -eu`. */
+  /** POSIX sh, under `set -eu`. Secrets and late values go in `env` or `stdin`. */
   readonly run: string
+  /** Account that runs it and `done`. Default `root`. */
+  readonly user?: string
+  /** Working directory. Default: the home of `user`, if that is given. */
+  readonly cwd?: string
+  /** Environment variables. Secrets appear in no command line or log, and `done` does not get them. */
+  readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>
+  /** Its input. */
+  readonly stdin?: Content
   /** Default 120. */
   readonly timeoutSeconds?: number
   readonly after?: readonly Ref[]
+  /** Later resources that it may modify: if it will run, check mode lists them as unknown instead of ok. */
+  readonly alters?: Refs
 }
 
 export type CommandOptions = Common &
@@ -38,64 +45,129 @@ export type CommandOptions = Common &
         readonly reason: string
       }
     | {
-        /** File resources that it reads: it runs once, and again after any of them has changed. */
-        readonly freshAfter: readonly Ref[]
+        /** It runs once, and again after one of these resources, or its own text, `env` or `stdin`, has changed. */
+        readonly freshAfter: Refs
       }
   )
 
+type Command = Resource<string | { readonly [key: string]: string }>
+
 /** A command, with a way to see that it has run. Use it only if no other resource fits. */
-export function command(options: CommandOptions): Resource<string | { readonly [key: string]: string }> {
-  const { id, run, timeoutSeconds = 120, after } = options
-  if ('freshAfter' in options) return commandAfterFiles(options, options.freshAfter)
-  const probe = 'creates' in options ? pathProbe(checkPath(options.creates)) : doneProbe(options.done)
-  return {
+export function command(options: CommandOptions): Command {
+  const { id, run, env = {}, after, alters } = options
+  if (id === undefined || run === undefined) throw new TypeError('a command needs the options id and run')
+  for (const [name, value] of Object.entries(env)) {
+    checkName('environment variable', name, /^[A-Za-z_]\w*$/)
+    if (value === undefined || value === null) throw new TypeError(`command ${id}: env.${name} is ${value}`)
+  }
+  const common = {
     kind: 'command',
     id,
     ...(after && { after }),
-    probe,
-    wish: { run },
-    diff: is => (is.is === 'present' ? [] : compare({ done: true }, { done: false })),
-    apply: async on => shown(await on.run(together(run), { what: id, timeoutSeconds })),
+    ...(alters && { alters: flatRefs(alters) }),
+    wish: { run, digest: secretDigest(definitionOf(options) ?? '') },
   }
+  if ('freshAfter' in options && options.freshAfter) return { ...common, ...afterChanges(options, options.freshAfter) }
+  return {
+    ...common,
+    probe: guardOf(options),
+    diff: is => compare({ done: true }, { done: is.is === 'present' }),
+    apply: on => execute(on, options, scriptOf(options)),
+  }
+}
+
+function guardOf(options: CommandOptions): Command['probe'] {
+  if ('creates' in options && options.creates !== undefined) return pathProbe(checkPath(options.creates))
+  if ('done' in options && options.done !== undefined) return doneProbe(options, options.done)
+  throw new TypeError(
+    `the command ${options.id} needs creates, done or freshAfter, to show whether it must run (freshAfter: [] runs it once)`,
+  )
 }
 
 /** In a subshell, so that an `exit` in the fragment does not end the script. */
-const doneProbe = (fragment: string): HostProbe<string> => ({
+const doneProbe = (options: Common, fragment: string): HostProbe<string> => ({
   of: 'host',
   keys: [],
-  script: () => `(\n${fragment}\n) >/dev/null; case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`,
+  script: () => `(\n${inContext(options, `set +eu\n${fragment}`)}\n) >/dev/null
+case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`,
   parse: output => (output === 'yes' ? present('done') : absent),
 })
 
-/** Checksums of the files at the command's last success, one file for each command. */
+/** For each command: the checksums of its inputs at its last success, and beside them the hash of its definition. */
 const markerFolder = '/var/lib/andamio/ran'
 
-function commandAfterFiles({ id, run, timeoutSeconds = 120, after = [] }: Common, files: readonly Ref[]) {
-  const inputs = pathsOf(`command ${id}`, files)
-  const marker = `${markerFolder}/${sha256(id).slice('sha256:'.length, 'sha256:'.length + 16)}`
+function afterChanges(options: Common, freshAfter: Refs): Omit<Command, 'kind' | 'id'> {
+  const watches = flatRefs(freshAfter)
+  const inputs = inputsOf(watches)
+  const marker = `${markerFolder}/${sha256(options.id).slice('sha256:'.length, 'sha256:'.length + 16)}`
+  const definitionFile = `${marker}.definition`
+  const store = (variable: string, path: string) => sh`
+(umask 077; mkdir -p -- ${markerFolder}; printf '%s\n' "$${raw(variable)}" >${`${path}.new`})
+mv -fT -- ${`${path}.new`} ${path}`
+  const storeDefinition = store('andamio_definition', definitionFile)
   return {
-    kind: 'command',
-    id,
-    after: [...files, ...after],
-    wish: { run, inputs },
-    probe: doneProbe(sh`[ -f ${marker} ] || exit 1
-${raw(sumInputs(inputs))}
-[ "$sums" = "$(cat ${marker})" ]`),
-    diff: (is: Present<string> | Absent, will: WillChange) =>
-      compare({ done: true }, { done: is.is === 'present' && !files.some(file => will.change(file)) }),
-    apply: async (on: HostWriter) => {
-      // Hash the files first: a change during the command was not read by it.
-      const script = sh`${raw(sumInputs(inputs))}
-${raw(together(run))}
-(umask 077; mkdir -p -- ${markerFolder}; printf '%s\n' "$sums" >${`${marker}.new`})
-mv -fT -- ${`${marker}.new`} ${marker}`
-      return shown(await on.run(script, { what: id, timeoutSeconds }))
+    after: [...watches, ...(options.after ?? [])],
+    watches,
+    probe: {
+      of: 'host',
+      keys: [],
+      script: () => sh`${raw(sumInputs(inputs))}
+if [ ! -f ${marker} ] || [ "$sums" != "$(cat ${marker})" ]; then echo stale
+elif [ -f ${definitionFile} ]; then cat ${definitionFile}
+else echo unrecorded; fi`,
+      parse: output =>
+        output === 'unrecorded' ? present(output) : output === definitionOf(options) ? present('done') : absent,
     },
+    diff: (is, will) => compare({ done: true }, { done: is.is === 'present' && !watches.some(will.change) }),
+    // Earlier releases recorded no definition: the current one is taken as the one that ran.
+    async adopt(writer, is) {
+      if (is.is === 'present' && is.state === 'unrecorded') await execute(await writer(), options, storeDefinition)
+    },
+    // Hash the inputs first: a change during the command was not read by it.
+    apply: on =>
+      execute(on, options, `${sumInputs(inputs)}\n${scriptOf(options)}${storeDefinition}${store('sums', marker)}`),
   }
 }
 
+/** Hash of everything that decides what the command does; undefined while a part of it is late. */
+function definitionOf({ run, user, cwd, env = {}, stdin = '' }: Common): string | undefined {
+  const names = Object.keys(env).sort()
+  const values = [stdin, ...names.map(name => env[name])].map(value => known<Content | number | undefined>(value))
+  if (values.includes(undefined)) return undefined
+  const hashes = values.map(value => sha256(typeof value === 'number' ? String(value) : bytes(value as Content)))
+  return sha256(JSON.stringify([run, user, cwd, names, hashes]))
+}
+
 /** Joins errors and output in the order in which they were printed. */
-const together = (run: string): string => `(\n${run}\n) 2>&1`
+const scriptOf = (options: Common): string => `(\n${inContext(options, options.run)}\n) 2>&1`
+
+/** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
+function inContext({ user, cwd, env = {} }: Common, script: string): string {
+  const exports = Object.entries(env).flatMap(([name, eventual]) => {
+    const value = known(eventual)
+    return value === undefined || value instanceof Secret ? [] : `export ${name}=${quote(String(value))}`
+  })
+  const text = [...exports, ...(cwd === undefined ? [] : [sh`cd -- ${cwd} || exit 1`]), script].join('\n')
+  return user === undefined ? text : asUser(user, text)
+}
+
+/**
+ * Runs `script` with the secret variables and `$andamio_definition` set. Secrets, and a hash that depends on them,
+ * travel in the first line of the input, because scripts are logged.
+ */
+async function execute(on: HostWriter, options: Common, script: string): Promise<string> {
+  const { id: what, env = {}, stdin, timeoutSeconds = 120 } = options
+  const secrets = Object.entries(env).flatMap(([name, eventual]) => {
+    const value = eventual instanceof Late ? eventual.now() : eventual
+    return value instanceof Secret ? `export ${name}=${quote(value.reveal())}` : []
+  })
+  const variables = [`andamio_definition=${definitionOf(options)}`, ...secrets].join('\n')
+  if (secrets.length === 0 && stdin === undefined)
+    return shown(await on.run(`${variables}\n${script}`, { what, timeoutSeconds }))
+  const input = [`${Buffer.from(variables).toString('base64')}\n`, bytes(stdin ?? '')].map(part => Buffer.from(part))
+  const readVariables = 'read -r andamio_line; eval "$(echo "$andamio_line" | base64 -d)"'
+  return shown(await on.run(`${readVariables}\n${script}`, { what, timeoutSeconds, stdin: Buffer.concat(input) }))
+}
 
 /** Shows output as a terminal would: text after a carriage return replaces the text before it. */
 const shown = (output: string): string => output.replace(/^.*\r(?!$)/gm, '')

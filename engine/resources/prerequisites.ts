@@ -17,7 +17,7 @@ const bringNothing = new Set([
 const isWithin = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`)
 
 /** Packages, commands and services may provide anything; it is not known beforehand. */
-function mayBring(earlier: Ref, thing: Ref): boolean {
+export function mayBring(earlier: Ref, thing: Ref): boolean {
   switch (earlier.kind) {
     case 'directory':
       return thing.kind === 'directory' && isWithin(earlier.id, thing.id)

@@ -1,6 +1,6 @@
 import { basename } from 'node:path/posix'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present, type Ref } from '../resource/resource.ts'
+import { absent, present } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -168,13 +168,6 @@ export function readFreshness(
   const link = times.get(invocationLink(unit))
   const read = link === undefined ? inputs.filter(path => path !== own) : inputs
   return read.filter(path => times.has(path) && Number(times.get(path)) >= Number(link ?? 0))
-}
-
-/** Returns the paths of the file resources in `freshAfter`. Throws for other resources. */
-export function pathsOf(reader: string, files: readonly Ref[]): readonly string[] {
-  const other = files.find(({ kind }) => kind !== 'file')
-  if (other) throw new TypeError(`${reader}: freshAfter takes files, not ${other.kind} ${other.id}`)
-  return files.map(({ id }) => id)
 }
 
 function byPath(output: string, pattern: RegExp): ReadonlyMap<string, string> {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { Eta } from 'eta'
 import { AndamioError } from '../errors.ts'
-import { Late } from '../resource/late.ts'
+import { type Eventual, Late } from '../resource/late.ts'
 import { Secret } from '../shell/secret.ts'
 import type { Content } from './content.ts'
 
@@ -16,12 +16,14 @@ const eta = new Eta({
   autoFilter: true,
   // Only `-%>` and `<%-` remove a newline: a line that ends with an output tag keeps its end.
   autoTrim: false,
-  filterFunction: value => {
-    if (value === undefined || value === null) throw new TypeError('a value in it is undefined')
-    if (typeof value === 'object') throw new TypeError('an object or a list cannot be printed: name its parts')
-    return String(value)
-  },
+  filterFunction: print,
 })
+
+function print(value: unknown): string {
+  if (value === undefined || value === null) throw new TypeError('a value in it is undefined')
+  if (typeof value === 'object') throw new TypeError('an object or a list cannot be printed: name its parts')
+  return String(value)
+}
 
 /**
  * Renders the file at `path`, e.g. `template(new URL('./config.toml', import.meta.url), { pauseImage })`. The result is
@@ -33,12 +35,27 @@ export function template(path: URL | string, data: TemplateData): Content {
 }
 
 /** Like `template`, but for a text. `name` is for errors. */
-export function render(text: string, data: TemplateData, name = 'template'): Content {
+export const render = (source: string, data: TemplateData, name = 'template'): Content =>
+  combine(data, plain => renderNow(source, plain, name))
+
+/**
+ * A template tag that joins text, secrets and late values: text`password=${secret}`. The result is late if a part is
+ * late, and a secret if a part is one.
+ */
+export function text(
+  strings: TemplateStringsArray,
+  ...parts: readonly Eventual<string | number | boolean | Secret>[]
+): Eventual<string | Secret> {
+  return combine(parts, plain => String.raw({ raw: strings }, ...plain.map(print)))
+}
+
+/** Calls `join` with the data in plain text, once all of it is known. */
+function combine<D extends object>(data: D, join: (plain: D) => string): Eventual<string | Secret> {
   const lates = latesIn(data)
   const make = (): string | Secret => {
     const { plain, secret } = disclose(data)
-    const rendered = renderNow(text, plain as object, name)
-    return secret ? new Secret(rendered, { mixed: true }) : rendered
+    const joined = join(plain as D)
+    return secret ? new Secret(joined, { mixed: true }) : joined
   }
   if (lates.length === 0) return make()
   const what = [...new Set(lates.map(late => late.what))].join(', ')
@@ -51,7 +68,7 @@ function latesIn(value: unknown): readonly Late<unknown>[] {
 }
 
 /** Returns the data with its late values and secrets in plain text, and whether it had a secret. */
-function disclose(data: TemplateData): { plain: unknown; secret: boolean } {
+function disclose(data: object): { plain: unknown; secret: boolean } {
   let secret = false
   const walk = (value: unknown): unknown => {
     if (value instanceof Late) return walk(value.now())

@@ -150,7 +150,7 @@ test('another mount at its path is reported', () => {
   ])
 })
 
-test('names are checked, and only files can make a unit stale', () => {
+test('names are checked, and freshAfter takes only resources', () => {
   for (const name of ['a b', 'a;b', '', '../a']) expect(() => systemdUnit({ name })).toThrow(TypeError)
-  expect(() => systemdUnit({ name: 'a', freshAfter: [unitRef('b')] })).toThrow('systemd-unit b.service')
+  expect(() => systemdUnit({ name: 'a', freshAfter: [unitRef('b'), '/etc/a' as never] })).toThrow('not "/etc/a"')
 })

@@ -1,12 +1,13 @@
 import type { Change } from '../report/events.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { Absent, Present, Ref, Resource, WillChange } from '../resource/resource.ts'
+import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { type Content, compare, hasLine, removal, type Wish } from './content.ts'
 import { type FilePart, fileOccupied, partChanges, partText, rootFile, withFile } from './file-part.ts'
 import { checkName } from './names.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
-import { markerOf, pathsOf, sumInputs, type UnitState, unitFiles, unitProbe, writeMarker } from './systemd-probe.ts'
+import { markerOf, sumInputs, type UnitState, unitFiles, unitProbe, writeMarker } from './systemd-probe.ts'
 
 export interface UnitWish {
   /** With its suffix. */
@@ -147,8 +148,8 @@ export interface SystemdUnitOptions {
   readonly enabled?: boolean
   /** Runs now. Unchanged if undefined. */
   readonly running?: boolean
-  /** File resources that it reads at its start: it is restarted if one has changed since. */
-  readonly freshAfter?: readonly Ref[]
+  /** Files, packages or any other resources that it uses: it is restarted if one has changed since its start. */
+  readonly freshAfter?: Refs
   /** `systemctl reload` makes it read those files again, so it needs no restart for them. */
   readonly reload?: boolean
   /**
@@ -177,8 +178,8 @@ const ownFile = (unit: string): string => `/etc/systemd/system/${unit}`
  */
 export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
   const unit = unitName(options.name)
-  const { freshAfter = [] } = options
-  const inputs = pathsOf(unit, freshAfter)
+  const watches = flatRefs(options.freshAfter)
+  const inputs = inputsOf(watches)
   const file: FilePart | undefined =
     options.unitFile === undefined ? undefined : rootFile(ownFile(unit), options.unitFile)
   const { enabled, running, reload, validate } = options
@@ -194,7 +195,8 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
   return {
     kind: 'systemd-unit',
     id: unit,
-    after: freshAfter,
+    after: watches,
+    watches,
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
     diff: (is, will) => unitChanges(wish, is, will),

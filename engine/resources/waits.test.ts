@@ -18,6 +18,8 @@ function host(answer: string, waiting: () => void, signal = new AbortController(
     signal,
     run: async () => answer,
     upload: () => Promise.reject(new Error('unexpected upload')),
+    poll: () => Promise.reject(new Error('unexpected poll')),
+    rebooted: () => Promise.reject(new Error('unexpected reboot')),
     makeDirectory: () => Promise.reject(new Error('unexpected directory')),
     waiting,
     on: () => Promise.reject(new Error('no other target here')),

@@ -1,5 +1,6 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
+import { placeholder, refusePlaceholders } from './placeholder.ts'
 
 const mask = '***'
 const revealed = new Set<string>()
@@ -14,6 +15,7 @@ export class Secret {
   readonly #mixed: boolean
 
   constructor(value: string, { mixed = false }: { readonly mixed?: boolean } = {}) {
+    if (!mixed) refusePlaceholders(value)
     this.#value = value
     this.#mixed = mixed
   }
@@ -24,15 +26,15 @@ export class Secret {
   }
 
   toString(): string {
-    return mask
+    return placeholder(mask, 'a secret')
   }
 
   toJSON(): string {
-    return mask
+    return this.toString()
   }
 
   [Symbol.toPrimitive](): string {
-    return mask
+    return this.toString()
   }
 
   [inspect.custom](): string {

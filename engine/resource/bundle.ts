@@ -1,0 +1,36 @@
+import type { UploadEntry } from '../connection/connection.ts'
+import { fitting } from '../connection/upload.ts'
+import type { Json } from '../report/events.ts'
+import type { Absent, AnyResource, Present } from './resource.ts'
+
+/** Resources to consider for one bundle, so that the work for a long list stays linear. */
+export const lookAhead = 128
+
+/** Returns the state of a resource that needs a change; undefined if it needs none or is unknown. */
+type Wanting = (resource: AnyResource) => Present<Json> | Absent | undefined
+
+/** A file or directory to write, and its resource. */
+export interface BundleEntry {
+  readonly resource: AnyResource
+  readonly entry: UploadEntry
+}
+
+/**
+ * Returns the files and directories that can be written together with the first of a list: those that follow it
+ * directly and differ as well. Empty if the first is not a file or directory itself.
+ */
+export function bundleOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
+  const own = first && entryOf(first, wanting)
+  if (!own) return []
+  const end = later.findIndex(({ puts, attempt }) => puts === undefined || attempt !== first.attempt)
+  const bundle = (end < 0 ? later : later.slice(0, end)).flatMap(resource => {
+    const entry = entryOf(resource, wanting)
+    return entry ? [{ resource, entry }] : []
+  })
+  return bundle.slice(0, Math.max(0, fitting([own, ...bundle.map(({ entry }) => entry)]) - 1))
+}
+
+function entryOf(resource: AnyResource, wanting: Wanting): UploadEntry | undefined {
+  const is = resource.puts && wanting(resource)
+  return is && resource.puts?.(is)
+}

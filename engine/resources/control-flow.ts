@@ -1,0 +1,82 @@
+/** Resources that decide which other resources apply: by a value on the host, or by a failure. */
+import { AndamioError } from '../errors.ts'
+import { type AnyResource, flatResources, present, type Resource, type ResourceList } from '../resource/resource.ts'
+import { flatRefs, type Refs } from '../resource/stamp.ts'
+import { asUser } from '../shell/as-user.ts'
+import { strictly } from '../shell/placeholder.ts'
+import { neverApplied } from './assertion.ts'
+import { textsWithUndefined } from './declaring.ts'
+
+export interface ReadOptions {
+  /** What is read: `version of PostgreSQL`. */
+  readonly id: string
+  /** Read-only POSIX sh that prints the value and exits 0. It also runs in check mode. */
+  readonly script: string
+  /** Default `root`. */
+  readonly user?: string
+  /** Resources that may change the value. Default: all before it. If one will change, check mode says unknown. */
+  readonly after?: Refs
+  /** Default 10. */
+  readonly timeoutSeconds?: number
+}
+
+/**
+ * Reads a value from the host, after the resources before it were applied. `then` gets the output without its final
+ * newlines, and returns the resources that depend on it. Probing those takes one more round trip.
+ */
+export function read(
+  { id, script, user, after, timeoutSeconds = 10 }: ReadOptions,
+  then: (output: string) => ResourceList,
+): Resource<string> {
+  if (!id || !script || typeof then !== 'function')
+    throw new TypeError('read takes { id, script }, and a function from the output to a list of resources')
+  const causes = after && new Set(flatRefs(after).map(ref => `${ref.kind} ${ref.id}`))
+  return {
+    kind: 'read',
+    id,
+    probe: {
+      of: 'host',
+      keys: [],
+      timeoutSeconds,
+      script: () => (user ? asUser(user, script) : script),
+      parse: present,
+    },
+    diff: () => [],
+    unsure(_, will) {
+      const earlier = (will.earlier?.() ?? []).map(ref => `${ref.kind} ${ref.id}`)
+      const cause = earlier.findLast(name => causes?.has(name) ?? true)
+      return cause && `${cause} may change it`
+    },
+    expand(is) {
+      const output = is.is === 'present' ? is.state : ''
+      const { result, texts } = textsWithUndefined(() => strictly(() => then(output)))
+      if (texts.length > 0 && !output.includes('undefined'))
+        throw new AndamioError({
+          code: 'playbook-invalid',
+          message: `A resource within the read ${id} would write "undefined" to the host`,
+          next: 'Check the variables that it uses. If the word is meant, give the content as a Buffer.',
+        })
+      return flatResources([result], `the read ${id}`)
+    },
+    apply: neverApplied,
+  }
+}
+
+export interface AttemptOptions {
+  /** Applied only after a failure. Check mode lists them as unknown if the attempt has anything to do. */
+  readonly rescue?: ResourceList
+}
+
+/**
+ * Resources that may fail. After a failure the rest of them is skipped, a warning is printed, and the host continues.
+ * The next run tries again.
+ */
+export function attempt(resources: ResourceList, { rescue = [] }: AttemptOptions = {}): AnyResource[] {
+  const block = Symbol('attempt')
+  const mark = (list: ResourceList, isFallback: boolean) =>
+    flatResources([list], 'attempt').map(resource => {
+      if (resource.attempt) throw new TypeError('attempts cannot be nested')
+      return { ...resource, attempt: { block, isFallback } }
+    })
+  return [...mark(resources, false), ...mark(rescue, true)]
+}

@@ -1,0 +1,141 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isUnreachable, unlessAborted } from '../connection/failures.ts'
+import { AndamioError, exitCode } from '../errors.ts'
+import type { HostWriter } from '../resource/host.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { present, type Resource } from '../resource/resource.ts'
+import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { sumInputs } from './systemd-probe.ts'
+
+export interface RebootOptions {
+  /** Tells several reboots of a play apart. Default `host`. */
+  readonly id?: string
+  /** Resources that take effect at boot: the host reboots if one has changed since it booted. */
+  readonly freshAfter?: Refs
+  /** Reboot if a package has asked for it (/run/reboot-required). Default: true without `freshAfter`. */
+  readonly ifRequired?: boolean
+  /** Time for the host to shut down and finish booting. Default 600. */
+  readonly timeoutSeconds?: number
+}
+
+type BootState = {
+  /** Inputs that are newer than this boot. */
+  readonly stale: readonly string[]
+  readonly required: boolean
+  /** The container manager, if the host is a container. */
+  readonly container: string
+}
+
+const requiredFile = '/run/reboot-required'
+/** The boot that andamio last ended, and the checksums of the inputs at that time. */
+const marker = '/var/lib/andamio/rebooted'
+
+/** Sets `$boot`. A system container keeps the kernel's boot id, so the start of process 1 is a part of it. */
+const identifyBoot = sh`started=$(cut -d' ' -f22 /proc/1/stat); boot="$(cat /proc/sys/kernel/random/boot_id)/$started"`
+
+/** A host that has booted since certain changes. Waits until it is back, and then reads its facts again. */
+export function reboot({
+  id = 'host',
+  freshAfter,
+  ifRequired = freshAfter === undefined,
+  timeoutSeconds = 600,
+}: RebootOptions = {}): Resource<BootState> {
+  const watches = flatRefs(freshAfter)
+  const inputs = inputsOf(watches)
+  const diff: Resource<BootState>['diff'] = (is, will) => {
+    const state = is.is === 'present' ? is.state : undefined
+    const reasons = inputs.filter(path => state?.stale.includes(path) || will.change({ kind: 'file', id: path }))
+    if (ifRequired && state?.required) reasons.push(requiredFile)
+    return reasons.length === 0 ? [] : [{ attribute: 'booted', before: `before ${reasons.join(', ')}`, after: 'again' }]
+  }
+  return {
+    kind: 'reboot',
+    id,
+    after: watches,
+    watches,
+    wish: { ifRequired },
+    probe: bootProbe(inputs),
+    diff,
+    unsure(is, will) {
+      if (!ifRequired || diff(is, will).length > 0) return undefined
+      const cause = will
+        .earlier?.()
+        .findLast(({ kind }) => /^(apt-(packages|upgrade|autoremove)|command|read)$/.test(kind))
+      return cause && `${cause.kind} ${cause.id} may require it`
+    },
+    refuse: is =>
+      is.is === 'present' && ['docker', 'podman', 'oci'].includes(is.state.container)
+        ? {
+            code: 'reboot-impossible',
+            message: `This host is a ${is.state.container} container, which would stop instead of rebooting`,
+            next: 'Leave the reboot out for containers, with a variable of the role, or use virtual machines.',
+          }
+        : undefined,
+    async apply(on) {
+      const record = sh`${raw(identifyBoot)}
+${raw(sumInputs(inputs))}
+mkdir -p /var/lib/andamio; (umask 077; printf '%s\n%s\n' "$boot" "$sums" >${marker}); sync ${marker}
+echo "$boot"`
+      const boot = await on.run(record, { what: 'record the current boot' })
+      await on.run('systemctl --no-block reboot', { what: 'reboot' }).catch(error => {
+        // The connection may end before the answer arrives.
+        if (!isUnreachable(error)) throw error
+      })
+      await awaitNextBoot(on, boot, timeoutSeconds)
+      await on.rebooted()
+    },
+  }
+}
+
+/**
+ * An input is stale if it changed after the boot. The marker overrules the clock, which may be wrong early in a boot:
+ * content that was there before andamio's last reboot is not stale.
+ */
+const bootProbe = (inputs: readonly string[]): HostProbe<BootState> => ({
+  of: 'host',
+  keys: [],
+  script: () => sh`${raw(identifyBoot)}
+booted=$(($(sed -n 's/^btime //p' /proc/stat) + started / 100))
+ended=$(head -n 1 ${marker} 2>/dev/null) || ended=$boot
+echo "container=$(cat /run/systemd/container 2>/dev/null)"
+if [ -e ${requiredFile} ]; then echo required; fi
+for path in ${inputs}; do
+  [ -f "$path" ] && [ "$(stat -c %Z -- "$path")" -ge "$booted" ] || continue
+  [ "$ended" != "$boot" ] && sha256sum -- "$path" | grep -qxFf ${marker} || printf '%s\n' "$path"
+done`,
+  parse(output) {
+    const [container = '', ...lines] = output.split('\n')
+    return present({
+      container: container.slice('container='.length),
+      required: lines.includes('required'),
+      stale: inputs.filter(path => lines.includes(path)),
+    })
+  },
+})
+
+/** A host that still answers with the old boot is shutting down slowly; it is not back. */
+async function awaitNextBoot(on: HostWriter, previous: string, limitSeconds: number): Promise<void> {
+  const deadline = AbortSignal.timeout(limitSeconds * 1000)
+  let detail = 'it does not answer'
+  while (!deadline.aborted) {
+    try {
+      const polling = on.poll(`${identifyBoot}\necho "$boot $(systemctl is-system-running)"`)
+      const [boot, state = ''] = (await unlessAborted(deadline, polling, () => undefined)).split(' ')
+      if (boot !== previous && ['running', 'degraded'].includes(state)) return
+      detail = boot === previous ? 'it has not shut down yet' : `systemd is ${state || 'starting'}`
+    } catch (error) {
+      if (error !== deadline.reason && (!(error instanceof AndamioError) || error.exit === exitCode.hostKeyRefused))
+        throw error
+      detail = 'it does not answer'
+    }
+    on.waiting('the reboot', limitSeconds, detail)
+    await sleep(1000, undefined, { signal: on.signal })
+  }
+  throw new AndamioError({
+    code: 'reboot-timeout',
+    message: `${on.host} has not returned from its reboot within ${limitSeconds} s`,
+    cause: detail,
+    next: 'Check its console. Once it is up, run the same command again: it is not rebooted a second time.',
+  })
+}

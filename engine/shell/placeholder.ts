@@ -1,0 +1,38 @@
+/**
+ * A secret or a late value that is joined to a string leaves a placeholder in it, such as `***`. This keeps such text
+ * from reaching a host. In strict code the conversion itself throws. A playbook may print a masked secret, so there the
+ * conversion is only noted, and text with its placeholder is refused when it is given to a resource.
+ */
+const noted = new Map<string, string>()
+let strict = false
+
+export const isStrict = (): boolean => strict
+
+/** Runs synchronous `work` as strict code. */
+export function strictly<T>(work: () => T): T {
+  const before = strict
+  strict = true
+  try {
+    return work()
+  } finally {
+    strict = before
+  }
+}
+
+/** Returns `text`, which stands for `what` in a string. Throws in strict code. */
+export function placeholder(text: string, what: string): string {
+  if (strict) throw converted(text, what)
+  noted.set(text, what)
+  return text
+}
+
+/** Throws if `text` contains a placeholder that this process has produced. */
+export function refusePlaceholders(text: string): void {
+  // A row of stars is a banner, not a mask.
+  for (const [mark, what] of noted) if (text.replace(/\*{7,}/g, '').includes(mark)) throw converted(mark, what)
+}
+
+const converted = (text: string, what: string): TypeError =>
+  Object.assign(new TypeError(`${what} was converted to a string, so the host would get ${text}`), {
+    next: `Join it with the tag text, as in text\`password=\${value}\`, or pass it to a template or to the env of a command.`,
+  })
