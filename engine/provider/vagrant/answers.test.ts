@@ -70,21 +70,24 @@ it.each(complaints)('reads errors of Vagrant 2.3.4, and gives advice: $next', ({
   })
 })
 
-it('rejects answers with pieces cut out, doubled, or inserted', () => {
+it('a damaged answer is read, or rejected with an error for users', () => {
   const kinds = [
     ...Object.values(answers.status).map(({ text }) => [status, text] as const),
     ...Object.values(answers['ssh-config']).map(({ text }) => [logins, text] as const),
     [(text: string) => readGuest('cp', text), guestOutput] as const,
   ]
   const cut = fc.tuple(fc.constantFrom(...kinds), fc.nat(600), fc.nat(60), fc.string({ maxLength: 8 }))
+  let rejected = 0
   fc.assert(
     fc.property(cut, ([[read, text], from, length, put]) => {
       try {
         read(text.slice(0, from) + put + text.slice(from + length))
       } catch (error) {
         expect(error).toBeInstanceOf(AndamioError)
+        rejected++
       }
     }),
     { numRuns: 5000 },
   )
+  expect(rejected).toBeGreaterThan(100)
 })
