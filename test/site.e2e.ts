@@ -14,10 +14,12 @@ async function steps(): Promise<void> {
 
   await prove('verify checks its capabilities', async () => {
     const passed = await lab.verify('--disturb')
-    const count = (pattern: RegExp) => passed.filter(id => pattern.test(id)).length
-    figure('of S3-01 to S3-34 pass', count(/^S3-\d\d$/), { atLeast: 30 }, '')
-    // The other four belong to the system rollouts: `npm run e2e -- stacks`.
-    figure('of S5-01 to S5-20 pass', count(/^S5-\d\d$/), { atLeast: 16 }, '')
+    const ids = (prefix: string, length: number) =>
+      Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, '0')}`)
+    // S3-06 is the next step. The others belong to the system rollouts: `npm run e2e -- stacks`.
+    const elsewhere = ['S3-06', 'S5-07', 'S5-09', 'S5-10', 'S5-12']
+    const missing = [...ids('S3', 34), ...ids('S5', 20)].filter(id => !passed.includes(id) && !elsewhere.includes(id))
+    figure(`capabilities without a passed check ${missing.join(' ')}`.trim(), missing.length, { atMost: 0 }, '')
   })
 
   await prove('S3-06: a new worker gets storage clients and DaemonSets, and is removed again', async () => {

@@ -1,3 +1,4 @@
+import { type Check, skipUnless } from '../../engine/play/checks.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Node, Pod } from '../api/objects.ts'
@@ -11,6 +12,12 @@ const settleSeconds = 600
 
 /** Whether a stopped host can be started again from here. */
 export const canStart = (run: Run): boolean => !run.provider.hostsStay
+
+/** For a check that powers a worker off: skips it unless another worker stays, and `up` can start the host again. */
+export function needsSpareWorker(run: Run, check: Check): Check {
+  if (!canStart(run)) return { ...check, skip: 'needs hosts that can be started again after a poweroff' }
+  return skipUnless((run.lab.groups.get('workers') ?? []).length > 1, 'needs two workers', check)
+}
 
 /** Powers a host off without a clean shutdown, and waits until its provider reports it as stopped. */
 export async function stopHost(run: Run, host: string, command = 'systemctl poweroff --force'): Promise<void> {

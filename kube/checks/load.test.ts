@@ -9,7 +9,7 @@ import { afterEach, expect, it } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
-import { describeLoad, noneLost, underLoad } from './load.ts'
+import { describeLoad, expectServed, noneLost, underLoad } from './load.ts'
 
 const run = { signal: new AbortController().signal, ports: directPorts() } as Run
 let server: Server
@@ -93,4 +93,11 @@ it('counts a write as lost if it is missing, or if a later one got its number', 
   expect(noneLost(writes('1', '2'), ['1', '2', '3'])).toContain('2 acknowledged, 0 lost')
   expect(() => noneLost(writes('1', '2'), ['1'])).toThrow('1 lost')
   expect(() => noneLost(writes('1', '2', '2'), ['1', '2'])).toThrow('1 lost')
+})
+
+it('a load was not served if every request failed, or if the pause was too long', () => {
+  const load = { requests: 10, failed: 2, failures: new Map(), pauseSeconds: 5 }
+  expect(expectServed(load, 5)).toBe(describeLoad(load))
+  expect(() => expectServed({ ...load, failed: 10 }, 5)).toThrow('10 failed')
+  expect(() => expectServed(load, 4)).toThrow('the limit is 4 s')
 })

@@ -99,6 +99,14 @@ export function noneLost(writes: Writes, kept: readonly string[]): string {
   return saw
 }
 
+/** Describes the load. The check fails unless requests were served, without a longer pause than this. */
+export function expectServed(load: Load, maxPauseSeconds: number): string {
+  const saw = describeLoad(load)
+  expect(load.failed < load.requests, saw)
+  expect(load.pauseSeconds <= maxPauseSeconds, `${saw}; the limit is ${maxPauseSeconds} s`)
+  return saw
+}
+
 /** Sends one request, and returns the kind of its failure. */
 async function failureOf(run: Run, request: Request): Promise<string | undefined> {
   const { method = 'GET', url, body, limitMs = 10_000, answered, ...others } = request

@@ -62,7 +62,7 @@ export function demo({ keep, pause, system: name }: Show & { readonly keep: bool
 /** Runs every scene under its own heading, also after a failure; the run fails if any of them did. */
 export async function present(run: Run, scenes: readonly Check[], pause: boolean): Promise<void> {
   let failed = 0
-  for (const [number, scene] of scenes.entries()) {
+  for (const [number, scene] of scenes.filter(({ skip }) => skip === undefined).entries()) {
     if (pause && number > 0) await ask('Press Enter for the next scene ', run.signal)
     const play = { play: scene.title }
     const began = performance.now()

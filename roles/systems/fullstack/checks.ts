@@ -2,7 +2,7 @@ import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart, underPowerFailure } from '../../../kube/checks/hosts.ts'
+import { needsSpareWorker, underPowerFailure } from '../../../kube/checks/hosts.ts'
 import { ask, wordsOf } from '../../../kube/checks/http.ts'
 import { describeLoad, noneLost, underLoad, underWrites } from '../../../kube/checks/load.ts'
 import { kindOf, limitSeconds, Namespace } from '../../../kube/checks/namespace.ts'
@@ -57,8 +57,9 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
         await trial.pod('foreign')
         await trial.untilReady('foreign')
         const saw = await trial.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
-        expect(saw.startsWith('no'), `from a pod in ${trial.namespace}: ${saw}`)
-        return `from a pod in ${trial.namespace}: ${saw}`
+        // The address shows that the name was resolved; a NetworkPolicy drops packets instead of refusing them.
+        expect(/dial tcp [\d.]+:5432: i\/o timeout/.test(saw), `Expected a timeout in ${trial.namespace}, got: ${saw}`)
+        return withEntry(run, async () => `the API writes to it; from a pod in ${trial.namespace}: ${saw}`)
       }),
   },
   {
@@ -96,7 +97,7 @@ export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
   rolledOut,
   replicaKilled,
   databaseKilled,
-  ...(canStart(run) ? [powerFailure] : []),
+  needsSpareWorker(run, powerFailure),
 ]
 
 export const demo = ({ run }: Lab): readonly Check[] => {

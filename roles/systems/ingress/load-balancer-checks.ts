@@ -1,10 +1,10 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
 import { resolveAt } from '../../../kube/checks/dns.ts'
-import { canStart, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
+import { needsSpareWorker, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
 import { ask, type Way, wordsOf } from '../../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
 import { kubectlOf } from '../../../kube/checks/scene.ts'
@@ -16,42 +16,37 @@ import { inTrial, type Trial } from '../trial.ts'
 const limitMs = 20_000
 
 /** The ways to the ingress controller, from any node to the name of an application. */
-export const checks = (run: Run): readonly Check[] => [
-  everyNode,
-  netfilter,
-  ...(hasAllWays(run) ? [newApplication] : []),
+export const checks = (run: Run): readonly Check[] => [everyNode, netfilter, needsDnsAndHaproxy(run, newApplication)]
+
+export const disruptiveChecks = (run: Run): readonly Check[] => [
+  needsDnsAndHaproxy(run, needsSpareWorker(run, lostNode)),
 ]
 
-export const disruptiveChecks = (run: Run): readonly Check[] => (hasAllWays(run) && canStart(run) ? [lostNode] : [])
-
-/** Whether a name server and a load balancer lead to the nodes. */
-export function hasAllWays(run: Run): boolean {
+function needsDnsAndHaproxy(run: Run, check: Check): Check {
   const balancer = balancerOf(run.view(sharedTarget))
-  return balancer !== undefined && run.view(balancer).varsOf(nameServer).installed
+  const installed = balancer !== undefined && run.view(balancer).varsOf(nameServer).installed
+  return skipUnless(installed, 'needs the roles name-server and load-balancer', check)
 }
 
 const everyNode: Check = {
   id: 'S3-09',
-  title: 'Every node gives the same answer at the NodePorts of the ingress controller',
-  async look(run) {
-    const ports = nodePorts(run.view(sharedTarget))
-    const { url, ca } = await siteOf(run, 'verify')
-    const seen = [...nodeAddresses(run)].map(async ([node, address]) => {
-      const get = async (place: string) => {
-        const answer = await ask('GET', place, { address, ca, limitMs, run })
-        return `${answer.statusCode} ${answer.headers.location ?? (await wordsOf(answer))}`
-      }
-      const plain = url.replace('https:', 'http:')
-      const answers = [await get(withPort(plain, ports.http)), await get(withPort(url, ports.https))]
-      return { node, answer: answers.join('; ') }
-    })
-    const all = await Promise.all(seen)
-    expect(
-      new Set(all.map(({ answer }) => answer)).size === 1,
-      all.map(({ node, answer }) => `${node}: ${answer}`).join(', '),
-    )
-    return `${all.map(({ node }) => node).join(', ')} at ${ports.http} and ${ports.https}: ${all[0]?.answer}`
-  },
+  title: 'Every node serves an application at the NodePorts of the ingress controller',
+  look: run =>
+    inTrial(run, 'node-ports', async trial => {
+      const ports = nodePorts(run.view(sharedTarget))
+      const { url, ca, address } = await siteOf(run, trial.namespace)
+      await publishAt(trial, { host: new URL(url).hostname, address })
+      const nodes = nodeAddresses(run)
+      for (const [node, address] of nodes)
+        await trial.until(`the application on ${node}`, async () => {
+          const get = async (url: string) => (await ask('GET', url, { address, ca, limitMs, run })).destroy()
+          const { statusCode } = await get(withPort(url, ports.https))
+          if (statusCode !== 200) return `port ${ports.https} answers with ${statusCode}`
+          const { location } = (await get(withPort(url.replace('https:', 'http:'), ports.http))).headers
+          return location === url ? undefined : `port ${ports.http} redirects to ${location}`
+        })
+      return `${[...nodes.keys()].join(', ')}: 200 at ${ports.https}, a redirect to HTTPS at ${ports.http}`
+    }),
 }
 
 const withPort = (url: string, port: number): string => url.replace(/\/$/, `:${port}/`)
@@ -59,7 +54,7 @@ const withPort = (url: string, port: number): string => url.replace(/\/$/, `:${p
 /** What a new Ingress object gets without any further work. */
 const newApplication: Check = {
   id: 'S3-12',
-  title: 'A new application has a name and a valid certificate at once (S3-11)',
+  title: 'A new application has a name and a valid certificate at once',
   look: run =>
     inTrial(run, 'names', async trial => {
       const { saw, ...way } = await publish(trial)
@@ -125,7 +120,7 @@ const lostNode: Check = {
   look: run =>
     inTrial(run, 'names', async trial => {
       const [worker, victim] = run.lab.groups.get('workers') ?? []
-      expect(victim !== undefined, 'the only worker cannot be missed')
+      expect(victim !== undefined, 'this check needs two workers')
       const way = await publish(trial, worker)
       return withoutNode(trial, victim, way, 10)
     }),

@@ -1,10 +1,10 @@
+import { BlockList } from 'node:net'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { AnyObject, KubeObject } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
-import { canStart } from '../../../kube/checks/hosts.ts'
-import { ask, type Way } from '../../../kube/checks/http.ts'
+import { needsSpareWorker } from '../../../kube/checks/hosts.ts'
 import { manifestObjects } from '../../manifests/role.ts'
 import { publishAt, withoutNode } from '../ingress/load-balancer-checks.ts'
 import { siteOf } from '../site-address.ts'
@@ -22,12 +22,17 @@ interface Announcement extends KubeObject {
   readonly status?: { readonly node?: string; readonly serviceName?: string }
 }
 
+interface AddressPool extends KubeObject {
+  readonly spec: { readonly addresses: readonly string[] }
+}
+
 const service = { apiVersion: 'v1', kind: 'Service' }
 const showService = ({ metadata: { namespace, name } }: KubeObject): string => `${namespace}/${name}`
 
 export const checks = (): readonly Check[] => [hasAddress, census]
-export const disruptiveChecks = ({ run }: { readonly run: Run }): readonly Check[] =>
-  canStart(run) ? [addressMoves] : []
+export const disruptiveChecks = ({ run }: { readonly run: Run }): readonly Check[] => [
+  needsSpareWorker(run, addressMoves),
+]
 
 /** Address of the ingress controller's Service, and the node that answers for it. */
 async function announced(run: Run): Promise<{ readonly address: string; readonly node: string }> {
@@ -49,14 +54,27 @@ async function announced(run: Run): Promise<{ readonly address: string; readonly
 const hasAddress: Check = {
   id: 'S3-10',
   title: 'The load balancer of the cluster has an address from its pool, and answers there',
-  async look(run) {
-    const { address, node } = await announced(run)
-    const site: Way & { readonly url: string } = { ...(await siteOf(run, 'verify')), address }
-    // No Ingress has this name: the answer is 404, by a connection with a valid certificate.
-    const answer = await ask('GET', site.url, { ...site, limitMs: 20_000, run })
-    answer.destroy()
-    return `${address}, for which ${node} answers: ${answer.statusCode} to ${site.url}`
-  },
+  look: run =>
+    inTrial(run, 'address', async trial => {
+      const { address, node } = await announced(run)
+      const pools = await trial.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
+      const ranges = pools.flatMap(({ spec }) => spec.addresses)
+      expect(isInRanges(address, ranges), `${address} is not in ${ranges.join(', ') || 'any pool'}`)
+      const host = new URL((await siteOf(run, trial.namespace)).url).hostname
+      const { url } = await publishAt(trial, { host, address })
+      return `${address} of ${ranges.join(', ')}, announced by ${node}: 200 for ${url}`
+    }),
+}
+
+/** Each range is `first-last` or a CIDR block. */
+export function isInRanges(address: string, ranges: readonly string[]): boolean {
+  const list = new BlockList()
+  for (const range of ranges) {
+    const [first = '', last = ''] = range.split(/[-/]/)
+    if (range.includes('/')) list.addSubnet(first, Number(last))
+    else list.addRange(first, last)
+  }
+  return list.check(address)
 }
 
 const addressMoves: Check = {

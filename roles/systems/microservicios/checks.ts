@@ -2,7 +2,7 @@ import { json } from 'node:stream/consumers'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart, underPowerFailure } from '../../../kube/checks/hosts.ts'
+import { needsSpareWorker, underPowerFailure } from '../../../kube/checks/hosts.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { describeLoad, underWrites } from '../../../kube/checks/load.ts'
 import { limitSeconds, Namespace } from '../../../kube/checks/namespace.ts'
@@ -54,12 +54,15 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
     id: 'S5-M3',
     title: 'A worker is killed while it bakes, and another one takes its order',
     async look(run) {
+      const before = await countOrders(run)
       const { id } = await order(run, 'cake')
       const victim = await untilBaking(run, id)
       await bakery.kill(run, victim)
       const [made] = await untilReady(run, [id])
       expect((made?.tries ?? 0) > 1, `order ${id} was ready before ${victim} was killed`)
-      return `${victim} killed with order ${id}; begun ${made?.tries} times, ready once, by ${made?.worker}`
+      const added = (await countOrders(run)) - before
+      expect(added === 1, `one order was placed, and the shop counts ${added}`)
+      return `${victim} killed with order ${id}; begun ${made?.tries} times, counted once, by ${made?.worker}`
     },
   },
   {
@@ -69,7 +72,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
   },
   {
     id: 'S5-M5',
-    title: 'A rush of orders starts more workers, and leaves the order service as it is',
+    title: 'A rush of orders scales the workers beyond the order service',
     async look(run) {
       const before = await bakery.pods(run, 'order-service')
       const orders = await Promise.all(Array.from({ length: 30 }, () => order(run, 'cake')))
@@ -100,7 +103,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
       return told.join('; ')
     },
   },
-  ...(canStart(run) ? [powerFailure] : []),
+  needsSpareWorker(run, powerFailure),
 ]
 
 const powerFailure: Check = {
@@ -182,6 +185,11 @@ async function watched(run: Run, orders: readonly Order[]): Promise<void> {
     return waiting.count + baking.count === 0 ? undefined : line
   })
   await untilReady(run, orders.map(idOf))
+}
+
+async function countOrders(run: Run): Promise<number> {
+  const { waiting, baking, ready } = await shop<Shelves>(run, 'GET', 'orders')
+  return waiting.count + baking.count + ready.count
 }
 
 const idOf = ({ id }: Order): string => id

@@ -1,12 +1,13 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { until } from '../../../kube/checks/cluster-reader.ts'
+import type { Pod } from '../../../kube/api/objects.ts'
+import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { siteOf } from '../site-address.ts'
 import { inTrial } from '../trial.ts'
 
 export const checks = (): readonly Check[] => [
-  { id: 'S5-16', title: 'Prometheus gets the figures of all systems', look: targetsAnswer },
+  { id: 'S5-16', title: 'Prometheus scrapes every annotated pod and every kubelet', look: targetsAnswer },
   {
     id: 'S5-16-page',
     title: 'The monitoring page is served by HTTPS',
@@ -34,17 +35,32 @@ interface Targets {
 
 async function targetsAnswer(run: Run): Promise<string> {
   let saw = ''
-  // New pods are asked for the first time within a minute.
-  await until(run, 'the figures of all pods', 120, async () => {
+  // New pods are scraped for the first time within a minute.
+  await until(run, 'the metrics of all pods', 120, async () => {
     const { activeTargets } = (await jsonOf<Targets>(run, 'prometheus/api/v1/targets?state=active')).data
-    if (activeTargets.length === 0) return 'there are no targets yet'
+    const scraped = activeTargets.map(({ labels }) => `${labels.namespace ?? labels.job}/${labels.instance}`)
+    const missing = (await listExpectedTargets(run)).filter(target => !scraped.includes(target))
+    if (missing.length > 0) return `no target for ${missing.join(', ')}`
     const sources = new Set(activeTargets.map(({ labels }) => labels.namespace ?? labels.job))
     saw = `${activeTargets.length} targets are up: ${[...sources].sort().join(', ')}`
     const silent = activeTargets.filter(({ health }) => health !== 'up')
-    const troubles = silent.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not asked yet'}`)
+    const troubles = silent.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not scraped yet'}`)
     return troubles.join('; ') || undefined
   })
   return saw
+}
+
+/** As `namespace/pod` or `job/instance`. */
+async function listExpectedTargets(run: Run): Promise<readonly string[]> {
+  const pods = await (await clusterOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
+  const annotated = pods.filter(
+    ({ metadata, status }) => status.phase === 'Running' && metadata.annotations?.['prometheus.io/scrape'] === 'true',
+  )
+  return [
+    ...annotated.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`),
+    ...(run.lab.groups.get('cluster') ?? []).map(node => `kubelet/${node}`),
+    'kube-state-metrics/kube-state-metrics:8080',
+  ]
 }
 
 /** Creates a Deployment whose pod is never ready. */

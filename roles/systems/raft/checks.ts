@@ -1,9 +1,9 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { KubeObject, Pod } from '../../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
+import { needsSpareWorker, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
 import { Namespace } from '../../../kube/checks/namespace.ts'
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { followed, kubectlOf, onMaster, scene } from '../../../kube/checks/scene.ts'
@@ -61,16 +61,13 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     async look(run) {
       const pods = await podsOf(run)
       const names = [...Array.from({ length: replicas }, (_, index) => replicaName(index)), 'cliente']
-      const told = names.map(name => {
+      const states = names.map(name => {
         const pod = pods.find(({ metadata }) => metadata.name === name)
-        const { ready, why } = pod ? podReadiness(pod) : { ready: false, why: 'it is not there' }
-        return ready ? `${name} on ${pod?.spec.nodeName}` : `${name}: ${why}`
+        return { name, node: pod?.spec.nodeName, ...(pod ? podReadiness(pod) : { ready: false, why: 'not found' }) }
       })
-      expect(
-        told.every(line => line.includes(' on ')),
-        told.join(', '),
-      )
-      return told.join(', ')
+      const unready = states.filter(({ ready }) => !ready)
+      expect(unready.length === 0, `Pods not ready: ${unready.map(({ name, why }) => `${name} (${why})`).join(', ')}`)
+      return states.map(({ name, node }) => `${name} on ${node}`).join(', ')
     },
   },
   {
@@ -96,18 +93,19 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
 ]
 
 export const disruptiveChecks = (lab: Lab): readonly Check[] => {
-  const { replicas } = lab.vars
-  // A single replica cannot lose any.
-  return replicas === 1
-    ? [allReplaced(lab)]
-    : [leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed'), allReplaced(lab), workerLost(lab)]
+  const ifReplicated = (check: Check) => skipUnless(lab.vars.replicas > 1, 'needs three replicas', check)
+  return [
+    ...[leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed')].map(ifReplicated),
+    allReplaced(lab),
+    ifReplicated(needsSpareWorker(lab.run, workerLost(lab))),
+  ]
 }
 
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
   const client = (words: string) => onMaster(run, `exec cliente -- cliente ${words}`)
   const pods = () => onMaster(run, 'get pods --selector app=raft -o wide --no-headers')
-  const [lost, most] = disruptiveChecks(lab)
+  const [lost, most] = disruptiveChecks(lab).filter(({ skip }) => skip === undefined)
   return [
     scene('S2-B4', 'One leader, and replicas that follow it', async () => {
       await pods()
@@ -152,22 +150,27 @@ const majorityLost = ({ vars: { replicas } }: Lab): Check => ({
   async look(run) {
     const writer = await writerOf(run)
     const [key, value] = ['verify/majority', new Date().toISOString()]
-    await ask(run, ['put', key, value])
+    // A write that timed out may still be committed, so it gets a key of its own.
+    const refusedKey = 'verify/minority'
+    for (const written of [key, refusedKey]) await ask(run, ['put', written, value])
     const left = (replicas - 1) / 2
     try {
       await scale(run, writer, left)
-      const answer = await ask(run, ['-patience', '10s', 'put', key, 'must not be acknowledged']).catch(
-        (error: Error) => error,
+      const outcome = await ask(run, ['-patience', '10s', 'put', refusedKey, value]).then(
+        () => 'it was acknowledged',
+        (error: Error) => error.message,
       )
-      expect(answer instanceof Error, `${left} of ${replicas} replicas have acknowledged a write: ${answer}`)
+      expect(
+        outcome.includes('no replica has answered within'),
+        `A write to ${left} of ${replicas} replicas did not time out: ${outcome}`,
+      )
     } finally {
       await scale(run, writer, replicas)
     }
     const alike = await untilAlike(run, replicas)
     const now = await ask(run, ['get', key])
-    // The refused write may be performed later: its client was told that nothing is known of it.
-    expect(now.includes(value) || now.includes('must not be'), `${key} was ${value} and is ${now}`)
-    await ask(run, ['delete', key])
+    expect(now.includes(value), `${key} was ${value} and is ${now}`)
+    for (const written of [key, refusedKey]) await ask(run, ['delete', written])
     return `${left} of ${replicas} acknowledged nothing; then ${alike}`
   },
 })
@@ -196,7 +199,6 @@ const workerLost = ({ vars: { replicas } }: Lab): Check => ({
   id: 'S2-node',
   title: 'A worker with a replica is stopped, and the others answer',
   async look(run) {
-    expect(canStart(run), `provider ${run.provider.name} cannot start a stopped host again`)
     const leader = await leaderOf(run)
     const pods = await podsOf(run)
     const home = pods.find(({ metadata }) => metadata.name === 'cliente')?.spec.nodeName

@@ -1,8 +1,8 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
+import { expectServed, underLoad } from '../../../kube/checks/load.ts'
 import { followed, kubectlOf, onMaster, scene } from '../../../kube/checks/scene.ts'
 import { siteOf } from '../site-address.ts'
 import type { CheckedLab } from '../system.ts'
@@ -14,6 +14,8 @@ const namespace = 'search'
 const masters = 3
 /** Seconds until a replaced node is back: Java starts slowly on small hosts. */
 const limitSeconds = 300
+/** Longest time without a successful search while a node is replaced. */
+const maxPauseSeconds = 60
 
 /** Members of the cluster that the variables ask for. */
 const sizeOf = ({ vars: { data, coordinators } }: Lab): number => masters + data + coordinators
@@ -79,13 +81,16 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
         seconds = await replaced(run, name)
       })
       const green = await untilGreen(run, sizeOf(lab))
-      return `${name} was back after ${Math.round(seconds)} s; ${describeLoad(load)}; ${green}`
+      return `${name} was back after ${Math.round(seconds)} s; ${expectServed(load, maxPauseSeconds)}; ${green}`
     },
   })
   return [
     lost('S3-29-leader', 'The leading master is deleted while people search', leaderOf),
-    // With a single one, nothing could be found meanwhile.
-    ...(lab.vars.data > 1 ? [lost('S3-29-data', 'A data node is deleted while people search', () => 'datos-0')] : []),
+    skipUnless(
+      lab.vars.data > 1,
+      'needs two data nodes',
+      lost('S3-29-data', 'A data node is deleted while people search', () => 'datos-0'),
+    ),
   ]
 }
 

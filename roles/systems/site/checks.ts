@@ -1,9 +1,9 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { KubeObject } from '../../../kube/api/objects.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart, underPowerFailure } from '../../../kube/checks/hosts.ts'
+import { needsSpareWorker, underPowerFailure } from '../../../kube/checks/hosts.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { noneLost, underWrites } from '../../../kube/checks/load.ts'
 import { type CronJob, type Job, kindOf, Namespace, withCommand } from '../../../kube/checks/namespace.ts'
@@ -31,8 +31,8 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
 
 export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
   databaseKilled,
-  ...(canStart(run) ? [powerFailure] : []),
-  ...(balancerOf(run.view(sharedTarget)) === undefined ? [] : [balancerRestarted]),
+  needsSpareWorker(run, powerFailure),
+  skipUnless(balancerOf(run.view(sharedTarget)) !== undefined, 'needs the role load-balancer', balancerRestarted),
 ]
 
 export const demo = (lab: Lab): readonly Check[] => {

@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { until } from '../../../kube/checks/cluster-reader.ts'
@@ -12,11 +12,14 @@ import { inWordPress, namespace } from './checks.ts'
 /** Name of the second site, and of a repository with its manifests. */
 const name = 'verify-site'
 
-/** Checks of the chart `wordpress`, as far as the lab has what they need. */
+/** Checks of the chart `wordpress`. */
 export function chartChecks({ run }: CheckedLab): readonly Check[] {
   const systems = systemsOf(run.view(sharedTarget)).map(({ system }) => system.name)
-  if (!systems.includes('helm')) return []
-  return systems.includes('gitops') ? [byHelm, byCommit] : [byHelm]
+  const [hasHelm, hasGitops] = [systems.includes('helm'), systems.includes('gitops')]
+  return [
+    skipUnless(hasHelm, 'needs the system helm', byHelm),
+    skipUnless(hasHelm && hasGitops, 'needs the systems helm and gitops', byCommit),
+  ]
 }
 
 const byHelm: Check = {
@@ -30,8 +33,9 @@ const byHelm: Check = {
       const values = ['--set', 'title=By Helm', '--wait', '--timeout', '4m']
       await helm(run, 'install', name, 'lab/wordpress', '-n', namespace, ...values)
       const release = JSON.parse(await helm(run, 'status', name, '-n', namespace, '-o', 'json'))
-      const saw = `the release is ${release.info.status}, the title of the site "${await title(run)}"`
-      expect(saw.includes('deployed') && saw.includes('"By Helm"'), saw)
+      const shown = await title(run)
+      const saw = `the release is ${release.info.status}, the title of the site "${shown}"`
+      expect(release.info.status === 'deployed' && shown === 'By Helm', saw)
       return saw
     } finally {
       await uninstall()

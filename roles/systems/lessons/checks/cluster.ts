@@ -1,12 +1,14 @@
 import { readFile } from 'node:fs/promises'
 import { parse } from 'yaml'
 import { expect } from '../../../../engine/play/checks.ts'
+import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import type { KubeObject, Node, Pod } from '../../../../kube/api/objects.ts'
 import { nodeAddresses } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { kubectlOf, kubectlScript, masterOf } from '../../../../kube/checks/scene.ts'
 import { podReadiness, readiness } from '../../../../kube/nodes/readiness.ts'
+import { systemsOf } from '../../system.ts'
 import { kinds, type Lesson, namespace, untilPods } from './lesson.ts'
 
 interface NodeWithRuntime extends Node {
@@ -81,7 +83,12 @@ export const cluster: readonly Lesson[] = [
       const port = (await writer.get<Service>(door))?.spec.ports[0]?.nodePort
       const urls = [...nodeAddresses(run).values()].map(address => `http://${address}:${port}/`)
       await untilAllAnswer(run, urls, limitSeconds)
-      const address = (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip
+      const readAddress = async () => (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip
+      if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
+        await trial.until('an external IP', async () =>
+          (await readAddress()) ? undefined : 'MetalLB has assigned none',
+        )
+      const address = await readAddress()
       if (address !== undefined) await untilAllAnswer(run, [`http://${address}/`], limitSeconds)
 
       await writer.patch(door, { spec: { type: 'ClusterIP' } })

@@ -20,11 +20,11 @@ const healed = shared(async trial => {
   const seconds = await trial.until('another pod', async () => {
     const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
     successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
-    return successor ? undefined : 'there is none yet'
+    return successor ? podReadiness(successor).why || undefined : 'there is none yet'
   })
   // Leaves its room to the checks that still wait for pods.
   await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
-  return `1 -> ${most} pods; ${successor?.metadata.name} was there ${shortly(seconds)} after ${victim} was deleted`
+  return `1 -> ${most} pods; ${successor?.metadata.name} was ready ${shortly(seconds)} after ${victim} was deleted`
 })
 
 export const workloads: readonly Lesson[] = [
