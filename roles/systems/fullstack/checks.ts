@@ -51,7 +51,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   { id: 'S5-F4', title: 'The password of the database is in its Secret only', look: passwordHidden },
   {
     id: 'S5-F5',
-    title: 'Pods of others cannot reach the database',
+    title: 'Pods of other namespaces cannot reach the database',
     look: run =>
       inTrial(run, 'fullstack', async trial => {
         await trial.pod('foreign')
@@ -64,7 +64,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   },
   {
     id: 'S5-F6',
-    title: 'The application finds database and cache by their names',
+    title: 'The application resolves the database and the cache by DNS',
     async look(run) {
       const script = `for (const name of ['postgres', 'redis'])
         console.log(name, (await require('node:dns/promises').lookup(name)).address)`

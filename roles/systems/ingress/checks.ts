@@ -5,7 +5,7 @@ import { siteOf } from '../site-address.ts'
 export const checks = (): readonly Check[] => [
   {
     id: 'S5-G3',
-    title: "HTTPS is valid for the lab's authority on every worker, and HTTP is redirected",
+    title: "HTTPS is valid for the lab's CA on every worker, and HTTP is redirected",
     async look(run) {
       const workers = run.lab.groups.get('workers') ?? []
       const seen = workers.map(async worker => {

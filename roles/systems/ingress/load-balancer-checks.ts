@@ -151,7 +151,7 @@ type PodWithAddress = Pod & { readonly status: { readonly podIP?: string } }
 /** Rules are read as people would read them: with the program in kube-proxy's pods. */
 const netfilter: Check = {
   id: 'S3-17',
-  title: 'Every node has the rules that lead a Service to its pods, and they follow its replicas',
+  title: 'Every node has the iptables rules that route a Service to its pods, and they follow its replicas',
   look: run =>
     inTrial(run, 'rules', async trial => {
       const selector = { app: 'web' }

@@ -7,7 +7,7 @@ import * as ways from './load-balancer-checks.ts'
 
 export default defineSystem({
   name: 'ingress',
-  summary: 'Traefik: leads https://NAME.lab.test to the Service that an Ingress object names.',
+  summary: 'Traefik: routes https://NAME.lab.test to the Service that an Ingress object names.',
   vars,
   use({ installed, domain }, view) {
     if (!installed && view.requiredBy.length === 0) return undefined

@@ -45,7 +45,7 @@ export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
     ...inOrder.map(lesson => ({ ...lesson, look: () => resultOf(lesson) })),
     {
       id: 'S5-20',
-      title: 'With a namespace goes all that is in it, and the volumes of its claims',
+      title: 'Deleting a namespace deletes its objects and their volumes',
       async look() {
         const trial = await trialOf()
         await newVolume(trial, 'last')

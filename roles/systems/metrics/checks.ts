@@ -15,7 +15,7 @@ const most = 3
 /** What `kubectl top nodes` shows. */
 export const usage: Check = {
   id: 'S5-08-top',
-  title: 'Every node reports its use of processor and memory',
+  title: 'Every node reports its CPU and memory metrics',
   async look(run) {
     const reader = await clusterOf(run)
     const nodes = run.lab.groups.get('cluster') ?? []
@@ -33,7 +33,7 @@ export const usage: Check = {
 const shown = ({ cpu, memory }: Usage['usage']): string =>
   `${Math.round(Number.parseInt(cpu, 10) / 1e6)}m ${Math.round(Number.parseInt(memory, 10) / 1024)}Mi`
 
-/** One experiment for both lists of capabilities that ask for it. */
+/** One experiment, reported under two ids. */
 export function autoscaling(): readonly Check[] {
   let saw: Promise<string> | undefined
   const title = 'An autoscaler adds replicas under load, and removes them afterwards'

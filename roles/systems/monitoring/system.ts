@@ -7,7 +7,7 @@ const programs = ['prometheus', 'node-exporter', 'kube-state-metrics', 'logs', '
 
 export default defineSystem({
   name: 'monitoring',
-  summary: 'Figures, alerts and logs of the whole lab, and a page that shows them.',
+  summary: 'Metrics, alerts and logs of the whole lab, and a page that shows them.',
   vars: {
     /** Also installed if another system requires it. */
     installed: false,

@@ -22,7 +22,7 @@ type Service = keyof typeof sites
 export const checks = (): readonly Check[] => [
   {
     id: 'S5-07',
-    title: 'Two names and two paths lead to four Services',
+    title: 'Two hostnames and two paths route to four Services',
     async look(run) {
       const texts = {
         rolling: 'one after the other',
@@ -105,7 +105,7 @@ const strategies = (shown: boolean): readonly Check[] => {
     },
     {
       id: 'S5-10-blue-green',
-      title: 'Blue-green: the switch and the way back lose no request',
+      title: 'Blue-green: the switch and the rollback lose no request',
       async look(run) {
         const { load, saw } = await watched(run, 'blue-green', async versions => {
           await kubectl(run, 'set selector service blue-green app=green')
@@ -140,7 +140,7 @@ const strategies = (shown: boolean): readonly Check[] => {
     },
     {
       id: 'S5-12',
-      title: 'A broken image: the rollout fails, and the previous version comes back by itself',
+      title: 'A broken image: the rollout fails, and is rolled back automatically',
       async look(run) {
         const { load, saw } = await watched(run, 'rolling', async () => {
           await kubectl(run, 'set image deployment/rolling page=registry.lab.internal/page:broken')

@@ -3,7 +3,7 @@ import { checks, demo, disruptiveChecks } from './checks.ts'
 
 export default defineSystem({
   name: 'rollouts',
-  summary: 'Four ways to replace a version by the next: rolling, at once, blue-green, canary.',
+  summary: 'Four deployment strategies: rolling update, recreate, blue-green, canary.',
   vars: { installed: false },
   requires: ['ingress'],
   use: ({ installed }) =>

@@ -18,8 +18,12 @@ export const namespace = 'site'
 const site = new Namespace(namespace)
 
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
-  { id: 'S3-08', title: 'The name of the database leads to its Service, and port 3307 to 3306', look: serviceFound },
-  { id: 'S3-15', title: 'The Ingress leads its name to WordPress, and no other name', look: onlyItsName },
+  {
+    id: 'S3-08',
+    title: 'The DNS name of the database resolves to its Service, which maps port 3307 to 3306',
+    look: serviceFound,
+  },
+  { id: 'S3-15', title: 'The Ingress routes its hostname to WordPress, and no other hostname', look: onlyItsName },
   { id: 'S3-22', title: 'A backup that fails at first is tried again, and restored', look: backupRestored },
   { id: 'S3-23', title: 'A CronJob starts its Job on time', look: startedOnTime },
   {

@@ -13,7 +13,7 @@ const text = 'kept'
 /** A claim alone gives storage, which outlives its pod and goes with the claim. */
 export const volumesFromClaims: Check = {
   id: 'S5-05',
-  title: 'A claim gets a volume by itself, and data survives the pod',
+  title: 'A PVC is provisioned dynamically, and data survives the pod',
   async look(run) {
     const workers = run.lab.groups.get('workers') ?? []
     const hasNfs = (run.lab.groups.get('storage') ?? []).length > 0

@@ -6,7 +6,7 @@ const folder = 'volumes'
 
 export default defineSystem({
   name: 'volumes',
-  summary: 'Storage for claims: folders on the disks of nodes, and on the NFS export.',
+  summary: 'Dynamic provisioning: folders on the disks of nodes, and on the NFS export.',
   vars: { installed: false },
   use({ installed }, { lab, requiredBy }) {
     if (!installed && requiredBy.length === 0) return undefined

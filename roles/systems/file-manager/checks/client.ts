@@ -108,7 +108,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
   return [
     {
       id: 'S1-A10',
-      title: 'A client connects by way of every node',
+      title: 'A client connects through every node',
       async look() {
         const told: string[] = []
         for (const address of visit.nodes) told.push(`${address} -> ${(await clientDoes(visit, address, [])).server}`)
@@ -140,7 +140,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
     },
     {
       id: 'S1-A14',
-      title: 'So are the others',
+      title: 'Several files can be uploaded',
       look: () => uploads(visit, others),
     },
   ]

@@ -32,7 +32,7 @@ interface Workflow {
 export const cluster: readonly Lesson[] = [
   {
     id: 'S5-01',
-    title: 'The parts of the cluster run (S4-01)',
+    title: 'The cluster components are running',
     async look({ writer }) {
       const [nodes, pods] = await Promise.all([
         writer.list<NodeWithRuntime>(kinds.node),
@@ -55,7 +55,7 @@ export const cluster: readonly Lesson[] = [
   },
   {
     id: 'S5-04',
-    title: 'Only an account with the right to do so can read a Secret',
+    title: 'RBAC decides which ServiceAccount can read a Secret',
     async look({ run }) {
       const readAs = (account: string) => {
         const user = `system:serviceaccount:${namespace}:${account}`
@@ -72,7 +72,7 @@ export const cluster: readonly Lesson[] = [
   },
   {
     id: 'S5-06',
-    title: 'A Service is open to whom its type says',
+    title: 'ClusterIP, NodePort and LoadBalancer each expose a Service as specified',
     async look(trial) {
       const { run, writer } = trial
       const door = trial.ref(kinds.service, 'door')

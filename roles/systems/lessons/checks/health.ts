@@ -60,7 +60,7 @@ export const health: readonly Lesson[] = [
   { id: 'S3-25', title: 'A liveness probe restarts a container that hangs', look: hanging },
   {
     id: 'S3-27',
-    title: 'Probes ask by command, HTTP and TCP',
+    title: 'Exec, HTTP and TCP probes work',
     look: trial => hanging(trial).then(() => failedProbes(trial)),
   },
   {
@@ -70,7 +70,7 @@ export const health: readonly Lesson[] = [
   },
   {
     id: 'S3-28',
-    title: 'The log of a container has its output and its errors, and not those of its neighbours',
+    title: 'The log of a container has its stdout and stderr, and not those of other containers',
     async look({ writer }) {
       const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=patient' })
       expect(pod !== undefined, 'there is no pod patient')

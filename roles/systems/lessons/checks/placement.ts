@@ -50,7 +50,7 @@ const speedAbove = (megahertz: number) => [{ key: 'lessons/cpu-speed', operator:
 export const placement: readonly Lesson[] = [
   {
     id: 'S3-30',
-    title: 'Pods go to nodes by their labels: required ones are waited for, preferred ones are not',
+    title: 'Required node affinity keeps a pod Pending, preferred node affinity does not',
     async look(trial) {
       const node = { ...kinds.node, name: trial.run.lab.groups.get('workers')?.at(-1) ?? '' }
       const label = (gpu: string | null, speed: string | null) =>
@@ -73,7 +73,7 @@ export const placement: readonly Lesson[] = [
   },
   {
     id: 'S3-31',
-    title: 'A pod goes where its partner runs',
+    title: 'Pod affinity schedules a pod beside another',
     async look(trial) {
       await podFor(trial, 'partner')
       const node = await untilOn(trial, 'partner')

@@ -69,7 +69,7 @@ export async function newVolume(trial: Trial, name: string): Promise<string> {
 export const storage: readonly Lesson[] = [
   {
     id: 'S3-01',
-    title: 'A volume and a claim that were written by hand find each other',
+    title: 'A PVC binds to a statically provisioned PV',
     async look({ writer }) {
       const [volume, claim] = await Promise.all([
         writer.get<Volume>({ ...kinds.volume, name: 'volumen1' }),
@@ -84,7 +84,7 @@ export const storage: readonly Lesson[] = [
   },
   {
     id: 'S3-02',
-    title: 'A volume without a claim waits, and so does a claim without a volume',
+    title: 'An unbound PV stays Available, and an unbound PVC Pending',
     async look(trial) {
       const { claimRef: _, ...spec } = await specOf(trial, kinds.volume, 'volumen1')
       const volume = (name: string) =>
@@ -107,7 +107,7 @@ export const storage: readonly Lesson[] = [
   },
   {
     id: 'S3-03',
-    title: 'A claim alone gets a volume',
+    title: 'A PVC gets a dynamically provisioned volume',
     async look(trial) {
       const name = await newVolume(trial, 'alone')
       const volume = await trial.writer.get<Volume>({ ...kinds.volume, name })
@@ -129,7 +129,7 @@ export const storage: readonly Lesson[] = [
   },
   {
     id: 'S3-05',
-    title: 'Every node has the programs for shared storage, and writes to the same volume',
+    title: 'Every node has the storage clients, and writes to the same volume',
     async look({ run, writer }) {
       const nodes = run.lab.groups.get('cluster') ?? []
       const packages = await Promise.all(

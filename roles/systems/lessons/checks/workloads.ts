@@ -28,11 +28,11 @@ const healed = shared(async trial => {
 })
 
 export const workloads: readonly Lesson[] = [
-  { id: 'S3-18', title: 'A Deployment keeps the wanted number of pods', look: healed },
+  { id: 'S3-18', title: 'A Deployment keeps the desired number of replicas', look: healed },
   { id: 'S5-02', title: 'A deleted pod of a Deployment is replaced', look: healed },
   {
     id: 'S3-32',
-    title: 'Pods of a Deployment avoid each other, and share a node only if they must',
+    title: 'Pod anti-affinity spreads a Deployment over the nodes',
     async look(trial) {
       const workers = trial.run.lab.groups.get('workers') ?? []
       const nodes = nodesOf(await scaled(trial))
