@@ -63,8 +63,8 @@ describe('the program', () => {
   it('is bundled once, and behaves like its sources', async () => {
     const first = await run(status)
     const made = cache().manifest
-    expect(readdirSync(join(made.folder, 'playbooks/lib'))).toContain('playbook.mjs')
-    expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, 'lib/playbook.ts'))
+    expect(readdirSync(join(made.folder, 'playbooks/lib/program'))).toContain('playbook.mjs')
+    expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, 'lib/program/playbook.ts'))
     expect(await run(status)).toEqual(first)
     expect(cache().manifest.folder).toBe(made.folder)
     // With an import that makes it load from its sources.

@@ -49,7 +49,7 @@ const clock = setInterval(() => {
 }, 5)`
 
 const help = ['zx/build/cli.js', '../playbooks/up.mjs'].map(name =>
-  fileURLToPath(new URL(`../../node_modules/${name}`, import.meta.url)),
+  fileURLToPath(new URL(`../../../node_modules/${name}`, import.meta.url)),
 )
 
 /** Runs a program whose stdout is a pipe to `reader`, and returns the output of both. */
@@ -75,7 +75,7 @@ it.each([
   ['the client of the file manager', '../images/file-manager/client/clienteFileManager.mjs', '--help'],
   ['the command of the package', '../playbooks/lib/cli.mjs', '--help'],
 ])('reports that the disk is full if %s cannot write its output', async (_, file, argument) => {
-  const path = fileURLToPath(new URL(`../../node_modules/${file}`, import.meta.url))
+  const path = fileURLToPath(new URL(`../../../node_modules/${file}`, import.meta.url))
   const { stderr } = await promisify(execFile)('sh', [
     '-c',
     '"$0" "$@" > /dev/full; echo "exit $?" >&2',
