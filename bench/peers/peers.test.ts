@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { afterAll, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { parseInventory } from '../../engine/inventory/parse.ts'
+import { needs } from '../../engine/testing/needs.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
 import { type Cell, cells } from './cells.ts'
@@ -165,13 +166,16 @@ it('all goals name contenders that take part', () => {
     for (const { of, to } of cell.goals) expect(cell.contenders).toEqual(expect.arrayContaining([of, to]))
 })
 
-it('uploads one file with each program in turn, and compares what was received', async () => {
-  const samples = await largeUpload(1, 1)
-  expect(Object.keys(samples)).toEqual(['andamio-upload', 'sftp', 'sftp-aes', 'sftp-synced'])
-  for (const [first] of Object.values(samples)) {
-    expect(first?.seconds).toBeGreaterThan(0)
-    expect(first?.cpuSeconds).toBeGreaterThan(0)
-    // The login alone takes more than the resolution of this figure.
-    expect(first?.hostCpuSeconds).toBeGreaterThan(0)
-  }
-})
+it.runIf(needs('root', '/usr/sbin/sshd'))(
+  'uploads one file with each program in turn, and compares what was received',
+  async () => {
+    const samples = await largeUpload(1, 1)
+    expect(Object.keys(samples)).toEqual(['andamio-upload', 'sftp', 'sftp-aes', 'sftp-synced'])
+    for (const [first] of Object.values(samples)) {
+      expect(first?.seconds).toBeGreaterThan(0)
+      expect(first?.cpuSeconds).toBeGreaterThan(0)
+      // The login alone takes more than the resolution of this figure.
+      expect(first?.hostCpuSeconds).toBeGreaterThan(0)
+    }
+  },
+)

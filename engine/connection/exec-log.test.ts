@@ -4,10 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { Secret } from '../shell/secret.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { type ExecEntry, openExecLog } from './exec-log.ts'
 import { connectLocal } from './local.ts'
 import { sendEntries } from './upload.ts'
+
+suiteNeeds('root')
 
 let folder: string
 beforeEach(async () => {

@@ -1,6 +1,9 @@
 import { Readable } from 'node:stream'
 import { describe, expect, test, vi } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { connectLocal } from './local.ts'
+
+suiteNeeds('root')
 
 const local = connectLocal('here')
 

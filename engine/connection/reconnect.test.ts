@@ -1,5 +1,6 @@
 import { Duplex, Readable } from 'node:stream'
 import { describe, expect, test, vi } from 'vitest'
+import { needs } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { connectLocal } from './local.ts'
@@ -138,7 +139,7 @@ test('a read that was cut off by `close` is not repeated, because a new connecti
   expect(connect).toHaveBeenCalledTimes(1)
 })
 
-test('a command that may write never reaches the host; a read does, with its answer', async () => {
+test.runIf(needs('root'))('a command that may write never reaches the host; a read does, with its answer', async () => {
   const reading: string[] = []
   const inner = connectLocal('here')
   const recorded: Connection = {

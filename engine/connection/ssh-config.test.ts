@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, expect, it, vi } from 'vitest'
@@ -32,7 +32,7 @@ function write(text: string, name = 'config'): string {
 function bothOf(text: string, host: string) {
   const file = write(text)
   const theirs = askSsh(file, host)
-  const found = new SshConfig(file).valuesFor(host, { fallback: 'root' })
+  const found = new SshConfig(file).valuesFor(host, { fallback: userInfo().username })
   const ours = (keyword: Keyword) => {
     const words = found.get(keyword)?.map(value => value.words.join(' '))
     // Without a jump host, ssh prints nothing.

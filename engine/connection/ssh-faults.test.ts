@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Connection, SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { reconnecting } from './reconnect.ts'
@@ -14,6 +15,8 @@ import { startFaultyWire } from './testing/faulty-wire.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { freePort } from './testing/sshd.ts'
 import { upload } from './upload.ts'
+
+suiteNeeds('root')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-faults-'))
 const knownHostsFile = join(folder, 'known_hosts')

@@ -3,9 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { afterAll, beforeEach, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { connectLocal } from './local.ts'
 import { pieceBytes, upload } from './upload.ts'
+
+suiteNeeds('root')
 
 const top = mkdtempSync(join(tmpdir(), 'andamio-upload-stream-'))
 const folder = join(top, "it's a folder")

@@ -13,9 +13,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Connection, ExecOptions, UploadDirectory, UploadFile } from './connection.ts'
 import { connectLocal } from './local.ts'
 import { fitting, sendEntries, upload } from './upload.ts'
+
+suiteNeeds('root')
 
 const top = mkdtempSync(join(tmpdir(), 'andamio-upload-'))
 const folder = join(top, "it's a folder")

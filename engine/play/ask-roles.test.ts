@@ -9,10 +9,13 @@ import type { Event, ResourceEnd } from '../report/events.ts'
 import { command } from '../resources/command.ts'
 import { directory } from '../resources/directory.ts'
 import { file } from '../resources/file.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { play } from './play.ts'
 import { perform } from './playbook.ts'
 import { type AnyRole, defineRole, type RoleView } from './role.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+
+suiteNeeds('root')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-roles-'))
 afterAll(() => rmSync(folder, { recursive: true }))

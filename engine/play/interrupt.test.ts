@@ -8,11 +8,14 @@ import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { parallel, play } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+
+suiteNeeds('root')
 
 let folder: string
 beforeEach(async () => {

@@ -13,11 +13,14 @@ import { command } from '../resources/command.ts'
 import { file } from '../resources/file.ts'
 import { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { inOrder, parallel, play } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+
+suiteNeeds('root')
 
 let folder: string
 beforeEach(async () => {

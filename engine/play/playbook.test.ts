@@ -8,6 +8,7 @@ import { AndamioError } from '../errors.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { Secret } from '../shell/secret.ts'
+import { needs } from '../testing/needs.ts'
 import { play } from './play.ts'
 import { perform, redactEvent } from './playbook.ts'
 import { defineRole } from './role.ts'
@@ -42,7 +43,7 @@ async function outputOf(step: Step): Promise<string> {
   return lines.join('\n')
 }
 
-it('masks a secret in the output of a tool', async () => {
+it.runIf(needs('root'))('masks a secret in the output of a tool', async () => {
   const password = new Secret('told-by-a-tool-7')
   const leaking: Resource<boolean> = {
     kind: 'leaking',

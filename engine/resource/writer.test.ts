@@ -4,7 +4,10 @@ import { join } from 'node:path'
 import { afterAll, beforeEach, expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
 import { sendEntries } from '../connection/upload.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { guard } from './writer.ts'
+
+suiteNeeds('root')
 
 const top = mkdtempSync(join(tmpdir(), 'andamio-guard-'))
 const calls = join(top, 'calls')

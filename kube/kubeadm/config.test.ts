@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { Late } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
+import { needs } from '../../engine/testing/needs.ts'
 import { initConfig, type NodePaths, nodePaths, proxyConfigScript, strangeAddress } from './config.ts'
 import { kubeadmInit } from './init.ts'
 import { kubeadmJoin } from './join.ts'
@@ -33,7 +33,7 @@ test('a single control plane has no leader election', () => {
 })
 
 const root = useNodeRoot()
-test.runIf(existsSync(nodePaths().trackedConnections))('kube-proxy sets the number of connections if it may', () => {
+test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the number of connections if it may', () => {
   const run = (paths: NodePaths) =>
     execFileSync('unshare', ['--net', 'sh', '-euc', proxyConfigScript(paths)], { encoding: 'utf8' })
   expect(parse(run(nodePaths()))).toMatchObject({ conntrack: { maxPerCore: 0 } })

@@ -4,8 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { nodePaths } from './config.ts'
 import { snapshotScript } from './init-scripts.ts'
+
+suiteNeeds('root')
 
 let root: string
 beforeEach(() => {

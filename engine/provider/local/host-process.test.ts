@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { identify } from '../../process/identity.ts'
+import { needs } from '../../testing/needs.ts'
 import { type HostLayout, labLayout } from '../lab/layout.ts'
 import { endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
 
@@ -96,7 +97,7 @@ async function started(urgent: boolean): Promise<number> {
   return (await recordedProcess(layout))?.pid ?? 0
 }
 
-it.runIf(process.getuid?.() === 0)('gives only an urgent host a larger share of the processors', async () => {
+it.runIf(needs('root'))('gives only an urgent host a larger share of the processors', async () => {
   const niceness = async (pid: number) => (await readFile(`/proc/${pid}/stat`, 'utf8')).split(') ')[1]?.split(' ')[16]
   const own = await niceness(process.pid)
   const weights: unknown[] = []

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { needs } from '../../testing/needs.ts'
 import {
   currentValue,
   lackOfSetting,
@@ -94,7 +95,7 @@ it('allows a mapping for each page of the largest host', () => {
   expect(mappingsFor([{ memory: '3G' }, { memory: '16G' }])).toBe(4_194_304)
 })
 
-it('refuses a machine that does not permit raising it, and names the required value', async () => {
+it.runIf(needs('root'))('refuses a machine that does not permit raising it, and names the required value', async () => {
   // /proc/sys is read-only, as in a container.
   const file = new URL('./machine-setting.ts', import.meta.url).href
   const look = `const { lackOfSetting, mappings } = await import('${file}')

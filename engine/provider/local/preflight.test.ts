@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../process/identity.ts'
+import { needs } from '../../testing/needs.ts'
 import { gigabytes, type HostLayout, inBytes, labLayout } from '../lab/layout.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
 
@@ -93,7 +94,7 @@ it('reports which changes a running host gets at its next start, and which it ne
   expect(await differs('3G', 1, '20G')).toHaveLength(2)
 })
 
-it('reports that a host keeps the release on its disk', async () => {
+it.runIf(needs('mkfs.ext4'))('reports that a host keeps the release on its disk', async () => {
   expect(await differs('2G', 1, undefined, 'trixie')).toEqual([
     "w runs Debian 12; the inventory's is 13. To recreate the host, without its data: down, up",
   ])

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { AndamioError } from '../../errors.ts'
+import { needs } from '../../testing/needs.ts'
 import { toolFailed } from '../tool/call-tool.ts'
 import { complaint, guestScript, readGuest, readSshConfig, readStatus, vagrant } from './client.ts'
 import answers from './fixtures/answers.json' with { type: 'json' }
@@ -46,7 +47,7 @@ it.each([
 
 const { stdout: guestOutput } = runInGuest(guestAt('192.168.56.10'), guestScript)
 
-it('reads the keys, cards and default route of a machine', () => {
+it.runIf(needs('root'))('reads the keys, cards and default route of a machine', () => {
   const machine = guestAt('192.168.56.10')
   const bridge = { name: 'docker0', address: '172.17.0.1/16', virtual: true }
   const { stdout } = runInGuest({ ...machine, cards: [...machine.cards, bridge] }, guestScript)

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { CallTool } from '../tool/call-tool.ts'
@@ -12,6 +13,8 @@ import { refuseOddMachines } from './needs.ts'
 import { vagrantProvider } from './provider.ts'
 import { type Guest, hostKey, nat } from './testing/guest.ts'
 import { type Box, VagrantStandIn } from './testing/stand-in.ts'
+
+suiteNeeds('root')
 
 let folder: string
 let there: VagrantStandIn

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { AndamioError } from '../../errors.ts'
 import { present } from '../../resource/resource.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { labLayout } from '../lab/layout.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
@@ -13,6 +14,8 @@ import { vagrant } from './client.ts'
 import { vagrantProvider } from './provider.ts'
 import { guestAt } from './testing/guest.ts'
 import { type Box, exitsWith, VagrantStandIn } from './testing/stand-in.ts'
+
+suiteNeeds('root')
 
 let home: string
 let state: string

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { needs } from '../../../engine/testing/needs.ts'
 import { FolderSync } from './folder-sync.ts'
 
 let folder = ''
@@ -44,7 +45,7 @@ mount -o loop "$1/disk" "$1/here"
 shift
 exec "$@"`
 
-test('reports a write error even if another process has called sync before', async () => {
+test.runIf(needs('root'))('reports a write error even if another process has called sync before', async () => {
   const program = join(folder, 'program.mts')
   const whole = fileURLToPath(new URL('folder-sync.ts', import.meta.url))
   const disk = join(folder, 'disk')
