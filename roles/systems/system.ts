@@ -203,4 +203,4 @@ export const dataName = (name: string): string => name.replace(/-(.)/g, (_, lett
 
 /** Folder of the system's own images or manifests; undefined if they are the project's. */
 export const ownFolder = ({ folder }: AnySystem, kind: 'images' | 'manifests', name: string): string | undefined =>
-  folder && fileURLToPath(new URL(`../${kind}/${name}`, folder))
+  folder && fileURLToPath(new URL(`${kind}/${name}`, folder))
