@@ -121,7 +121,25 @@ it('treats a ProxyCommand that only connects through another host as a jump host
   expect(only('exec ssh gate -p 2222 -W [%h]:%p')).toMatchObject([{ address: 'gate', port: 2222 }])
   expect(only('none')).toEqual([])
   expect(() => only('nc %h %p')).toThrow('ProxyCommand is not supported here: nc %h %p')
-  expect(() => only('ssh gate nc %h %p')).toThrow('ProxyCommand is not supported here')
+  const ann = { address: 'gate', user: 'ann' }
+  expect(only('ssh -i "/keys/my key" -W %h:%p ann@gate')).toMatchObject([{ ...ann, identityFiles: ['/keys/my key'] }])
+  for (const command of [
+    'ssh -A -W %h:%p -q ann@gate',
+    'ssh -W %h:%p -o StrictHostKeyChecking=no -o "ProxyCommand none" ann@gate',
+    'ssh -axqW %h:22 -l ann gate',
+    'ssh -oUser=ann gate nc %h %p',
+    'ssh -e none ann@gate "nc -q0 %h %p" 2>/dev/null',
+  ])
+    expect(only(command), command).toMatchObject([ann])
+  for (const options of [
+    '-F other -W %h:%p',
+    '-o HostName=b -W %h:%p',
+    '-J b -W %h:%p',
+    '-W %h:2222',
+    '-W db:%p',
+    '-l $ME -W %h:%p',
+  ])
+    expect(() => only(`ssh ${options} gate`), options).toThrow('ProxyCommand is not supported here')
 })
 
 it('reads included files in place, but not those of an inactive block', () => {

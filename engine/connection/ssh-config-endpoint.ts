@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { SshEndpoint } from './connection.ts'
 import { type ConfigValue, type ConfigValues, type Keyword, lastJump, type SshConfig } from './ssh-config.ts'
 import { expand, expandAll, expandPath, sshConfigError, type Tokens } from './ssh-config-paths.ts'
-import { type JumpHost, jumpOfCommand, readJump } from './ssh-jump.ts'
+import { type JumpHost, readJump, readProxyCommand } from './ssh-jump.ts'
 
 /** Login settings from elsewhere, which override ssh_config. */
 export interface AskedLogin {
@@ -189,14 +189,17 @@ function jumpOf(said: Said, tokens: Tokens): readonly { hop: JumpHost; place: st
   const value = said.first('proxyjump') ?? command
   const text = value?.words.join(' ')
   if (value === undefined || text === undefined || text.toLowerCase() === 'none') return []
-  const jump = value === command ? jumpOfCommand(text) : expand(text, tokens, value.place)
-  if (jump === undefined) {
+  const proxy = value === command ? readProxyCommand(value.words) : { jump: text, keys: [] }
+  if (proxy === undefined || String(proxy.port ?? tokens.p) !== tokens.p) {
     const next = 'Name the hosts on the way as `jump` in the inventory, or as ProxyJump in this file.'
     throw sshConfigError(value.place, `ProxyCommand is not supported here: ${text}`, next)
   }
-  return jump.split(',').map(part => {
-    const hop = readJump(part.trim())
-    if (hop === undefined) throw sshConfigError(value.place, `${JSON.stringify(part)} is not a jump host`)
-    return { hop, place: value.place }
-  })
+  const identityFiles = proxy.keys.map(key => expandPath(key, tokens, value.place))
+  return expand(proxy.jump, tokens, value.place)
+    .split(',')
+    .map(part => {
+      const hop = readJump(part.trim())
+      if (hop === undefined) throw sshConfigError(value.place, `${JSON.stringify(part)} is not a jump host`)
+      return { hop: { ...hop, ...(identityFiles.length > 0 && { identityFiles }) }, place: value.place }
+    })
 }

@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net'
 import { resolve } from 'node:path'
-import { jumpOfCommand, readJump } from '../../connection/ssh-jump.ts'
+import { readJump, readProxyCommand } from '../../connection/ssh-jump.ts'
 import type { Json } from '../../report/events.ts'
 import { type AnsibleVars, splitWords } from './model.ts'
 
@@ -183,10 +183,13 @@ function readOption(name: string, option: string, { login, notes, path }: Argume
   if (lower === 'proxyjump') takeJump(name, value, login, notes)
   else if (lower === 'proxycommand') {
     const command = value.replace(/^(["'])(.*)\1$/s, '$2')
-    const jump = command === 'none' ? command : jumpOfCommand(command)
-    if (jump === undefined)
+    const proxy = command === 'none' ? { jump: command, keys: [] } : readProxyCommand(splitWords(command, false) ?? [])
+    if (proxy === undefined)
       notes.push(`${name}: ProxyCommand: commands are not supported here; set the jump hosts as jump`)
-    else takeJump(name, jump, login, notes)
+    else takeJump(name, proxy.jump, login, notes)
+    if (proxy?.port !== undefined) login.port = proxy.port
+    for (const key of proxy?.keys ?? [])
+      notes.push(`${name}: ProxyCommand: -i ${key}: set it as IdentityFile of the jump host in ~/.ssh/config`)
   } else if (lower === 'user') login.user ??= value
   else if (lower === 'port') login.port ??= Number(value) || 22
   else if (lower === 'identityfile') login.key ??= path(value)
