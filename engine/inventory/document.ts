@@ -8,9 +8,11 @@ import {
   Lexer,
   LineCounter,
   type Node,
+  type Pair,
   parseDocument,
   type Scalar,
   visit,
+  type YAMLMap,
 } from 'yaml'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Json } from '../report/events.ts'
@@ -53,7 +55,7 @@ export class InventoryDocument {
     try {
       this.#refuseBombs(text)
       const asIs = { lineCounter: this.#lines, prettyErrors: false, version: '1.2', uniqueKeys: false } as const
-      this.#document = parseDocument(text, asIs)
+      this.#document = parseDocument(text, { ...asIs, merge: true })
       this.#refuseBadSyntax(text)
       this.#refuseOddNodes()
       this.#gatherTwins()
@@ -99,8 +101,7 @@ export class InventoryDocument {
     for (const [depth, step] of path.entries()) {
       if (isAlias(node)) node = node.resolve(this.#document) ?? null
       if (isMap(node)) {
-        // Of two entries with the same name, use the one whose value counts.
-        const pair = node.items.findLast(item => isScalar(item.key) && String(item.key.value) === String(step))
+        const pair = this.#entry(node, String(step))
         if (pair === undefined) break
         const wantsKey = on === 'key' && depth === path.length - 1
         node = pair.value as Node | null
@@ -112,6 +113,21 @@ export class InventoryDocument {
       } else break
     }
     return this.#at(offset)
+  }
+
+  /** The entry whose value counts: the last with that name, or else the first that a merge key brings. */
+  #entry(map: YAMLMap, name: string): Pair | undefined {
+    const own = map.items.findLast(({ key }) => isScalar(key) && String(key.value) === name)
+    if (own) return own
+    const merged = map.items.filter(({ key }) => isMergeKey(key)).flatMap(({ value }) => this.#mergedBy(value))
+    return merged.map(source => this.#entry(source as YAMLMap, name)).find(Boolean)
+  }
+
+  /** The nodes that the value of a merge key names: one, or a list. */
+  #mergedBy(value: unknown): readonly unknown[] {
+    const resolve = (node: unknown) => (isAlias(node) ? node.resolve(this.#document) : node)
+    const source = resolve(value)
+    return isSeq(source) ? source.items.map(resolve) : [source]
   }
 
   #at(offset: number): string {
@@ -168,7 +184,12 @@ export class InventoryDocument {
         this.#odd(node, 'nested too deeply', `no inventory needs more than ${MAX_DEPTH} levels`)
         return visit.BREAK
       },
-      Pair: (_, { key }) => {
+      Pair: (_, { key, value }, parents) => {
+        if (isMergeKey(key)) {
+          if (!this.#mergedBy(value).every(source => isMap(source) && !parents.includes(source)))
+            this.#odd(key as Node, 'a merge key takes earlier maps', 'write <<: *name, after a map marked &name')
+          return
+        }
         if (isScalar(key) && typeof key.value === 'string' && key.value !== '__proto__') return
         this.#odd(key as Node | null, 'a key must be a name', 'quote it if it is meant to be text')
       },
@@ -212,6 +233,9 @@ export class InventoryDocument {
     this.#problems.push({ place: this.#at(node?.range?.[0] ?? 0), path: '', message, hint })
   }
 }
+
+/** The parser turns `<<` into a symbol. */
+const isMergeKey = (key: unknown): boolean => isScalar(key) && typeof key.value === 'symbol'
 
 /** Returns the path to the last of `nodes`, each of which contains the next. */
 const pathOf = (nodes: readonly unknown[]): Path =>
