@@ -13,7 +13,7 @@ export type { Step } from './engine/play/step.ts'
 export type { Late } from './engine/resource/late.ts'
 export type { About } from './playbooks/lib/program/about.ts'
 export { labPlays } from './playbooks/lib/lab-plays.mjs'
-export { askSecret, defineRole, resources, Secret, secretFile } from './playbooks/lib/program/library.ts'
+export { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './playbooks/lib/program/library.ts'
 export { playbook } from './playbooks/lib/playbook.mjs'
 export type { Steps } from './playbooks/lib/program/steps.ts'
 `

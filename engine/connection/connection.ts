@@ -27,7 +27,7 @@ export interface ExecResult {
 }
 
 /**
- * An open connection to a host. Commands run as root (through `sudo -n` for another login user). Rejects only without
+ * An open connection to a host. Commands run as root (through sudo for another login user). Rejects only without
  * an answer (`unreachable`, `command-timeout`): a non-zero status is an answer.
  */
 export interface Connection {
@@ -69,6 +69,8 @@ export interface SshEndpoint {
   readonly revokedHostKeys?: readonly string[]
   /** Name of the host in known_hosts, if not `[address]:port`: a lab's host keeps it when its address changes. */
   readonly hostKeyAlias?: string
+  /** Where the password for sudo comes from: `ask`, or a file. */
+  readonly sudoPassword?: string
   /** Jump hosts, outermost first. */
   readonly jump: readonly SshEndpoint[]
   /** Lines of ssh_config files that set any of this, for messages. */

@@ -36,7 +36,7 @@ export function noSudo(host: string, user: string, stderr: string): AndamioError
       message: `${user} may not become root on ${host} without a password`,
       place: host,
       cause: stderr.trim().split('\n').at(0) ?? 'sudo refused',
-      next: `Log in as root, or give ${user} the rule "${user} ALL=(ALL) NOPASSWD: ALL" in /etc/sudoers.d on ${host}.`,
+      next: `Set sudoPassword in the inventory (docs/guides/static.md), log in as root, or give ${user} the rule "${user} ALL=(ALL) NOPASSWD: ALL" in /etc/sudoers.d on ${host}.`,
     },
     exitCode.unreachable,
   )

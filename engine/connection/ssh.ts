@@ -2,18 +2,22 @@ import { type Duplex, Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 import pLimit from 'p-limit'
 import pRetry from 'p-retry'
+import type { Secret } from '../shell/secret.ts'
 import type { Connection, ExecOptions, ExecResult, SshEndpoint } from './connection.ts'
 import { commandTimeout, unlessAborted, unreachable } from './failures.ts'
 import { RootShells, rootShellCommand } from './root-shell.ts'
 import { asRoot, attend, limited, type Running, refuseWithoutSudo, statusOfTimeout } from './running-command.ts'
 import { isRefusedSession, type SshLink, startOn } from './ssh-channel.ts'
 import { type DialOptions, dial, onTheWay } from './ssh-dial.ts'
+import { PasswordSudo } from './sudo.ts'
 
 export interface SshOptions extends DialOptions {
   /** How long to retry a host that refuses or is silent. Default 20. */
   readonly patienceSeconds?: number
   /** Called before every retry, to report what is being waited for. */
   readonly onRetry?: (reason: string) => void
+  /** Without it, sudo must not ask for a password. */
+  readonly sudoPassword?: Secret | undefined
   /** Ends the attempts at once, with its reason. */
   readonly signal?: AbortSignal
 }
@@ -45,7 +49,7 @@ export async function connectSsh(host: string, endpoint: SshEndpoint, options: S
     shouldRetry: () => !signal?.aborted,
   })
   const chain = await unlessAborted(signal, dialling, closeAll)
-  return new SshConnection(host, endpoint.user, chain)
+  return new SshConnection(host, endpoint.user, chain, options.sudoPassword)
 }
 
 const hopsOf = (endpoint: SshEndpoint): readonly SshEndpoint[] => [...endpoint.jump.flatMap(hopsOf), endpoint]
@@ -75,17 +79,19 @@ class SshConnection implements Connection {
   readonly #chain: readonly SshLink[]
   readonly #link: SshLink
   readonly #shells: RootShells
+  readonly #sudo: PasswordSudo | undefined
   readonly #limit = pLimit(channels)
   #roundTrips = 0
   #underWay = 0
 
-  constructor(host: string, user: string, chain: readonly SshLink[]) {
+  constructor(host: string, user: string, chain: readonly SshLink[], sudoPassword?: Secret) {
     this.host = host
+    this.#sudo = sudoPassword && new PasswordSudo(host, user, sudoPassword)
     this.#user = user
     this.#chain = chain
     this.#link = chain.at(-1) as SshLink
     this.#shells = new RootShells(
-      milliseconds => startOn(this.#link, asRoot(rootShellCommand), milliseconds),
+      milliseconds => this.#startAsRoot(rootShellCommand, milliseconds),
       cause => this.#link.broken(cause),
     )
   }
@@ -142,7 +148,12 @@ class SshConnection implements Connection {
     }
     // A stream of unknown length ends with its session, so it needs its own.
     this.#shells.closeIdle()
-    return { running: await startOn(this.#link, asRoot(simple), milliseconds), fed: options }
+    return { running: await this.#startAsRoot(simple, milliseconds), fed: options }
+  }
+
+  #startAsRoot(simpleCommand: string, milliseconds: number): Promise<Running> {
+    const open = (line: string) => startOn(this.#link, line, milliseconds)
+    return this.#sudo ? this.#sudo.start(simpleCommand, open) : open(asRoot(simpleCommand))
   }
 
   forward(address: string, port: number): Promise<Duplex> {

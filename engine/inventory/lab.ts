@@ -13,6 +13,16 @@ export interface InventoryHost {
   readonly vars: Readonly<Record<string, Readonly<Record<string, Json>>>>
 }
 
+export interface RoleEntry {
+  /** A file, a folder or an npm package, as written. */
+  readonly role: string
+  /** Groups or hosts. */
+  readonly on: readonly string[]
+  readonly stage: 'before-cluster' | 'after-cluster'
+  /** Its line in the inventory. */
+  readonly place: string
+}
+
 /** An inventory after parsing, validation and selection. */
 export interface LabHosts {
   /** The lab's name: `[a-z][a-z0-9-]{0,19}`. */
@@ -34,6 +44,8 @@ export interface LabHosts {
   readonly groups: ReadonlyMap<string, readonly string[]>
   /** Folders of the user's own systems, as written in the inventory. */
   readonly systems?: readonly string[]
+  /** The user's own roles; undefined without the key `roles`. */
+  readonly roles?: readonly RoleEntry[]
   /** Variables of roles that run on no host, such as `manifests`. */
   readonly vars: Readonly<Record<string, Readonly<Record<string, Json>>>>
 }

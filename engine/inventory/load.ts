@@ -1,4 +1,4 @@
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { usageError } from '../errors.ts'
 import { quote } from '../shell/quote.ts'
@@ -8,7 +8,7 @@ import type { LabHosts } from './lab.ts'
 import type { ParseOptions } from './parse.ts'
 import { shownPath, textOfFile } from './text-file.ts'
 
-export interface LoadOptions extends ParseOptions {
+export interface OpenOptions {
   readonly cwd: string
   /** Folder in which a bare name such as `local` is looked up as `local.yaml`. */
   readonly builtinFolder: string
@@ -16,26 +16,44 @@ export interface LoadOptions extends ParseOptions {
   readonly namedBy?: string | undefined
 }
 
-/**
- * Reads and validates an inventory and selects its hosts. `nameOrPath` is a path if it contains a slash or ends in
- * `.yaml` or a similar extension. Throws one usage error (exit 64) with all problems, before any connection.
- */
-export async function loadInventory(nameOrPath: string, options: LoadOptions): Promise<LabHosts> {
+export type LoadOptions = OpenOptions & ParseOptions
+
+export interface InventoryFile {
+  readonly text: string
+  /** Validates it and selects its hosts. Throws one usage error (exit 64) with all problems. */
+  parse(options: ParseOptions): LabHosts
+}
+
+export const loadInventory = async (nameOrPath: string, options: LoadOptions): Promise<LabHosts> =>
+  (await openInventory(nameOrPath, options)).parse(options)
+
+/** `nameOrPath` is a path if it contains a slash or ends in `.yaml` or a similar extension. */
+export async function openInventory(nameOrPath: string, options: OpenOptions): Promise<InventoryFile> {
   const isPath = /[/\\]|\.\w+$/.test(nameOrPath)
   const file = isPath ? nameOrPath : join(options.builtinFolder, `${nameOrPath}.yaml`)
   // Load parsers on demand: neither `--help` nor a wrong flag needs them.
   const [bytes, { parseInventory }] = await Promise.all([
-    readFile(resolve(options.cwd, file)).catch(error => refuse(error, nameOrPath, isPath, options)),
+    readBytes(resolve(options.cwd, file)).catch(error => refuse(error, nameOrPath, isPath, options)),
     import('./parse.ts'),
   ])
-  return parseInventory(shownPath(file, options.cwd), textOfFile(bytes), options)
+  const text = textOfFile(bytes)
+  return { text, parse: parseOptions => parseInventory(shownPath(file, options.cwd), text, parseOptions) }
+}
+
+const piped = new Map<string, Buffer>()
+
+/** An inventory is loaded again once its roles and systems are known, and a pipe can be read only once. */
+async function readBytes(path: string): Promise<Buffer> {
+  const bytes = piped.get(path) ?? (await readFile(path))
+  if (!(await stat(path)).isFile()) piped.set(path, bytes)
+  return bytes
 }
 
 async function refuse(
   error: NodeJS.ErrnoException,
   given: string,
   isPath: boolean,
-  { builtinFolder, cwd, namedBy: place = '--inventory' }: LoadOptions,
+  { builtinFolder, cwd, namedBy: place = '--inventory' }: OpenOptions,
 ): Promise<never> {
   const names = (await filesIn(builtinFolder)).map(file => file.replace(hasEnding, ''))
   const comes = `use one that comes with the project: ${names.join(', ')}`

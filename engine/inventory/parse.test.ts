@@ -333,3 +333,44 @@ hosts:
     expect(reportOf(host(', image: cloud'))).toEqual([])
   })
 })
+
+describe('merge keys', () => {
+  const withHosts = (hosts: string) =>
+    parseInventory('lab.yaml', `lab: own\nprovider: static\nhosts:\n${hosts}`, { roleVars: {} })
+
+  it('take what the map does not set itself, from the first map that has it', () => {
+    const { hosts } = withHosts(
+      '  a: &a { user: ann, address: a }\n  b: &b { user: bob, port: 2 }\n  c: { address: c, <<: [*a, *b] }',
+    )
+    expect(hosts[2]?.size).toEqual({ address: 'c', user: 'ann', port: 2 })
+  })
+
+  it('report a merged mistake once, where it is written', () => {
+    expect(() => withHosts('  a: &a { prot: 2 }\n  b: { <<: *a }')).toThrow('hosts.a.prot: unknown key')
+  })
+
+  it.each(['a: { <<: text }', 'a: &a { <<: *a }', 'a: { <<: *none }'])('refuse %s', host => {
+    expect(() => withHosts(`  ${host}`)).toThrow('a merge key takes earlier maps')
+  })
+})
+
+describe('roles', () => {
+  const withRoles = (roles: string) =>
+    parseInventory('lab.yaml', `lab: own\nprovider: static\nhosts: { a: { groups: [web] } }\nroles: ${roles}`, {
+      roleVars: {},
+      knownGroups: ['workers'],
+    })
+
+  it('name groups, which then need no declaration, or hosts', () => {
+    const { roles, groups } = withRoles('[./a, { role: b, on: [web, a], stage: before-cluster }]')
+    expect(roles).toEqual([
+      { role: './a', on: ['all'], stage: 'after-cluster', place: 'lab.yaml:4:9' },
+      { role: 'b', on: ['web', 'a'], stage: 'before-cluster', place: 'lab.yaml:4:22' },
+    ])
+    expect(groups.has('a')).toBe(false)
+  })
+
+  it('refuse a group without hosts', () => {
+    expect(() => withRoles('[{ role: a, on: web }, { role: b, on: wbe }]')).toThrow('there is no group or host wbe')
+  })
+})

@@ -4,6 +4,7 @@ import { limitTo, membership } from './groups.ts'
 import type { InventoryHost, LabHosts } from './lab.ts'
 import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STANDING_HOSTS } from './names.ts'
 import type { ProviderName } from './provider-fields.ts'
+import { checkRoleTargets, roleEntries } from './roles.ts'
 import { type Shaped, shaped } from './shape.ts'
 import { slipInKey } from './slips.ts'
 import { checkVars, mergeVars, type VarsOptions } from './variables.ts'
@@ -46,7 +47,20 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   const { provider: told, inventory } = shaped(document, options.providers)
   const provider = told ?? 'static'
   const entries = expandHosts(document, inventory.hosts, provider === 'static' ? MAX_STANDING_HOSTS : MAX_HOSTS)
-  const { groupsOf, hostsOf } = membership(document, inventory.groups, entries, options.knownGroups, options.anyGroup)
+  const roles = roleEntries(document)
+  const { knownGroups = [], anyGroup = knownGroups.length === 0 } = options
+  const roleGroups = roles?.flatMap(({ on }) => on).filter(name => name !== 'all' && !entries.has(name)) ?? []
+  const { groupsOf, hostsOf } = membership(
+    document,
+    inventory.groups,
+    entries,
+    [...knownGroups, ...roleGroups],
+    anyGroup,
+  )
+  const existing = [...hostsOf].flatMap(([group, members]) =>
+    members.length > 0 || group in inventory.groups ? group : [],
+  )
+  checkRoleTargets(document, roles ?? [], [...existing, ...entries.keys()])
 
   checkVars(document, ['vars'], inventory.vars, options)
   for (const [group, { vars }] of Object.entries(inventory.groups)) {
@@ -84,6 +98,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     hosts,
     selected: names,
     groups: hostsOf,
+    ...(roles && { roles }),
     vars: inventory.vars,
     ...(inventory.systems?.length > 0 && { systems: inventory.systems }),
   }

@@ -88,6 +88,11 @@ const login = {
   key: file.optional(),
   /** Use the agent at $SSH_AUTH_SOCK. */
   agent: yesOrNo.optional(),
+  /** Never the password itself. */
+  sudoPassword: matching(
+    'ask, or a file such as ~/.sudo-password or secrets.age#sudo',
+    /^ask$|^[~.]*\/.|\.age#./,
+  ).optional(),
   jump: jump.optional(),
 }
 

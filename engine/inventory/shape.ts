@@ -4,6 +4,7 @@ import { closest, didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
 import { labName, namesHosts } from './names.ts'
 import { listOf, oneOf, only, type ProviderName, providerFields, providerNames } from './provider-fields.ts'
+import { rolesField } from './roles.ts'
 import { lookalike, type Slip, slipInKey, slipInMap } from './slips.ts'
 
 const name = z.string({ error: labName.what }).regex(labName.pattern, { error: labName.what })
@@ -44,6 +45,7 @@ function shapeOf(provider: ProviderName | undefined) {
       )
       .default({}),
     vars: vars.default({}),
+    roles: rolesField,
     systems: listOf('folders of systems, such as ~/kv', text).default([]),
   })
 }

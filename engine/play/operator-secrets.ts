@@ -40,7 +40,7 @@ export async function askSecret(what: string): Promise<Secret> {
       code: 'cannot-ask',
       message: 'This needs an answer, but there is no terminal',
       cause: what,
-      next: 'Run it on a terminal, or let the playbook read a file with secretFile.',
+      next: 'Run it on a terminal, or read the secret from a file (docs/guides/roles.md).',
     })
   const secret = await typed(`${what}: `, new AbortController().signal).catch(error => {
     throw error instanceof RunStopped ? notGiven(what) : error

@@ -99,9 +99,11 @@ export async function playList(
           run.count(target, verdict.outcome)
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
+          const parent = parentOf.get(resource)
           run.emit({
             ...{ type: 'resource.end', ...naming(resource, roleOf.get(resource) ?? '') },
             ...{ seconds, ...verdict, ...printed },
+            ...(parent && { within: `${parent.kind} ${parent.id}` }),
             ...(failure && { failure: locate(failure, target, resource), goesOn: true }),
           })
         },

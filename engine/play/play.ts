@@ -40,18 +40,52 @@ export function play(title: string, options: PlayOptions): Step {
         return
       }
       const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
-      const began = performance.now()
-      run.emit({ type: 'play.start', play: title, hosts: targets })
-      const limit = pLimit(serial ?? run.options.forks)
-      await Promise.all(
-        targets.map(target =>
-          run.inTurn(target, () => limit(() => playRoles(run, title, target, typeof on === 'string', played))),
-        ),
-      )
-      run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
-      stopIfFailed(run)
+      await playOn(run, title, new Map(targets.map(target => [target, played])), typeof on === 'string', serial)
     },
   }
+}
+
+/** A role, and the groups or hosts to play it on. */
+export interface Assignment {
+  readonly role: AnyRole
+  readonly on: readonly string[]
+}
+
+/** A play in which each host gets the roles that are assigned to it, so that one round trip probes all of them. */
+export const playAssigned = (title: string, assignments: readonly Assignment[]): Step => ({
+  title,
+  roles: assignments.map(({ role }) => role),
+  groups: ['all'],
+  needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
+  plays: [title],
+  async perform(run: Run): Promise<void> {
+    const rolesOf = new Map<string, readonly AnyRole[]>()
+    for (const { role, on } of assignments.filter(({ role }) => run.options.onlyRoles?.includes(role.name) ?? true))
+      for (const host of on.flatMap(group => run.hostsIn(group))) {
+        const roles = rolesOf.get(host) ?? []
+        if (!roles.some(({ name }) => name === role.name)) rolesOf.set(host, [...roles, role])
+      }
+    if (rolesOf.size > 0) await playOn(run, title, rolesOf, true)
+  },
+})
+
+async function playOn(
+  run: Run,
+  title: string,
+  rolesOf: ReadonlyMap<string, readonly AnyRole[]>,
+  areHosts: boolean,
+  serial?: number,
+): Promise<void> {
+  const began = performance.now()
+  run.emit({ type: 'play.start', play: title, hosts: [...rolesOf.keys()] })
+  const limit = pLimit(serial ?? run.options.forks)
+  await Promise.all(
+    [...rolesOf].map(([target, roles]) =>
+      run.inTurn(target, () => limit(() => playRoles(run, title, target, areHosts, roles))),
+    ),
+  )
+  run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+  stopIfFailed(run)
 }
 
 /**

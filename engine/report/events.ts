@@ -91,6 +91,8 @@ export type ResourceEnd = Stamped<
     changes: readonly Change[]
     /** The earlier resource that caused this change, as `kind id`. */
     by?: string
+    /** The `read` that this resource depends on, as `kind id`. */
+    within?: string
     /** Why the outcome is `unknown`, e.g. `until cp exists`. */
     why?: string
     failure?: Failure

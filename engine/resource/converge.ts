@@ -67,7 +67,8 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
   const now = await around.now(resource)
   if (now.is === 'unknown') throw notKnown(resource, now.why)
   const wanting = resource.diff(now, nothing)
-  const changes = start.is === 'unknown' ? wanting : resource.diff(start, around.will)
+  const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, around.will) === undefined
+  const changes = isPredictable ? resource.diff(start, around.will) : wanting
   if (wanting.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.
     return { outcome: changes.length > 0 ? 'changed' : 'ok', changes, ...labelled(around.alteredBy(resource), changes) }
@@ -334,7 +335,8 @@ class ListRun {
   }
 
   async #currentAnswer(resource: AnyResource, index: number): Promise<Answer<Json>> {
-    if (this.#stale.has(resource) && (resource.expand || this.#needsChange(resource))) await this.#refresh([resource])
+    if (this.#stale.has(resource) && (this.#needsChange(resource) || this.#isUnsure(resource)))
+      await this.#refresh([resource])
     if (this.#answerOf(resource).is === 'unknown') await this.#refresh([resource])
     if (this.#needsChange(resource) && (await this.#target.claim?.(resource)))
       await this.#refresh(this.#list.slice(index))
@@ -372,6 +374,11 @@ class ListRun {
 
   #answerOf(resource: AnyResource): Answer<Json> {
     return this.#latest.get(resource) as Answer<Json>
+  }
+
+  #isUnsure(resource: AnyResource): boolean {
+    const answer = this.#answerOf(resource)
+    return answer.is === 'unknown' || resource.unsure?.(answer, this.#will) !== undefined
   }
 
   #needsChange(resource: AnyResource): boolean {

@@ -63,7 +63,7 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * an impossible change. Called only if `diff` found something.
    */
   refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined
-  /** Check mode only. Returns why an earlier change may make this answer wrong; the outcome is then unknown. */
+  /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
   unsure?(is: Present<S> | Absent, will: WillChange): string | undefined
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined

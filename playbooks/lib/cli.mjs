@@ -14,6 +14,9 @@ const commands = {
   down: 'remove the lab',
   restart: 'replace all pods of a system',
   ssh: 'open a shell on a host',
+  exec: 'run a command on many hosts',
+  new: 'write a role to start from: new role NAME',
+  test: 'test a role on a scratch host',
   forward: 'forward local ports to the lab, for clients and browsers',
   kubectl: 'run kubectl on the cluster; it need not be installed',
   kubeconfig: 'fetch the kubeconfig',
@@ -26,7 +29,7 @@ const commands = {
   mirror: 'build packages and images for labs without internet',
   'import-ansible': "make an inventory from Ansible's",
 }
-const folders = { mirror: 'scripts', 'import-ansible': 'scripts' }
+const folders = { mirror: 'scripts', new: 'scripts', test: 'scripts', 'import-ansible': 'scripts' }
 
 const [name = '--help', ...args] = process.argv.slice(2)
 if (name in commands) {

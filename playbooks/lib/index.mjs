@@ -4,4 +4,4 @@ import { loadProgram } from './program.mjs'
 
 export { labPlays } from './lab-plays.mjs'
 export { playbook } from './playbook.mjs'
-export const { askSecret, defineRole, resources, Secret, secretFile } = await loadProgram('library')
+export const { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } = await loadProgram('library')

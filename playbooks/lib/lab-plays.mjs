@@ -2,7 +2,21 @@
 // The plays that build the lab, in order: `up` applies them, `drift` checks them.
 
 /** @type {import('./program/steps.ts').Steps} */
-export const labPlays = ({
+export const labPlays = (words, options) => (words.ownRoles.hasCluster ? clusterPlays : hostPlays)(words, options)
+
+/** @type {import('./program/steps.ts').Steps} */
+const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire }) => [
+  askToRetire(),
+  askToSpend(),
+  mirror(),
+  hosts(),
+  ...ownRoles.plays('Apply your roles', 'before-cluster', 'after-cluster'),
+  retire(),
+]
+
+/** @type {import('./program/steps.ts').Steps} */
+const clusterPlays = ({
+  ownRoles,
   imageBuilder,
   mirror,
   hosts,
@@ -26,6 +40,7 @@ export const labPlays = ({
   hosts(),
   play('Prepare every host', { on: 'all', roles: [roles.base] }),
   supply(),
+  ...ownRoles.plays('Apply your roles before the cluster', 'before-cluster'),
   parallel(
     inOrder(
       play('Export shared storage', {
@@ -49,4 +64,5 @@ export const labPlays = ({
   credentials(),
   play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
   play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
+  ...ownRoles.plays('Apply your roles', 'after-cluster'),
 ]

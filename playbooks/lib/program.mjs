@@ -13,6 +13,8 @@ const entries = {
   library: 'playbooks/lib/program/library.ts',
   importAnsible: 'scripts/import-ansible-program.ts',
   mirror: 'scripts/mirror-program.ts',
+  newRole: 'scripts/new-role-program.ts',
+  testRole: 'scripts/test-role-program.ts',
 }
 /**
  * @typedef {{
@@ -20,6 +22,8 @@ const entries = {
  *   library: typeof import('./program/library.ts'),
  *   importAnsible: typeof import('../../scripts/import-ansible-program.ts'),
  *   mirror: typeof import('../../scripts/mirror-program.ts'),
+ *   newRole: typeof import('../../scripts/new-role-program.ts'),
+ *   testRole: typeof import('../../scripts/test-role-program.ts'),
  * }} Parts
  */
 /** Files that load everything else through `loadProgram`. */

@@ -53,7 +53,10 @@ export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: Ss
     // The inventory has validated them.
     jump: host.jump?.map(text => readJump(text) ?? { address: text }),
   }
-  return endpointOf(asked, config, 'root')
+  const endpoint = endpointOf(asked, config, 'root')
+  const { sudoPassword } = host
+  if (sudoPassword === undefined || endpoint.user === 'root') return endpoint
+  return { ...endpoint, sudoPassword: sudoPassword === 'ask' ? sudoPassword : besideInventory(sudoPassword, lab.file) }
 }
 
 async function found(host: InventoryHost, lab: LabHosts, config: SshConfig | undefined): Promise<Found> {

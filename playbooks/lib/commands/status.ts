@@ -12,6 +12,7 @@ import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { podStanding, readiness, restartWords } from '../../../kube/nodes/readiness.ts'
+import { hasCluster } from '../lab/own-roles.ts'
 
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
@@ -25,6 +26,12 @@ export function status(): Step {
     groups: [],
     async perform(run: Run): Promise<void> {
       const say = (line: Line) => run.emit({ type: 'notice', level: 'info', ...line })
+      if (!hasCluster(run.lab)) {
+        await askHosts(run)
+        for (const line of hostLines(run, undefined)) say(line)
+        stopIfFailed(run)
+        return refuseUnready(run, { nodes: [], pods: [], addons: [] })
+      }
       const [seen, closed] = await Promise.all([seeCluster(run), closedFirewalls(run), askHosts(run)])
       const nodes = 'nodes' in seen ? seen.nodes : undefined
       for (const line of hostLines(run, nodes)) say(line)

@@ -11,6 +11,7 @@ import { type PlaybookContext, perform } from '../../../engine/play/playbook.ts'
 import { PlaybookError, playbookFailure } from '../../../engine/play/playbook-error.ts'
 import type { OnAnswers, RunOptions, RunParts } from '../../../engine/play/run-parts.ts'
 import type { Step } from '../../../engine/play/step.ts'
+import { sudoPassword } from '../../../engine/play/sudo-passwords.ts'
 import type { ProviderContext } from '../../../engine/provider/provider.ts'
 import type { Output } from '../../../engine/report/failures.ts'
 import { failureReporter, reportersFor, type Surroundings } from '../../../engine/report/reporters.ts'
@@ -23,6 +24,7 @@ import { endOfLifeWarnings, versions } from '../../../kube/versions.ts'
 import { type AnySystem, systemsFact } from '../../../roles/systems/system.ts'
 import { inventoryNeeds } from '../lab/lab-needs.ts'
 import { loadSystems, systems } from '../lab/lab-systems.ts'
+import { loadOwnRoles } from '../lab/own-roles.ts'
 import { providerFor, providers } from '../lab/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import type { About } from './about.ts'
@@ -63,7 +65,8 @@ export async function runPlaybook(
     ...(about.tells ? { check: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
-  const words = { ...vocabulary, roles: strictWords(name, 'role', vocabulary.roles) }
+  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder })
+  const words = { ...vocabulary, ownRoles, roles: strictWords(name, 'role', vocabulary.roles) }
   const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
   const roles = list.flatMap(step => step.roles)
   const doubts: string[] = []
@@ -78,7 +81,10 @@ export async function runPlaybook(
       roleVars: {
         upstream: upstreamVars,
         ...Object.fromEntries(
-          [...Object.values(vocabulary.roles), ...known, ...roles].map(({ name, vars }) => [name, vars]),
+          [...Object.values(vocabulary.roles), ...known, ...ownRoles.roles, ...roles].map(({ name, vars }) => [
+            name,
+            vars,
+          ]),
         ),
       },
       setElsewhere,
@@ -124,13 +130,14 @@ export async function runPlaybook(
     perform(
       { name, steps: list, exclusive: acts, tells: about.tells },
       {
-        lab: { ...lab, source: options.source ?? lab.source, asked },
+        // The mirror serves only what a cluster needs.
+        lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
         options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
         reporters: more.reporters ?? reporters,
         warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
         command,
         ...(about.quiet ? {} : { unread }),
-        leaseOn: controlPlaneGroup,
+        leaseOn: ownRoles.hasCluster ? controlPlaneGroup : 'all',
         facts: [...labFacts, ...credentialFacts(known)],
         known: { [systemsFact]: known },
         provider: context => providerFor(context, known),
@@ -241,8 +248,10 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
   })
   return async (host, { endpoint }): Promise<Connection> => {
     const { connectSsh, reconnecting, keys, wrap } = await loading()
+    const password = endpoint.sudoPassword === undefined ? undefined : await sudoPassword(endpoint.sudoPassword)
     const connect = () =>
       connectSsh(host, endpoint, {
+        sudoPassword: password,
         keys,
         acceptNewHostKeys: options.acceptNewHostKeys,
         patienceSeconds,

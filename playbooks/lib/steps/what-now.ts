@@ -5,6 +5,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
 import { clientPorts, listServices, usageHints } from '../lab/client-ports.ts'
+import { hasCluster } from '../lab/own-roles.ts'
 
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 export const whatNow = (): Step => ({
@@ -13,7 +14,7 @@ export const whatNow = (): Step => ({
   groups: [],
   async perform(run: Run): Promise<void> {
     const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
-    if (run.options.check || !changed) return
+    if (run.options.check || !changed || !hasCluster(run.lab)) return
     if (run.limited) {
       const text = `Next: ${commandFor(run.lab, 'up')} without --limit, for what the other hosts must know, such as the NFS export.`
       run.emit({ type: 'notice', level: 'info', text })

@@ -1,0 +1,93 @@
+/** Finds and imports a role that an inventory or a command line names. Its code runs with the rights of the user. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, statSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { homedir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { AndamioError, usageError } from '../errors.ts'
+import { strictly } from '../shell/placeholder.ts'
+import { playbookFailure, rolePackages } from './playbook-error.ts'
+import { type AnyRole, isDefinedRole } from './role.ts'
+
+const mainFiles = ['role.mjs', 'role.js', 'role.mts', 'role.ts']
+
+/**
+ * Loads a file, a folder with a main file, or an npm package, as seen from `folder`. The role runs as strict code
+ * (shell/placeholder.ts). Throws `role-invalid` (exit 64) at `place`, or at the faulty line of the role.
+ */
+export async function loadRole(
+  name: string,
+  folder: string,
+  place: string,
+): Promise<{ readonly role: AnyRole; readonly file: string }> {
+  const invalid = (cause: string, next: string, at = place) =>
+    usageError({ code: 'role-invalid', message: `The role ${name} cannot be loaded`, place: at, cause, next })
+  const file = findFile(resolve(folder, name.replace(/^~(?=\/)/, homedir()))) ?? findPackage(name, folder)
+  if (file === undefined)
+    throw invalid(
+      `from ${folder}, it is no file, no folder with ${mainFiles.join(' or ')}, and no installed package`,
+      'Correct the path, or install the package.',
+    )
+  if (/\.m?ts$/.test(file)) enableTypeScript()
+  const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
+    if (error instanceof AndamioError) throw error
+    const line = error instanceof SyntaxError ? syntaxErrorLine(file) : playbookFailure(error)?.place
+    throw invalid(error.message, adviceFor(error), line)
+  })
+  if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')
+    throw invalid(
+      'its default export is not a role of this installation of andamio',
+      'Write export default defineRole({ name, resources }). A package must have andamio as a peer dependency.',
+    )
+  return {
+    file,
+    role: {
+      ...role,
+      sources: (vars, view) => strictly(() => role.sources?.(vars, view) ?? []),
+      resources: (vars, view) => strictly(() => role.resources(vars, view)),
+    },
+  }
+}
+
+function findFile(path: string): string | undefined {
+  if (!existsSync(path)) return undefined
+  return statSync(path).isDirectory() ? mainFiles.map(name => join(path, name)).find(file => existsSync(file)) : path
+}
+
+function findPackage(name: string, folder: string): string | undefined {
+  if (/^[./~]/.test(name)) return undefined
+  let file: string | undefined
+  try {
+    file = createRequire(join(folder, 'package.json')).resolve(name)
+  } catch {
+    // A package may export for `import` only, which Node resolves only from the importing module.
+    const args = ['--input-type=module', '--eval', `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`]
+    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
+    file = stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
+  }
+  if (file !== undefined) rolePackages.add(dirname(file))
+  return file
+}
+
+let hasTypeScript = false
+
+function enableTypeScript(): void {
+  // Resolved at run time, because tsx loads its own files and so cannot be a part of the bundle.
+  if (!hasTypeScript) createRequire(import.meta.url)('tsx/esm/api').register()
+  hasTypeScript = true
+}
+
+/** Node names the line of a syntax error only when it reads the file as a program. */
+function syntaxErrorLine(file: string): string | undefined {
+  const { stderr } = spawnSync(process.execPath, ['--check', file], { encoding: 'utf8' })
+  return file.endsWith('js') ? /^(?:file:\/\/)?(\/.+:\d+)$/m.exec(stderr)?.[1] : undefined
+}
+
+function adviceFor({ code = '', message }: NodeJS.ErrnoException): string {
+  if (/Cannot find package 'andamio'/.test(message))
+    return 'Install andamio in the project that has the role (docs/guides/package.md).'
+  if (code.startsWith('ERR_REQUIRE') || /outside a module|"cjs" output/.test(message))
+    return 'Name the file .mjs or .mts, or set "type": "module" in package.json.'
+  return 'Fix the role, then run the same command again.'
+}

@@ -1,0 +1,25 @@
+#!/usr/bin/env zx
+// Runs a command on many hosts.   npx zx playbooks/exec.mjs workers -- uptime
+import { playbook } from './lib/playbook.mjs'
+
+/** @type {import('./lib/program/about.ts').About} */
+const about = {
+  summary: 'Runs a command as root on hosts of the lab, and prints equal outputs once.',
+  uses: ['inventory', 'forks', 'acceptNewHostKeys', 'json', 'execLog'],
+  args: [{ name: 'hosts', help: 'a group, a host, or a pattern such as workers,!worker3' }],
+  rest: { name: 'command', help: 'a program with its arguments, or a shell script as one argument' },
+  extraOptions: [
+    { flags: '-u, --user <name>', help: 'run it as this user' },
+    { flags: '--timeout <seconds>', help: 'end it after this time (default: 120)' },
+  ],
+  examples: [
+    'all -- uname -r                     exits 0 if it succeeds on every host',
+    "workers -- 'df -h / | tail -n 1'    one argument is a shell script",
+    'db --user postgres -- psql -l       as another user',
+  ],
+  exits: [0, 64, 65, 69, 70, 130],
+  readOnly: true,
+  patienceSeconds: 3,
+}
+
+await playbook('exec', about, ({ exec }, { args: { hosts = '' }, rest, values }) => [exec(hosts, rest, values)])

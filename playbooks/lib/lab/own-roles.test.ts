@@ -1,0 +1,72 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { afterAll, expect, it } from 'vitest'
+import type { Event } from '../../../engine/report/events.ts'
+import { inProcess } from '../testing/in-process.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+
+const library = fileURLToPath(new URL('../program/library.ts', import.meta.url))
+for (const name of ['early', 'late', 'base'])
+  writeFileSync(
+    join(folder, `${name}.mjs`),
+    `import { defineRole, resources } from ${JSON.stringify(library)}
+export default defineRole({ name: '${name}', vars: { text: '' }, resources: ({ text }) => [resources.file({ path: '/${name}', content: text })] })`,
+  )
+writeFileSync(join(folder, 'plain.mjs'), 'export default {}')
+
+const cluster = `hosts:
+  a: { groups: [control-plane, storage, registry], memory: 3G, cpus: 2 }
+  b: { groups: [workers], memory: 2G, cpus: 1 }
+groups: { cluster: { children: [control-plane, workers] } }`
+const hostsAlone = 'hosts: { a: { memory: 1G, cpus: 1 }, b: { groups: [workers], memory: 1G, cpus: 1 } }'
+const both = 'roles: [./late.mjs, { role: ./early.mjs, on: workers, stage: before-cluster }]'
+
+async function check(playbook: string, lines: readonly string[], ...flags: string[]) {
+  const inventory = join(folder, 'lab.yaml')
+  writeFileSync(inventory, ['lab: own-roles', 'provider: local', ...lines].join('\n'))
+  const env = { XDG_STATE_HOME: folder, XDG_CACHE_HOME: folder, XDG_CONFIG_HOME: folder }
+  const { exit, stdout, stderr } = await inProcess(playbook, ['--check', '--json', '-i', inventory, ...flags], env)
+  const events = stdout
+    .trim()
+    .split('\n')
+    .map((line): Event => JSON.parse(line))
+  const rolesOn = (host: string) => [
+    ...new Set(events.flatMap(event => (event.type === 'resource.end' && event.host === host ? event.role : []))),
+  ]
+  return { exit, stdout, stderr, rolesOn }
+}
+
+it('plays roles before and after the cluster, on their groups', async () => {
+  const { rolesOn } = await check('up', [cluster, both])
+  expect(rolesOn('b').join(' ')).toMatch(/^local base early containerd .* late$/)
+  expect(rolesOn('a')).not.toContain('early')
+})
+
+it('builds nothing of Kubernetes without a control plane', async () => {
+  const { rolesOn, stdout } = await check('up', [hostsAlone, both])
+  expect(rolesOn('b')).toEqual(['local', 'early', 'late'])
+  expect(stdout).not.toContain('go-kubernetes')
+  expect((await check('up', [hostsAlone, both], '--only', 'late')).rolesOn('b')).toEqual(['local', 'late'])
+})
+
+it.each([
+  ['roles: [./none]', 'The role ./none cannot be loaded'],
+  ['roles: [./plain.mjs]', 'its default export is not a role'],
+  ['roles: [./base.mjs]', 'The name base is taken'],
+])('refuses %s at its line, but can still remove the lab', async (roles, message) => {
+  const { exit, stdout } = await check('up', [hostsAlone, roles])
+  expect(exit).toBe(64)
+  expect(stdout).toContain(message)
+  expect(stdout).toContain('lab.yaml:4:9')
+  expect((await check('down', [hostsAlone, roles])).exit).toBe(0)
+})
+
+it('validates their variables', async () => {
+  expect((await check('up', [hostsAlone, both, 'vars: { late: { txt: a } }'])).stderr).toContain(
+    'late has no variable txt',
+  )
+})

@@ -1,0 +1,54 @@
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { Argument, Command } from 'commander'
+import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
+import { calledAs } from '../engine/inventory/called-as.mjs'
+import { quietly } from '../engine/play/read-arguments.mjs'
+import { builtInNames } from '../playbooks/lib/lab/own-roles.ts'
+import { asProgram } from './program.ts'
+
+const about = { examples: ['role web    write roles/web/role.mjs'], exits: [0, 64], uses: [] } as const
+
+/** Main program of scripts/new.mjs. Returns its exit status. */
+export function newRoleProgram(args: readonly string[]): Promise<number> {
+  const program = quietly(new Command(calledAs('new')))
+    .description(
+      'Writes a small role to start from: a configuration file, and a service that restarts when it changes.',
+    )
+    .addArgument(new Argument('<kind>', 'what to write').choices(['role']))
+    .argument('<name>', 'name of the role')
+  return asProgram(program, about, args, async () => {
+    const [, name = ''] = program.args
+    const folder = `roles/${name}`
+    if (!/^[a-z][a-z0-9-]{0,39}$/.test(name))
+      throw usageError({
+        message: `${name} cannot be the name of a role`,
+        next: 'Use lower-case letters, digits and hyphens, as in web-server.',
+      })
+    if (builtInNames.includes(name))
+      throw usageError({
+        message: `The name ${name} is taken by a role of andamio`,
+        next: `Choose another, such as my-${name}.`,
+      })
+    if (existsSync(folder))
+      throw usageError({ message: `${folder} exists already`, next: 'Choose another name, or remove it.' })
+    try {
+      mkdirSync(folder, { recursive: true })
+      for (const file of ['role.mjs', 'example.service']) {
+        const source = readFileSync(new URL(`new-role/${file}.in`, import.meta.url), 'utf8')
+        writeFileSync(resolve(folder, file), source.replaceAll('NAME', name))
+      }
+    } catch (error) {
+      throw fileUnwritable(folder, error)
+    }
+    process.stdout.write(`Wrote ${folder}/role.mjs and ${folder}/example.service.
+
+Try it on a scratch host:
+  ${calledAs('test')} ${folder}
+To have \`up\` apply it, add to your inventory:
+  roles:
+    - { role: ./${folder}, on: all }
+`)
+    return exitCode.done
+  })
+}

@@ -1,0 +1,186 @@
+/** `andamio test ROLE`: runs `up` and `down` as a user would, on an inventory of one scratch host. */
+import { spawn, spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { Command, Option } from 'commander'
+import { parseDocument, stringify } from 'yaml'
+import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
+import { calledAs } from '../engine/inventory/called-as.mjs'
+import { commandFor } from '../engine/inventory/command-for.ts'
+import { parseInventory } from '../engine/inventory/parse.ts'
+import { cacheFolder } from '../engine/play/folders.ts'
+import { loadRole } from '../engine/play/load-role.ts'
+import { quietly } from '../engine/play/read-arguments.mjs'
+import type { Event, ResourceEnd } from '../engine/report/events.ts'
+import { counted } from '../engine/report/text.ts'
+import { asProgram } from './program.ts'
+
+const about = {
+  examples: [
+    'roles/web                    exits 0 if --check predicted the run, and a second run changed nothing',
+    'roles/web --var port=8080    with another value of a variable',
+    'roles/web --keep             keep the host, to look at it',
+  ],
+  exits: [0, 64, 69, 70, 75, 130],
+  uses: [],
+} as const
+
+type Flags = { readonly provider?: string; readonly var?: readonly string[]; readonly keep?: true }
+
+/** Main program of scripts/test.mjs. Returns its exit status. */
+export function testRoleProgram(args: readonly string[]): Promise<number> {
+  const program = quietly(new Command(calledAs('test')))
+    .description(
+      'Creates a scratch host, checks a role, runs it, compares the two, runs it again, and removes the host.',
+    )
+    .argument('<role>', 'a file, a folder, a name under roles/, or an npm package')
+    .addOption(
+      new Option('--provider <name>', 'default: docker; local for root on Linux without Docker or Podman').choices([
+        'docker',
+        'local',
+      ]),
+    )
+    .option(
+      '--var <name=value>',
+      'set a variable of the role, in YAML (repeatable)',
+      (one: string, all: readonly string[] = []) => [...all, one],
+    )
+    .option('--keep', 'do not remove the host; the next test of this role does')
+  return asProgram(program, about, args, () => testRole(program.args[0] ?? '', program.opts<Flags>()))
+}
+
+async function testRole(
+  given: string,
+  { provider = defaultProvider(), var: variables = [], keep }: Flags,
+): Promise<number> {
+  const name = existsSync(join('roles', given)) ? join('roles', given) : given
+  const { role, file } = await loadRole(name, process.cwd(), given)
+  const lab = `test-${createHash('sha256').update(file).digest('hex').slice(0, 8)}`
+  const blank = { lab, provider, hosts: { scratch: { memory: '1G', cpus: 1 } }, roles: [] }
+  const withRole = stringify({
+    ...blank,
+    roles: [file],
+    vars: { [role.name]: Object.fromEntries(variables.map(parseVariable)) },
+  })
+  // Refuse a wrong variable before a host is created.
+  parseInventory('--var', withRole, { roleVars: { [role.name]: role.vars } })
+
+  const inventory = join(cacheFolder(), 'role-tests', `${lab}.yaml`)
+  const up = (title: string, ...flags: string[]) => runPlaybook(title, 'up', inventory, flags)
+  const down = async (title: string) => {
+    await runPlaybook(title, 'down', inventory, ['--yes'])
+    rmSync(inventory)
+  }
+  if (existsSync(inventory)) await down('Remove the host of the last test')
+  mkdirSync(dirname(inventory), { recursive: true })
+  let summary: string
+  try {
+    writeFileSync(inventory, stringify(blank))
+    await up('Create a scratch host')
+    writeFileSync(inventory, withRole)
+    summary = compareRuns(role.name, await up('Check', '--check'), await up('Run'), await up('Run again'))
+  } catch (error) {
+    // The first failure is the one to report; `down` prints its own.
+    if (!keep) await down('Remove the host').catch(() => undefined)
+    throw error
+  } finally {
+    const command = (...words: [string, ...string[]]) => commandFor({ asked: { inventory } }, ...words)
+    if (keep)
+      process.stderr.write(`\nThe host is kept:\n  ${command('ssh', 'scratch')}\n  ${command('down', '--yes')}\n`)
+  }
+  if (!keep) await down('Remove the host')
+  process.stdout.write(`\n${summary}\n`)
+  return exitCode.done
+}
+
+/** Local hosts need Linux and root. Elsewhere, the error of the provider docker says what to install. */
+function defaultProvider(): string {
+  const canBeLocal = process.platform === 'linux' && process.getuid?.() === 0
+  return canBeLocal &&
+    ['docker', 'podman'].every(engine => spawnSync(engine, ['info'], { timeout: 10_000 }).status !== 0)
+    ? 'local'
+    : 'docker'
+}
+
+function parseVariable(text: string): readonly [string, unknown] {
+  const [, name, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? []
+  const document = parseDocument(value)
+  if (name === undefined || document.errors.length > 0)
+    throw usageError({
+      message: `--var ${text}: expected a name, = and a YAML value`,
+      next: 'Write it as in --var port=8080.',
+    })
+  return [name, document.toJS() ?? '']
+}
+
+/** Runs a playbook with its usual output on stderr, and returns its outcomes. Throws if it fails. */
+async function runPlaybook(
+  title: string,
+  playbook: string,
+  inventory: string,
+  flags: readonly string[],
+): Promise<readonly ResourceEnd[]> {
+  process.stderr.write(`\n==> ${title}\n`)
+  const file = fileURLToPath(new URL(`../playbooks/${playbook}.mjs`, import.meta.url))
+  const child = spawn(process.execPath, [file, '--inventory', inventory, '--json', ...flags], {
+    stdio: ['inherit', 'pipe', 'inherit'],
+  })
+  // Stay alive to remove the host. The terminal sends Ctrl-C to the child itself.
+  const onSignal = (signal: NodeJS.Signals) => signal === 'SIGTERM' && child.kill(signal)
+  process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
+  const closing = once(child, 'close')
+  const outcomes: ResourceEnd[] = []
+  for await (const line of createInterface({ input: child.stdout })) {
+    const event: Event | undefined = /^\{"(at|type)":/.test(line) ? JSON.parse(line) : undefined
+    if (event?.type === 'resource.end') outcomes.push(event)
+    // What the role prints, e.g. with console.log.
+    else if (!event) process.stderr.write(`${line}\n`)
+  }
+  const exit: ExitCode = (await closing)[0] ?? exitCode.interrupted
+  process.off('SIGINT', onSignal).off('SIGTERM', onSignal)
+  if (exit === exitCode.done || exit === exitCode.changesFound || exit === exitCode.unknownsFound) return outcomes
+  const message = `The step "${title}" ${exit === exitCode.interrupted ? 'was interrupted' : 'failed'}`
+  const { place, message: cause } = outcomes.find(({ failure }) => failure)?.failure ?? {}
+  throw new AndamioError(
+    {
+      code: 'role-test-failed',
+      message,
+      ...(place && { place }),
+      ...(cause && { cause }),
+      next: 'See its output above.',
+    },
+    exit,
+  )
+}
+
+type Outcomes = readonly Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within'>[]
+
+/** Returns a summary. Throws `role-test-failed` if the check was wrong, or the second run changed something. */
+export function compareRuns(role: string, check: Outcomes, run: Outcomes, again: Outcomes): string {
+  const nameOf = ({ kind, id }: Outcomes[number]) => `${kind} ${id}`
+  const having = (outcomes: Outcomes, wanted: string) => outcomes.filter(({ outcome }) => outcome === wanted)
+  const predicted = new Set(having(check, 'would-change').map(nameOf))
+  const unknown = new Set(having(check, 'unknown').map(nameOf))
+  // An unknown `read` stands for the resources within it.
+  for (const end of run) if (unknown.has(end.within ?? '')) unknown.add(nameOf(end))
+  const changed = new Set(having(run, 'changed').map(nameOf))
+  const problems = [
+    ...[...changed]
+      .filter(name => !predicted.has(name) && !unknown.has(name))
+      .map(name => `changed, but --check did not list it: ${name}`),
+    ...[...predicted].filter(name => !changed.has(name)).map(name => `listed by --check, but did not change: ${name}`),
+    ...having(again, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
+  ]
+  if (problems.length > 0)
+    throw new AndamioError({
+      code: 'role-test-failed',
+      message: `The role ${role} has ${counted(problems.length, 'problem')}`,
+      cause: problems.join('\n'),
+      next: 'List what a command modifies in its option alters, and keep times and random values out of content.',
+    })
+  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${having(check, 'unknown').length} as unknown; the second run changed nothing.`
+}
