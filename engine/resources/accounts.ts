@@ -1,11 +1,13 @@
 import type { Json } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Absent, absent, type Present, present, type Resource } from '../resource/resource.ts'
+import type { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import { compare, removal, type Wish } from './content.ts'
 import { checkName, checkPath } from './names.ts'
+import { hashedPassword, type Password, plainPassword } from './password.ts'
 import { heading, section } from './path-state.ts'
-import { accountsScript, lackedBy, prerequisiteMissing } from './prerequisites.ts'
+import { lackedBy, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
 
 export type UserState = {
   readonly uid: number
@@ -15,6 +17,9 @@ export type UserState = {
   readonly shell: string
   /** Names of the supplementary groups, sorted. */
   readonly groups: readonly string[]
+  readonly comment?: string
+  /** Whether it has the declared password, if there is one. */
+  readonly hasPassword?: boolean
 }
 export type GroupState = { readonly gid: number }
 
@@ -33,10 +38,14 @@ const accounts = <S extends UserState | GroupState>(
   script: needed =>
     [
       ...[heading('passwd'), sh`cat /etc/passwd || exit`, heading('group'), sh`cat /etc/group || exit`],
-      ...[heading('missing'), accountsScript(needed), ':'],
+      ...[heading('missing'), prerequisitesScript(needed.filter(key => key.startsWith('group '))), ':'],
+      ...needed.filter(key => key.startsWith('password ')).map(storedHashScript),
     ].join('\n'),
   parse,
 })
+
+const storedHashScript = (key: string): string =>
+  `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length)}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
 
 interface Entry {
   readonly name: string
@@ -56,9 +65,9 @@ const groupProbe = (name: string): HostProbe<GroupState> =>
   })
 
 /** Also reports which of the groups in `needed` the host does not have. */
-const userProbe = (name: string, needed: readonly string[] = []): HostProbe<UserState> => {
+const userProbe = (name: string, needed: readonly string[] = [], password?: Password): HostProbe<UserState> => {
   const keys = needed.map(group => `group ${group}`)
-  return accounts(output => {
+  const parse: HostProbe<UserState>['parse'] = output => {
     const found = entries(output, 'passwd').find(entry => entry.name === name)
     const groups = entries(output, 'group')
     const lacks = lackedBy(
@@ -67,11 +76,14 @@ const userProbe = (name: string, needed: readonly string[] = []): HostProbe<User
     )
     const missing = lacks.length > 0 && { lacks }
     if (!found) return { ...absent, ...missing }
-    const [, uid, gid = '', , home = '', shell = ''] = found.fields
+    const [, uid, gid = '', comment, home = '', shell = ''] = found.fields
     const group = groups.find(entry => entry.fields[1] === gid)?.name ?? gid
     const further = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
-    return { ...present({ uid: Number(uid), group, home, shell, groups: further.sort() }), ...missing }
-  }, keys)
+    const state = { uid: Number(uid), group, home, shell, groups: further.sort(), ...(comment && { comment }) }
+    const login = password && { hasPassword: password.matches(section(output, `password ${name}`)) }
+    return { ...present({ ...state, ...login }), ...missing }
+  }
+  return accounts(parse, password ? [...keys, `password ${name}`] : keys)
 }
 
 export interface GroupOptions {
@@ -104,6 +116,7 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
   }
 }
 
+/** Removes a group. */
 export function groupAbsent(name: string): Resource<GroupState> {
   return {
     kind: 'group',
@@ -127,17 +140,25 @@ export interface UserOptions {
   readonly shell?: string
   /** Supplementary groups, which must exist; the user also stays in others. */
   readonly groups?: readonly string[]
+  /** The full name or a description. */
+  readonly comment?: string
+  /** Stored as a bcrypt hash; the password itself does not reach the host. */
+  readonly password?: Secret
+  /** Instead of `password`: a hash as in /etc/shadow, or `!` to allow no password. */
+  readonly passwordHash?: Secret | string
   /** Use a number from the host's range for services, and create no home. */
   readonly system?: boolean
 }
 
-/** A user who can log in only with a key: no password is ever set. Settings that are not given stay as they are. */
+/** A user account; without a password, it can log in only with a key. Settings that are not given stay as they are. */
 export function user(options: UserOptions): Resource<UserState> {
-  const { name, uid, group, home, shell, groups = [], system = false } = options
+  const { name, uid, group, home, shell, comment, groups = [], system = false } = options
+  if (comment !== undefined) checkName('comment without a colon', comment, /^[^:\n]+$/)
+  const password = passwordOf(options)
   for (const account of [name, ...groups, ...(group ? [group] : [])]) checkAccount(account)
   for (const path of [home, shell]) if (path !== undefined) checkPath(path)
   const fixed: Record<string, Json> = {}
-  for (const [attribute, value] of Object.entries({ uid, group, home, shell }))
+  for (const [attribute, value] of Object.entries({ uid, group, home, shell, comment }))
     if (value !== undefined) fixed[attribute] = value
   const changes = (is: Present<UserState> | Absent) => {
     if (is.is === 'absent')
@@ -146,14 +167,20 @@ export function user(options: UserOptions): Resource<UserState> {
     const wanted = missing.length > 0 ? { groups: [...is.state.groups, ...missing].sort() } : {}
     return compare({ ...fixed, ...wanted }, is.state)
   }
+  const newPassword = (is: Present<UserState> | Absent) =>
+    is.is === 'present' && is.state.hasPassword ? undefined : password
   return {
     kind: 'user',
     id: name,
-    probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups]),
-    diff: changes,
+    probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups], password),
+    diff: is => {
+      const after = newPassword(is)?.digest()
+      const before = is.is === 'present' ? 'different' : null
+      return [...changes(is), ...(after ? [{ attribute: 'password', before, after }] : [])]
+    },
     refuse: (is, will) => prerequisiteMissing(`user ${name}`, is.lacks, will),
     apply: async (on, is) => {
-      const settings = flags({ '--uid': uid, '--gid': group, '--home': home, '--shell': shell })
+      const settings = flags({ '--uid': uid, '--gid': group, '--home': home, '--shell': shell, '--comment': comment })
       const add = () => [
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
@@ -163,23 +190,42 @@ export function user(options: UserOptions): Resource<UserState> {
       const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
       const script =
         is.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : sh`usermod ${settings} ${more} -- ${name}`
-      await on.run(script, { what: `${is.is === 'absent' ? 'add' : 'change'} user ${name}` })
+      if (changes(is).length > 0)
+        await on.run(script, { what: `${is.is === 'absent' ? 'add' : 'change'} user ${name}` })
+      const hash = newPassword(is)?.hash().reveal()
+      if (hash)
+        await on.run('chpasswd --encrypted', { what: `set the password of ${name}`, stdin: `${name}:${hash}\n` })
     },
   }
+}
+
+function passwordOf({ password, passwordHash }: UserOptions): Password | undefined {
+  if (passwordHash === undefined) return password === undefined ? undefined : plainPassword(password)
+  if (password !== undefined) throw new TypeError('give a user either password or passwordHash')
+  return hashedPassword(passwordHash)
 }
 
 const flags = (values: Readonly<Record<string, string | number | undefined>>): readonly (string | number)[] =>
   Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]))
 
-/** Removes a user. Its files stay, including its home. */
-export function userAbsent(name: string): Resource<UserState> {
+export interface UserAbsentOptions {
+  /** Removes its home and its mail with it. */
+  readonly removeHome?: boolean
+}
+
+// The first signature lets it be given to `map`.
+/** Removes a user. By default its files stay, including its home. */
+export function userAbsent(name: string): Resource<UserState>
+export function userAbsent(name: string, options?: UserAbsentOptions): Resource<UserState>
+export function userAbsent(name: string, { removeHome = false }: UserAbsentOptions = {}): Resource<UserState> {
   return {
     kind: 'user',
     id: checkAccount(name),
     probe: userProbe(name),
-    diff: is => (is.is === 'present' ? removal() : []),
+    wish: { removeHome },
+    diff: is => (is.is === 'present' ? [...removal(), ...compare(removeHome ? { home: null } : {}, is.state)] : []),
     apply: async on => {
-      await on.run(sh`userdel -- ${name}`, { what: `remove user ${name}` })
+      await on.run(sh`userdel ${removeHome ? ['--remove'] : []} -- ${name}`, { what: `remove user ${name}` })
     },
   }
 }

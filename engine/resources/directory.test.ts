@@ -3,9 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { absent } from '../resource/resource.ts'
-import { directory, directoryAbsent, folder } from './directory.ts'
+import { directory } from './directory.ts'
+import { directoryAbsent } from './directory-absent.ts'
+import { fileAbsent } from './file.ts'
+import { folder } from './folder.ts'
 import { answerOf, obeysLaws } from './testing/laws.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
+import { refusalOf, runAsPredicted } from './testing/run-list.ts'
 
 const root = usePrivateRoot()
 const nothing = { change: () => false }
@@ -25,10 +29,22 @@ test('missing parents are created, and readable for all', async () => {
 test('a change of its mode keeps its content, and it is only removed if it is empty', async () => {
   await root().sh('mkdir -m 0700 /srv/full; echo kept >/srv/full/data')
   await obeysLaws(root(), { wish: directory({ path: '/srv/full' }) })
-  const removal = directoryAbsent('/srv/full')
-  const is = await answerOf(root(), removal)
-  await expect(removal.apply(root().writer, is)).rejects.toMatchObject({ failure: { code: 'command-failed' } })
+  expect(await refusalOf(root(), directoryAbsent('/srv/full'))).toBe('directory-not-empty')
+  expect(await refusalOf(root(), directoryAbsent('/srv/full/data'))).toBe('path-occupied')
+  expect(await refusalOf(root(), fileAbsent('/srv/full'))).toBe('path-occupied')
   expect(await root().sh('cat /srv/full/data')).toBe('kept')
+  expect(await runAsPredicted(root(), fileAbsent('/srv/full/data'), directoryAbsent('/srv/full'))).toHaveLength(2)
+})
+
+test('a recursive removal counts its entries, and reaches nothing behind a link or a mount', async () => {
+  await root().sh(`mkdir -p '/srv/old tree/a/m' /srv/other; echo kept >/srv/other/data
+ln -s /srv/other '/srv/old tree/link'; mount --bind /srv/other '/srv/old tree/a/m'`)
+  const removal = directoryAbsent('/srv/old tree', { recursive: true })
+  expect(await refusalOf(root(), removal)).toBe('directory-not-empty')
+  await root().sh("umount '/srv/old tree/a/m'")
+  expect(await runAsPredicted(root(), removal)).toMatchObject([{ before: 'directory with 3 entries' }])
+  expect(await root().sh('cat /srv/other/data')).toBe('kept')
+  expect(() => directoryAbsent('/srv', { recursive: true })).toThrow('top-level')
 })
 
 test.each(['echo data >/srv/taken', 'ln -s /etc /srv/taken'])('something else at its path is kept: %s', async make => {
@@ -67,6 +83,12 @@ test('a folder is copied with its content, and other files there stay', async ()
     'bin 755 daemon\nbin/run 755 daemon\nindex.html 644 daemon\nlogo.png 644 daemon\nother 644 root\nindex.html\n 89 50 ff 00',
   )
   for (const each of list) expect(each.diff(await answerOf(host(), each), { change: () => false })).toEqual([])
+})
+
+test('hundreds of files are probed in batches, whatever their names', async () => {
+  for (let number = 0; number < 210; number++) await writeFile(join(from, `* it's \\${number}`), String(number))
+  await host().sh(`cp -r --no-preserve=mode ${from} /srv/many; rm /srv/many/*99`)
+  expect(await runAsPredicted(host(), ...folder({ path: '/srv/many', from }))).toHaveLength(2 * 3)
 })
 
 test('a missing local folder is an error before anything is changed', () => {

@@ -21,6 +21,8 @@ import { type PathState, readPath, section } from './path-state.ts'
 export interface FilePart {
   readonly path: string
   readonly content: Content
+  /** The checksum of content that is not kept in memory, and is no secret. */
+  readonly sha256?: string
   readonly mode: string
   /** `user:group`. */
   readonly owner: string
@@ -42,15 +44,25 @@ export function ownerAs(wish: string, found: PathState): string {
     .join(':')
 }
 
+/** Returns a file's attributes for `compare`, with its owner in the notation of `owner`. */
+export const attributesOf = (found: PathState, owner: string) => ({
+  content: found.sha256 ?? null,
+  mode: found.mode,
+  owner: ownerAs(owner, found),
+})
+
+/** Sets owner and mode of `$file`, in this order, because chown clears mode bits. */
+export const permissionsScript = (owner: string, mode: string | undefined): string =>
+  sh`chown -h -- ${owner} "$file"` + (mode === undefined ? '' : sh`; chmod -- ${mode} "$file"`)
+
 /** Returns changes of content, mode and owner, and of the type if the path is not a file. */
 export function fileChanges(part: FilePart, found: PathState | null): readonly Change[] {
-  const wish = { content: digest(part.content), mode: part.mode, owner: part.owner }
-  const changes = () => {
-    if (!found) return compare(wish, {})
-    if (found.type !== 'file') return compare({ type: 'file', ...wish }, { type: found.type })
-    return compare(wish, { content: found.sha256 ?? null, mode: found.mode, owner: ownerAs(part.owner, found) })
-  }
-  return withoutSecrets(changes(), part.content)
+  const desired = { content: part.sha256 ?? digest(part.content), mode: part.mode, owner: part.owner }
+  const changes =
+    found && found.type !== 'file'
+      ? compare({ type: 'file', ...desired }, { type: found.type })
+      : compare(desired, found ? attributesOf(found, part.owner) : {})
+  return part.sha256 ? changes : withoutSecrets(changes, part.content)
 }
 
 /**
@@ -66,11 +78,14 @@ export function partChanges(name: string, part: FilePart, found: PathState | nul
 }
 
 /** Returns the upload for it. */
-export const uploadOf = ({ path, content, mode, owner }: FilePart): UploadFile => ({
-  path,
-  content: bytes(content),
-  mode,
-  owner,
+export const uploadOf = (part: FilePart): UploadFile => ({
+  path: part.path,
+  // On demand: most uploads are only considered for a bundle, and the content may be on the disk.
+  get content() {
+    return bytes(part.content)
+  },
+  mode: part.mode,
+  owner: part.owner,
 })
 
 /** Writes the file. A symbolic link at its path is replaced; a directory must have been refused before. */

@@ -1,4 +1,4 @@
-import { sh } from '../shell/sh.ts'
+import { raw, sh } from '../shell/sh.ts'
 
 /** State of a path; symbolic links are not followed. */
 export type PathState = {
@@ -22,6 +22,23 @@ const types: Readonly<Record<number, PathState['type']>> = { 32768: 'file', 1638
  */
 export function pathScript(paths: readonly string[]): string {
   if (paths.length === 0) return ''
+  if (paths.length > batchSize) return manyPathsScript(paths)
+  return batchScript(sh`${paths}`)
+}
+
+/** Building a list of arguments takes the shell quadratic time, and their size is limited. */
+const batchSize = 200
+
+function manyPathsScript(paths: readonly string[]): string {
+  const calls = Array.from(
+    { length: Math.ceil(paths.length / batchSize) },
+    (_, batch) => sh`read_paths ${paths.slice(batch * batchSize, (batch + 1) * batchSize).join('\n')}`,
+  )
+  return `(set -f; IFS='\n'\nread_paths() { paths=$1${batchScript('$paths')}\n}\n${calls.join('\n')}\n)`
+}
+
+function batchScript(words: string): string {
+  const paths = raw(words)
   return sh`
 set --; for path in ${paths}; do { [ -e "$path" ] || [ -L "$path" ]; } && set -- "$@" "$path"; done
 [ $# = 0 ] || stat -c '= %f %u:%g %U:%G %n' -- "$@"
@@ -47,16 +64,48 @@ const isMissing = /: (No such file or directory|Not a directory)$|\(os error (2|
  * Returns the state of one path from the output of `pathScript`, null if it does not exist. Throws if it is unknown.
  */
 export function readPath(output: string, path: string): PathState | null {
-  const lines = output.split('\n')
-  const found = lines.find(line => line.startsWith('= ') && line.endsWith(` ${path}`) && statOf(line).path === path)
-  if (found) return describe(statOf(found), lines)
-  if (!lines.includes(`- ${path}`)) throw new Error(`the answer has nothing about ${path}`)
-  const errors = lines.filter(line => line !== '' && !/^([=@>!?-] |\\?[0-9a-f]{64} )/.test(line))
-  const other = errors.find(line => !isMissing.test(line))
-  if (other !== undefined) throw new Error(other)
-  if (errors.length === 0) throw new Error(`${path} appeared while it was read`)
+  const { stats, marks, errors } = indexOf(output)
+  const found = stats.get(path)
+  if (found) return describe(statOf(found), indexOf(output))
+  if (!marks.has(`- ${path}`)) throw new Error(`the answer has nothing about ${path}`)
+  if (errors.other !== undefined) throw new Error(errors.other)
+  if (errors.missing === 0) throw new Error(`${path} appeared while it was read`)
   return null
 }
+
+/** The output of `pathScript`, by path. */
+interface Index {
+  readonly output: string
+  readonly stats: Map<string, string>
+  readonly hashes: Map<string, string>
+  readonly targets: Map<string, string>
+  /** Lines about what is missing. */
+  readonly marks: Set<string>
+  readonly errors: { missing: number; other?: string }
+}
+
+/** Thousands of resources read the same output, one after the other. */
+let latest: Index | undefined
+
+function indexOf(output: string): Index {
+  if (latest?.output === output) return latest
+  latest = { output, stats: new Map(), hashes: new Map(), targets: new Map(), marks: new Set(), errors: { missing: 0 } }
+  const { stats, hashes, targets, marks, errors } = latest
+  let link = ''
+  for (const line of output.split('\n').filter(Boolean)) {
+    if (line.startsWith('= ')) stats.set(statOf(line).path, line)
+    else if (line.startsWith('@ ')) link = line.slice(2)
+    else if (line.startsWith('> ')) targets.set(link, line.slice(2))
+    else if (/^[!?-] /.test(line)) marks.add(line)
+    else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
+    else if (isMissing.test(line)) errors.missing++
+    else errors.other ??= line
+  }
+  return latest
+}
+
+/** Whether the output has this line about a missing thing. */
+export const hasMark = (output: string, line: string): boolean => indexOf(output).marks.has(line)
 
 interface Stat {
   readonly bits: number
@@ -70,23 +119,24 @@ function statOf(line: string): Stat {
   return { bits: Number.parseInt(bits, 16), ids, names, path: path.join(' ') }
 }
 
-function describe({ bits, ids, names, path }: Stat, lines: readonly string[]): PathState {
+function describe({ bits, ids, names, path }: Stat, { hashes, targets }: Index): PathState {
   const type = types[bits & 0xf000] ?? 'other'
-  const state = { type, mode: (bits & 0o7777).toString(8).padStart(4, '0'), ids, names }
-  if (type === 'file') return { ...state, sha256: hashOf(lines, path) }
-  if (type !== 'symlink') return state
-  const target = lines[lines.indexOf(`@ ${path}`) + 1]
-  if (!target?.startsWith('> ')) throw new Error(`the link ${path} could not be read`)
-  return { ...state, target: target.slice(2) }
+  const mode = (bits & 0o7777).toString(8).padStart(4, '0')
+  if (type === 'file') {
+    const hash = hashes.get(path)
+    if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
+    return { type, mode, ids, names, sha256: `sha256:${hash}` }
+  }
+  if (type !== 'symlink') return { type, mode, ids, names }
+  const target = targets.get(path)
+  if (target === undefined) throw new Error(`the link ${path} could not be read`)
+  return { type, mode, ids, names, target }
 }
 
 /** For a name with a backslash, sha256sum puts one in front of the line and doubles those in the name. */
-function hashOf(lines: readonly string[], path: string): string {
-  const marked = path.includes('\\')
-  const suffix = `  ${marked ? path.replaceAll('\\', '\\\\') : path}`
-  const line = lines.find(line => line.endsWith(suffix) && line.length === suffix.length + 64 + Number(marked))
-  if (!line) throw new Error(`the content of ${path} could not be read`)
-  return `sha256:${line.slice(Number(marked), 64 + Number(marked))}`
+function hashOf(line: string): [path: string, hash: string] {
+  const plain = line.startsWith('\\') ? line.slice(1).replaceAll('\\\\', '\\') : line
+  return [plain.slice(66), plain.slice(0, 64)]
 }
 
 /** Starts a part of one fragment's output with a heading. */

@@ -1,31 +1,53 @@
-import type { Failure } from '../report/events.ts'
+import type { Failure, Json } from '../report/events.ts'
+import type { HostProbe } from '../resource/probe.ts'
 import type { Ref, WillChange } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
+import { hasMark } from './path-state.ts'
 
 /** Kinds whose changes provide nothing that another resource may need. */
 const bringNothing = new Set([
+  'apt-autoremove',
   'apt-hold',
+  'apt-lists',
   'apt-repository',
   'assertion',
+  'authorized-keys',
+  'firewall',
   'hostname',
   'nfs-export',
+  'permissions',
+  'read',
+  'reboot',
   'swap',
   'sysctl',
   'wait',
 ])
 
-const isWithin = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`)
+export const isWithin = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`)
+
+/** Whether one of two paths contains the other. The id of an archive or of pip's packages is `PATH (NAMES)`. */
+function overlap(id: string, path: string): boolean {
+  const folder = id.replace(/ \(.*\)$/, '')
+  return isWithin(path, folder) || isWithin(folder, path)
+}
 
 /** Packages, commands and services may provide anything; it is not known beforehand. */
 export function mayBring(earlier: Ref, thing: Ref): boolean {
+  if (thing.kind === 'path') return ['file', 'directory'].some(kind => mayBring(earlier, { kind, id: thing.id }))
+  const isPath = thing.kind === 'file' || thing.kind === 'directory'
   switch (earlier.kind) {
     case 'directory':
       return thing.kind === 'directory' && isWithin(earlier.id, thing.id)
     case 'file':
       // A link may lead to a folder, and systemd reads units from files.
-      return thing.kind === 'directory' ? isWithin(thing.id, earlier.id) : earlier.id.includes(`/${thing.id}`)
+      return isPath ? isWithin(thing.id, earlier.id) : earlier.id.includes(`/${thing.id}`)
+    case 'archive':
+    case 'git':
+    case 'pip':
+      return isPath ? overlap(earlier.id, thing.id) : thing.kind === 'program' || thing.kind === 'systemd-unit'
     case 'user':
-      return thing.kind === 'directory' || thing.id === earlier.id
+      // A new home has the dotfiles of /etc/skel.
+      return thing.kind === 'directory' || thing.id === earlier.id || (isPath && thing.id.includes('/.'))
     case 'group':
       return thing.kind === 'group' && thing.id === earlier.id
     case 'kernel-modules':
@@ -35,8 +57,34 @@ export function mayBring(earlier: Ref, thing: Ref): boolean {
   }
 }
 
+/** Whether an earlier change may create, alter or remove something at or below `path`. */
+export function writesAt(earlier: Ref, path: string): boolean {
+  if (earlier.kind === 'file' || earlier.kind === 'directory') return isWithin(earlier.id, path)
+  return earlier.kind !== 'systemd-unit' && mayBring(earlier, { kind: 'file', id: path })
+}
+
+/** Whether an earlier change may alter the installed or the available packages. */
+export const mayAlterPackages = (earlier: Ref): boolean =>
+  earlier.kind.startsWith('apt-') || (earlier.kind !== 'compose' && writesAt(earlier, '/etc/apt'))
+
+/** For `unsure`: names the last earlier change that `matters`. */
+export function whyUnpredictable(will: WillChange, matters: (earlier: Ref) => boolean): string | undefined {
+  const cause = will.earlier?.().findLast(matters)
+  return cause && `${cause.kind} ${cause.id} may change it`
+}
+
+const packageOf: Readonly<Record<string, string>> = {
+  docker: 'docker.io',
+  nft: 'nftables',
+  python3: 'python3-venv',
+  xz: 'xz-utils',
+}
+
 const words: Readonly<Record<string, { readonly name: string; readonly next: (id: string) => string }>> = {
   directory: { name: 'folder', next: id => `directory({ path: '${id}' })` },
+  file: { name: 'file', next: id => `the package or resource that creates ${id}` },
+  path: { name: 'path', next: id => `the package or resource that creates ${id}` },
+  program: { name: 'program', next: id => `aptPackages(['${packageOf[id] ?? id}'])` },
   user: { name: 'user', next: id => `user({ name: '${id}' })` },
   group: { name: 'group', next: id => `group({ name: '${id}' })` },
   'kernel-setting': { name: 'kernel setting', next: id => `the kernel module that has ${id}` },
@@ -53,8 +101,9 @@ export function prerequisiteMissing(
   lacks: readonly Ref[] | undefined,
   will: WillChange,
 ): Failure | undefined {
-  const earlier = will.earlier?.() ?? []
-  const thing = lacks?.find(one => !earlier.some(other => mayBring(other, one)))
+  // Asks for the thing itself first: that is the usual case, and quick among thousands of files.
+  const isComing = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayBring(other, one))
+  const thing = lacks?.find(one => !isComing(one))
   const { name, next } = words[thing?.kind ?? ''] ?? {}
   if (!thing || !name || !next) return undefined
   return {
@@ -66,13 +115,12 @@ export function prerequisiteMissing(
 
 /** Converts a probe's lines about missing things: `! /srv/site` is a folder, `? user web` an account. */
 export function lackedBy(output: string, lines: readonly string[]): readonly Ref[] {
-  const printed = new Set(output.split('\n'))
-  return lines.flatMap(line => {
-    const [mark, kind = '', id = ''] = line.split(' ')
-    if (!printed.has(line)) return []
-    return mark === '!' ? { kind: 'directory', id: line.slice(2) } : { kind, id }
-  })
+  return lines
+    .filter(line => hasMark(output, line))
+    .map(line => (line.startsWith('!') ? { kind: 'directory', id: line.slice(2) } : refOf(line.slice(2))))
 }
+
+const refOf = (key: string): Ref => ({ kind: key.slice(0, key.indexOf(' ')), id: key.slice(key.indexOf(' ') + 1) })
 
 /** Returns the probe keys for the accounts in `owner`, a pair: `user www-data`. Numbers need no account. */
 export function accountsOf(owner: string): readonly string[] {
@@ -80,11 +128,30 @@ export function accountsOf(owner: string): readonly string[] {
   return [`user ${user}`, `group ${group}`].filter(key => !/ (\d+|root)$/.test(key))
 }
 
-/** Prints `? user www-data` for each account that the host does not have; directory services count, too. */
-export const accountsScript = (keys: readonly string[]): string =>
-  keys
-    .map(key => {
-      const [kind, name = ''] = key.split(' ')
-      return sh`getent ${kind === 'user' ? 'passwd' : 'group'} ${name} >/dev/null; [ $? != 2 ] || echo ${`? ${key}`}`
-    })
-    .join('\n')
+/**
+ * Prints `? KEY` for each of `user NAME`, `group NAME`, `program NAME` and `file PATH` that the host does not have.
+ * Accounts of directory services count, too.
+ */
+export const prerequisitesScript = (keys: readonly string[]): string =>
+  keys.map(key => `${existenceTest(refOf(key))} || ${sh`echo ${`? ${key}`}`}`).join('\n')
+
+function existenceTest({ kind, id }: Ref): string {
+  if (kind === 'program') return sh`command -v ${id} >/dev/null`
+  if (kind === 'file') return sh`[ -f ${id} ]`
+  return sh`getent ${kind === 'user' ? 'passwd' : 'group'} ${id} >/dev/null; [ $? != 2 ]`
+}
+
+/** Adds the missing ones of these prerequisites to the answers of a probe that is not merged with others. */
+export const withPrerequisites = <S extends Json>(probe: HostProbe<S>, keys: readonly string[]): HostProbe<S> => ({
+  ...probe,
+  script: own => `${prerequisitesScript(keys)}\n${probe.script(own)}`,
+  parse: output => {
+    const [missing = ''] = /^(\? .*\n?)*/.exec(output) ?? []
+    const answer = probe.parse(output.slice(missing.length))
+    const lacks = lackedBy(
+      missing,
+      keys.map(key => `? ${key}`),
+    )
+    return lacks.length > 0 ? { ...answer, lacks } : answer
+  },
+})

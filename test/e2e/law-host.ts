@@ -1,22 +1,13 @@
 import type { Connection } from '../../engine/connection/connection.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import type { Found } from '../../engine/provider/provider.ts'
-import type { Change } from '../../engine/report/events.ts'
-import { ask } from '../../engine/resource/ask.ts'
-import { convergeList } from '../../engine/resource/converge.ts'
 import { factsScript, readFacts } from '../../engine/resource/facts.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { compose } from '../../engine/resource/questions.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
+import { type ListResult, runList } from '../../engine/resources/testing/run-list.ts'
 import { say } from './proof.ts'
-
-export interface ListResult {
-  /** `kind id: outcome`, in the order of the list. */
-  readonly outcomes: readonly string[]
-  /** Every changed attribute, as `kind id` and the change. */
-  readonly changes: readonly (Change & { readonly of: string })[]
-}
 
 /** A running host for tests of resources, with the same SSH connection and writer as in a run. */
 export class RealHost {
@@ -54,28 +45,15 @@ export class RealHost {
 
   /** Lists names, types, modes, owners, times and sizes of all files in the folders that resources write to. */
   written(): Promise<string> {
-    const trees = '/etc /home /mnt /srv /usr/local /var/lib /run/andamio'
-    return this.sh(`find ${trees} -printf '%p %y %m %U:%G %T@ %s %l\\n' 2>/dev/null | sort | sha256sum || :`)
+    const trees = '/etc /home /mnt /opt /srv /usr/local /var/lib /run/andamio'
+    // These write at any time.
+    const daemons = "-regex '/var/lib/\\(docker\\|containerd\\)'"
+    return this.sh(
+      `find ${trees} ${daemons} -prune -o -printf '%p %y %m %U:%G %T@ %s %l\\n' 2>/dev/null | sort | sha256sum || :`,
+    )
   }
 
-  async converge(list: readonly AnyResource[], check = false): Promise<ListResult> {
-    const outcomes: string[] = []
-    const changes: (Change & { of: string })[] = []
-    const session = () => Promise.reject(new Error('no API here'))
-    const target = {
-      check,
-      ask: (resources: readonly AnyResource[]) => ask(resources, { host: this.connection, session }),
-      writerFor: () =>
-        check ? Promise.reject(new Error('check mode asked for a writer')) : Promise.resolve(this.writer),
-      changed: new Set<string>(),
-    }
-    await convergeList(list, target, {
-      starts: () => {},
-      ends: ({ kind, id }, verdict) => {
-        outcomes.push(`${kind} ${id}: ${verdict.outcome}`)
-        changes.push(...verdict.changes.map(change => ({ of: `${kind} ${id}`, ...change })))
-      },
-    })
-    return { outcomes, changes }
+  converge(list: readonly AnyResource[], check = false): Promise<ListResult> {
+    return runList(this, list, check)
   }
 }

@@ -1,0 +1,88 @@
+import type { Failure } from '../report/events.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { absent, present, type Resource, type WillChange } from '../resource/resource.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { removal } from './content.ts'
+import { occupied } from './file-part.ts'
+import { checkPath } from './names.ts'
+import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
+import { isWithin, writesAt } from './prerequisites.ts'
+
+export interface DirectoryAbsentOptions {
+  /** Removes its content too. Links are not followed, and a directory with a mount in it is refused. */
+  readonly recursive?: boolean
+}
+
+export type TreeState = PathState & {
+  /** Number of entries in it: at all levels for a recursive removal. */
+  readonly entries?: number
+  /** The first names in it. */
+  readonly children?: readonly string[]
+  readonly mounts?: readonly string[]
+}
+
+// The first signature lets it be given to `map`.
+/** Removes a directory. One with content is refused unless `recursive` is set, because the content may be needed. */
+export function directoryAbsent(path: string): Resource<TreeState>
+export function directoryAbsent(path: string, options?: DirectoryAbsentOptions): Resource<TreeState>
+export function directoryAbsent(path: string, { recursive = false }: DirectoryAbsentOptions = {}): Resource<TreeState> {
+  if (recursive && checkPath(path).lastIndexOf('/') === 0)
+    throw new TypeError(`${path} is a top-level directory, which is never removed with its content`)
+  return {
+    kind: 'directory',
+    id: checkPath(path),
+    probe: treeProbe(path, recursive),
+    diff: is => {
+      if (is.is === 'absent') return []
+      const { type, entries } = is.state
+      return removal(recursive && entries ? `${type} with ${entries} ${entries === 1 ? 'entry' : 'entries'}` : type)
+    },
+    refuse: (is, will) =>
+      is.is === 'present'
+        ? (occupied(path, 'directory', is.state) ?? notEmpty(path, is.state, recursive, will))
+        : undefined,
+    apply: async on => {
+      const script = recursive ? sh`rm -rf --one-file-system -- ${path}` : sh`rmdir -- ${path}`
+      await on.run(script, { what: `remove ${recursive ? '' : 'empty '}directory ${path}`, timeoutSeconds: 1800 })
+    },
+  }
+}
+
+function notEmpty(path: string, state: TreeState, recursive: boolean, will: WillChange): Failure | undefined {
+  const earlier = will.earlier?.() ?? []
+  // Stopping a unit removes its sockets and mounts.
+  const stays = (entry: string) => !earlier.some(one => one.kind === 'systemd-unit' || writesAt(one, entry))
+  const mount = state.mounts?.find(stays)
+  const child = recursive ? undefined : state.children?.find(name => stays(`${path}/${name}`))
+  if (mount === undefined && child === undefined) return undefined
+  return {
+    code: 'directory-not-empty',
+    message: `${path} is not empty, so it is not removed`,
+    cause: mount ? `a file system is mounted at ${mount}` : `it contains ${child}`,
+    next: mount
+      ? 'Unmount it first.'
+      : `If its content is not needed: directoryAbsent('${path}', { recursive: true }).`,
+  }
+}
+
+const treeProbe = (path: string, recursive: boolean): HostProbe<TreeState> => ({
+  of: 'host',
+  keys: [],
+  timeoutSeconds: recursive ? 120 : 10,
+  script: () => sh`${raw(heading('path'))}
+${raw(pathScript([path]))}
+[ -d ${path} ] && [ ! -L ${path} ] && cd ${path} || exit 0
+${raw(heading('entries'))}; find . -mindepth 1 ${recursive ? [] : ['-maxdepth', 1]} -xdev -printf . | wc -c
+${raw(heading('mounts'))}; pwd -P; cut -d ' ' -f 5 /proc/self/mountinfo
+${raw(heading('children'))}; ls -A | head -n 100`,
+  parse: output => {
+    const state = readPath(section(output, 'path'), path)
+    if (state?.type !== 'directory') return state ? present(state) : absent
+    const [real = path, ...escaped] = section(output, 'mounts').split('\n')
+    const mounts = escaped
+      .map(mount => mount.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))))
+      .filter(mount => isWithin(mount, real))
+    const children = section(output, 'children').split('\n').filter(Boolean)
+    return present({ ...state, entries: Number(section(output, 'entries')), children, mounts })
+  },
+})

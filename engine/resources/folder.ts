@@ -1,0 +1,83 @@
+import { createHash } from 'node:crypto'
+import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { Resource } from '../resource/resource.ts'
+import { directory, symlink } from './directory.ts'
+import { fileOf } from './file.ts'
+import type { FilePart } from './file-part.ts'
+import { checkMode, checkPath, ownerPair } from './names.ts'
+import type { PathState } from './path-state.ts'
+
+export interface FolderOptions {
+  /** Path on the host. */
+  readonly path: string
+  /** The local folder: `new URL('./site/', import.meta.url)` or a path. */
+  readonly from: URL | string
+  /** Owner of everything in it: `user`, `user:group` or numbers. Default `root`. */
+  readonly owner?: string | number
+  /** Mode of directories. Default `0755`. */
+  readonly mode?: string
+  /** Mode of files. Default `0644`; `0755` for a file that is executable locally. */
+  readonly fileMode?: string
+}
+
+/**
+ * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
+ * host's directory stay. Each file is in memory while it is sent: use `download` for large ones.
+ */
+export function folder({ path, from, owner = 'root', mode = '0755', fileMode }: FolderOptions): Resource<PathState>[] {
+  const source = from instanceof URL ? fileURLToPath(from) : from
+  const entries = readdirSync(source, { withFileTypes: true })
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(entry => ({ entry, here: join(source, entry.name), there: posix.join(path, entry.name) }))
+  const files = entries.flatMap(({ entry, here, there }) => {
+    if (entry.isDirectory()) return []
+    if (entry.isSymbolicLink()) return [symlink({ path: there, target: readlinkSync(here) })]
+    if (!entry.isFile()) throw new TypeError(`${here} is neither a file, a folder nor a link, so it cannot be copied`)
+    const isExecutable = (statSync(here).mode & 0o100) !== 0
+    const modeThere = fileMode ?? (isExecutable ? '0755' : '0644')
+    return [fileOf(new LocalFile(here, checkPath(there), checkMode(modeThere), ownerPair(owner)))]
+  })
+  const folders = entries.flatMap(({ entry, here, there }) =>
+    entry.isDirectory()
+      ? folder({ path: there, from: here, owner, mode, ...(fileMode !== undefined && { fileMode }) })
+      : [],
+  )
+  // Files of one directory follow each other, so that they are sent together.
+  return [directory({ path, owner, mode }), ...files, ...folders]
+}
+
+/** Keeps only the checksum in memory, and reads the content again when it is sent. */
+class LocalFile implements FilePart {
+  readonly path: string
+  readonly mode: string
+  readonly owner: string
+  readonly sha256: string
+  readonly #source: string
+
+  constructor(source: string, path: string, mode: string, owner: string) {
+    this.path = path
+    this.mode = mode
+    this.owner = owner
+    this.sha256 = hashFile(source)
+    this.#source = source
+  }
+
+  get content(): Buffer {
+    return readFileSync(this.#source)
+  }
+}
+
+const piece = Buffer.allocUnsafe(64 * 1024)
+
+function hashFile(path: string): string {
+  const [hash, descriptor] = [createHash('sha256'), openSync(path, 'r')]
+  try {
+    for (let length = readSync(descriptor, piece); length > 0; length = readSync(descriptor, piece))
+      hash.update(piece.subarray(0, length))
+    return `sha256:${hash.digest('hex')}`
+  } finally {
+    closeSync(descriptor)
+  }
+}

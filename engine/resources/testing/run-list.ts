@@ -1,0 +1,68 @@
+import { deepStrictEqual } from 'node:assert/strict'
+import { AndamioError } from '../../errors.ts'
+import type { Change, Failure } from '../../report/events.ts'
+import { ask } from '../../resource/ask.ts'
+import { convergeList } from '../../resource/converge.ts'
+import type { AnyResource } from '../../resource/resource.ts'
+import type { LawHost } from './laws.ts'
+
+export interface ListResult {
+  /** `kind id: outcome`, in the order of the list. */
+  readonly outcomes: readonly string[]
+  /** Every changed attribute, as `kind id` and the change. */
+  readonly changes: readonly (Change & { readonly of: string })[]
+}
+
+/** Converges a list on a host, as a play does. */
+export async function runList(host: LawHost, list: readonly AnyResource[], check = false): Promise<ListResult> {
+  const outcomes: string[] = []
+  const changes: (Change & { of: string })[] = []
+  const session = () => Promise.reject(new Error('no API here'))
+  const target = {
+    check,
+    ask: (resources: readonly AnyResource[]) => ask(resources, { host: host.connection, session }),
+    writerFor: () =>
+      check ? Promise.reject(new Error('check mode asked for a writer')) : Promise.resolve(host.writer),
+    changed: new Set<string>(),
+  }
+  await convergeList(list, target, {
+    starts: () => {},
+    ends: ({ kind, id }, verdict) => {
+      outcomes.push(`${kind} ${id}: ${verdict.outcome}`)
+      changes.push(...verdict.changes.map(change => ({ of: `${kind} ${id}`, ...change })))
+    },
+  })
+  return { outcomes, changes }
+}
+
+/** Checks, runs and checks again. Throws unless the run did what was predicted and left nothing to do. */
+export async function runAsPredicted(host: LawHost, ...list: readonly AnyResource[]): Promise<ListResult['changes']> {
+  const predicted = await runList(host, list, true)
+  const { changes } = await runList(host, list)
+  deepStrictEqual(changes, predicted.changes)
+  const left = (await runList(host, list, true)).outcomes.filter(outcome => !outcome.endsWith(': ok'))
+  deepStrictEqual(left, [])
+  return changes
+}
+
+/** Returns the failure with which a list ends; undefined if it succeeds. */
+export async function failureOf(
+  host: LawHost,
+  list: readonly AnyResource[],
+  check = false,
+): Promise<Failure | undefined> {
+  try {
+    await runList(host, list, check)
+    return undefined
+  } catch (error) {
+    if (error instanceof AndamioError) return error.failure
+    throw error
+  }
+}
+
+/** Returns the code with which check mode and the run both refuse a list. Throws if they disagree. */
+export async function refusalOf(host: LawHost, ...list: readonly AnyResource[]): Promise<string | undefined> {
+  const predicted = await failureOf(host, list, true)
+  deepStrictEqual(await failureOf(host, list), predicted)
+  return predicted?.code
+}
