@@ -1,0 +1,121 @@
+import { createHash } from 'node:crypto'
+import type { Change } from '../report/events.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { type Absent, absent, type Present, present, type Resource } from '../resource/resource.ts'
+import { asUser } from '../shell/as-user.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { checkAccount } from './accounts.ts'
+import { sha256 } from './content.ts'
+import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { changedMeanwhile } from './replace-file.ts'
+
+export interface AuthorizedKeysOptions {
+  readonly user: string
+  /** Lines as in `authorized_keys`, with options if wanted, or the texts of `.pub` files. */
+  readonly keys: readonly string[]
+  /** Removes all other keys. For the user that andamio logs in as, list its key too. */
+  readonly exclusive?: boolean
+}
+
+export type AuthorizedKeysState = { readonly text: string }
+
+/** Lines by the fingerprints of their keys. */
+type Keys = ReadonlyMap<string, string>
+
+/** SSH keys that may log in as a user. A key is recognized by itself: its options and comment are updated in place. */
+export function authorizedKeys({ user, keys, exclusive }: AuthorizedKeysOptions): Resource<AuthorizedKeysState> {
+  const desired = parseKeys(keys)
+  if (exclusive && desired.size === 0) throw new TypeError(`exclusive with no keys would lock ${user} out`)
+  return keyFile(user, desired, found => new Map([...(exclusive ? [] : found), ...desired]))
+}
+
+/** Removes SSH keys of a user, whatever their options and comments. */
+export function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclusive'>): Resource<AuthorizedKeysState> {
+  const revoked = parseKeys(options.keys)
+  return keyFile(options.user, revoked, found => new Map([...found].filter(([key]) => !revoked.has(key))))
+}
+
+function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Resource<AuthorizedKeysState> {
+  const edit = (is: Present<AuthorizedKeysState> | Absent) => {
+    const before = is.is === 'present' ? is.state.text : ''
+    const lines = before === '' ? [] : before.replace(/\n$/, '').split('\n')
+    const found = keysIn(lines)
+    const desired = update(found)
+    const changes = new Map<string, Change>()
+    const kept = lines.flatMap(line => {
+      const key = fingerprintOf(line)
+      if (key === undefined || (desired.has(key) && !named.has(key)) || desired.get(key) === line.trim()) return line
+      changes.set(key, { attribute: key, before: describe(line), after: describe(desired.get(key)) })
+      return desired.get(key) ?? []
+    })
+    for (const [key, line] of desired) {
+      if (found.has(key)) continue
+      changes.set(key, { attribute: key, before: null, after: describe(line) })
+      kept.push(line)
+    }
+    return { before, text: kept.map(line => `${line}\n`).join(''), changes: [...changes.values()] }
+  }
+  return {
+    kind: 'authorized-keys',
+    // With the keys, so that several roles can each add their own.
+    id: [checkAccount(user), ...[...named.keys()].map(key => key.slice(0, 15))].join(' '),
+    probe: withPrerequisites(keysProbe(user), [`user ${user}`]),
+    diff: is => edit(is).changes,
+    refuse: (is, will) => prerequisiteMissing(`The keys of ${user}`, is.lacks, will),
+    apply: async (on, is) => {
+      const { before, text } = edit(is)
+      const stdin = `${sha256(before)}\n${text}`
+      const output = await on.run(asUser(user, writeScript), { what: `write the authorized keys of ${user}`, stdin })
+      if (output === 'changed') throw changedMeanwhile(on, `~${user}/.ssh/authorized_keys`)
+    },
+  }
+}
+
+// The file is read and written as its user, who could otherwise lead root to any file by a link.
+const readScript = 'file=$HOME/.ssh/authorized_keys; if [ -e "$file" ]; then cat "$file"; fi'
+
+const writeScript = `umask 077; mkdir -p "$HOME/.ssh"; cd "$HOME/.ssh"
+read -r expected
+new=$(mktemp .andamio-XXXXXXXX); trap 'rm -f "$new"' EXIT
+cat >"$new"; sync -d "$new"
+[ "sha256:$({ ${readScript}; } | sha256sum)" = "$expected  -" ] || { echo changed; exit 0; }
+mv -fT "$new" authorized_keys`
+
+/** The text stands between two dots, because the shell would drop its final newlines. */
+const keysProbe = (user: string): HostProbe<AuthorizedKeysState> => ({
+  of: 'host',
+  keys: [],
+  script: () => sh`getent passwd ${user} >/dev/null || exit 0
+printf .; ${raw(asUser(user, readScript))} && printf .`,
+  parse: output => (output.length > 2 ? present({ text: output.slice(1, -1) }) : absent),
+})
+
+/** sshd(8): options, in which quoted text may have spaces; then the key's type and the key. */
+const keyLine =
+  /^\s*(?!#)(?:(?:[^\s"]|"(?:\\.|[^"\\])*")+\s+)??(?:ssh|ecdsa|sk)-\S+\s+(AAAA[A-Za-z0-9+/]{60,}=*)(?:\s|$)/
+
+/** As `ssh-keygen -l` prints it; undefined for a line without a key. */
+function fingerprintOf(line: string): string | undefined {
+  const key = keyLine.exec(line)?.[1]
+  return key && `SHA256:${createHash('sha256').update(key, 'base64').digest('base64').replace(/=+$/, '')}`
+}
+
+const describe = (line: string | undefined): string | null => line?.trim().replace(/\s+AAAA\S+/, '') ?? null
+
+function keysIn(lines: readonly string[]): Keys {
+  return new Map(
+    lines.flatMap(line => {
+      const key = fingerprintOf(line)
+      return key === undefined ? [] : [[key, line.trim()]]
+    }),
+  )
+}
+
+function parseKeys(texts: readonly string[]): Keys {
+  const lines = texts.flatMap(text => String(text).split('\n')).filter(line => !/^\s*(#|$)/.test(line))
+  const invalid = lines.findIndex(line => fingerprintOf(line) === undefined)
+  // The line is not shown: it may be from a private key.
+  if (invalid >= 0)
+    throw new TypeError(`key ${invalid + 1} is not a public SSH key, such as "ssh-ed25519 AAAA... name"`)
+  return keysIn(lines)
+}

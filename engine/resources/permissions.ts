@@ -1,0 +1,119 @@
+import type { HostProbe } from '../resource/probe.ts'
+import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { compare } from './content.ts'
+import { checkMode, checkPath, ownerPair } from './names.ts'
+import { accountsOf, prerequisiteMissing, whyUnpredictable, withPrerequisites, writesAt } from './prerequisites.ts'
+
+export interface PermissionsOptions {
+  /** An existing file or directory. */
+  readonly path: string
+  /** `user`, `user:group` or numbers. Default: unchanged. */
+  readonly owner?: string | number
+  /** With `recursive`, the mode of directories only. Default: unchanged. */
+  readonly mode?: string
+  /** Includes everything in the directory, on the same file system. */
+  readonly recursive?: boolean
+  /** With `recursive`, the mode of files. Default: unchanged. */
+  readonly fileMode?: string
+  readonly after?: readonly Ref[]
+}
+
+/** By attribute: the value of the first entry that differs, and how many do. */
+export type PermissionsState = { readonly [attribute: string]: { readonly value: string; readonly entries: number } }
+
+/** One attribute in the terms of find(1). */
+interface Rule {
+  readonly attribute: string
+  readonly desired: string
+  /** Selects the entries that differ. */
+  readonly test: readonly string[]
+  readonly format: string
+  readonly command: readonly string[]
+}
+
+/** The owner or mode of something whose content is not managed. Symbolic links are never followed. */
+export function permissions(options: PermissionsOptions): Resource<PermissionsState> {
+  const { path, owner, recursive, after = [] } = options
+  const rules = rulesOf(options)
+  const desired = Object.fromEntries(rules.map(rule => [rule.attribute, rule.desired]))
+  const find = sh`find ${checkPath(path)} ${recursive ? ['-xdev'] : ['-maxdepth', 0]}`
+  const accounts = owner === undefined ? [] : accountsOf(ownerPair(owner))
+  return {
+    kind: 'permissions',
+    id: path,
+    after: [{ kind: 'file', id: path }, ...after],
+    probe: withPrerequisites(permissionsProbe(path, find, rules), accounts),
+    diff: is => {
+      if (is.is === 'absent') return compare(desired, {})
+      return rules.flatMap(({ attribute, desired: after }) => {
+        const found = is.state[attribute]
+        if (!found) return []
+        return { attribute, before: found.entries > 1 ? `${found.entries} entries differ` : found.value, after }
+      })
+    },
+    unsure: (is, will) =>
+      recursive && is.is === 'present' && Object.keys(is.state).length === 0
+        ? whyUnpredictable(will, earlier => writesAt(earlier, path))
+        : undefined,
+    refuse: (is, will) => {
+      const lacks = [...(is.is === 'absent' ? [{ kind: 'path', id: path }] : []), ...(is.lacks ?? [])]
+      return prerequisiteMissing(`permissions ${path}`, lacks, will)
+    },
+    apply: async on => {
+      // With -execdir, a directory that its owner swaps for a link meanwhile leads nowhere else.
+      const commands = rules.map(({ test, command }) => sh`${raw(find)} ${test} -execdir ${command} {} +`)
+      await on.run(['PATH=/usr/bin:/bin', ...commands].join('\n'), {
+        what: `set permissions of ${path}`,
+        timeoutSeconds: 1800,
+      })
+    },
+  }
+}
+
+/** The owner comes first, because chown clears the setuid and setgid bits. */
+function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): readonly Rule[] {
+  if (fileMode !== undefined && !recursive) throw new TypeError('permissions: fileMode needs recursive: true')
+  const rules = [
+    ...(owner === undefined ? [] : [ownerRule(ownerPair(owner))]),
+    ...(mode === undefined ? [] : [modeRule('mode', mode, recursive ? ['-type', 'd'] : ['!', '-type', 'l'])]),
+    ...(fileMode === undefined ? [] : [modeRule('fileMode', fileMode, ['-type', 'f'])]),
+  ]
+  if (rules.length === 0) throw new TypeError('permissions needs an owner, a mode or a fileMode')
+  return rules
+}
+
+function ownerRule(owner: string): Rule {
+  const [user = '', group = ''] = owner.split(':')
+  const test = ['!', '(', '-user', user, '-group', group, ')']
+  return { attribute: 'owner', desired: owner, test, format: '%u:%g', command: ['chown', '-h', owner] }
+}
+
+/** Only with five digits does chmod clear the setgid bit of a directory. */
+const modeRule = (attribute: string, mode: string, type: readonly string[]): Rule => ({
+  attribute,
+  desired: checkMode(mode),
+  test: [...type, '!', '-perm', mode],
+  format: '%04m',
+  command: ['chmod', `0${mode}`],
+})
+
+/** find rejects the test for an account that does not exist yet; then every entry differs. */
+const listScript = (find: string, { attribute, test, format }: Rule): string => sh`set -- ${test}
+find / -maxdepth 0 "$@" >/dev/null 2>&1 || set --
+values=$(${raw(find)} -ignore_readdir_race "$@" -printf ${`${format}\\n`}) || exit
+set -- $values; [ $# = 0 ] || echo ${attribute} $# "$1"`
+
+const permissionsProbe = (path: string, find: string, rules: readonly Rule[]): HostProbe<PermissionsState> => ({
+  of: 'host',
+  keys: [],
+  timeoutSeconds: 120,
+  script: () => sh`[ ! -L ${path} ] || { echo 'it is a symbolic link: name its target' >&2; exit 1; }
+[ -e ${path} ] || { echo absent; exit 0; }
+${raw(rules.map(rule => listScript(find, rule)).join('\n'))}`,
+  parse: output => {
+    if (output === 'absent') return absent
+    const lines = [...output.matchAll(/^(\w+) (\d+) (.+)$/gm)]
+    return present(Object.fromEntries(lines.map(([, name, count, value]) => [name, { value, entries: Number(count) }])))
+  },
+})

@@ -1,0 +1,146 @@
+/** The edits of `editFile`, as pure functions from text to text. */
+import type { Change } from '../report/events.ts'
+import { type Eventual, known, type Late } from '../resource/late.ts'
+import { Secret, secretDigest } from '../shell/secret.ts'
+import { bytes, sha256 } from './content.ts'
+import { checkName } from './names.ts'
+
+/** A line that the file must have. */
+export interface LineEdit {
+  /** The whole line, without its end. */
+  readonly line: Eventual<string | Secret>
+  /** The line replaces the last one that matches: `/^#?Port /`. If none does, it is inserted. */
+  readonly match?: RegExp
+  /** Removes all other lines that match. */
+  readonly unique?: boolean
+  /** Inserts after the last line that matches. Default, and if none matches: at the end. */
+  readonly after?: RegExp
+  /** Inserts before the first line that matches. */
+  readonly before?: RegExp
+}
+
+/** Lines between the comments `# BEGIN name` and `# END name`. */
+export interface BlockEdit {
+  /** The lines. An empty text removes the block. */
+  readonly block: Eventual<string | Secret>
+  /** Tells the blocks of a file apart. Default `andamio`. */
+  readonly name?: string
+  /** A comment in the file's syntax, with `{}` for its text: `<!-- {} -->`. Default `# {}`. */
+  readonly comment?: string
+  /** Inserts after the last line that matches. Default, and if none matches: at the end. */
+  readonly after?: RegExp
+  /** Inserts before the first line that matches. */
+  readonly before?: RegExp
+}
+
+/** Replaces every match. */
+export interface ReplaceEdit {
+  /** `^` and `$` match at every line. */
+  readonly replace: RegExp
+  /** `$1` is the first group, except in a secret. */
+  readonly with: Eventual<string | Secret>
+}
+
+/** Removes lines. */
+export interface RemoveEdit {
+  /** A whole line, or a pattern. */
+  readonly remove: string | RegExp
+}
+
+export type Edit = LineEdit | BlockEdit | ReplaceEdit | RemoveEdit
+
+/** The text cannot be edited as declared. */
+export class EditError extends Error {}
+
+/** The text that an edit writes. */
+export function textOf(edit: Edit): Eventual<string | Secret> {
+  if ('line' in edit) return edit.line
+  if ('block' in edit) return edit.block
+  return 'replace' in edit ? edit.with : ''
+}
+
+/** Whether the file has the edit's text afterwards, whatever it had before. */
+export const isInsertion = (edit: Edit): boolean => 'line' in edit || ('block' in edit && edit.block !== '')
+
+/** Describes an edit that is due. Names only what the role declares, never the text of the host's file. */
+export function changeOf(edit: Edit, index: number): Change {
+  if ('remove' in edit) return { attribute: `line ${edit.remove}`, before: 'present', after: 'absent' }
+  if ('replace' in edit) return { attribute: `text ${edit.replace}`, before: 'present', after: shown(edit.with) }
+  if ('block' in edit) {
+    const after = edit.block === '' ? 'absent' : shown(edit.block, sha256)
+    return { attribute: `block ${edit.name ?? 'andamio'}`, before: 'different', after }
+  }
+  return typeof edit.line === 'string'
+    ? { attribute: `line ${JSON.stringify(edit.line)}`, before: 'absent', after: 'present' }
+    : { attribute: `line of edit ${index + 1}`, before: 'absent', after: shown(edit.line) }
+}
+
+function shown(text: Eventual<string | Secret>, summarize = (value: string) => value): Change['after'] {
+  const value = known(text)
+  if (value === undefined) return { late: (text as Late<string>).what }
+  return value instanceof Secret ? secretDigest(value.reveal()) : summarize(value)
+}
+
+/** Keeps the file's line ends, and a missing final newline unless a line is appended. Throws `EditError`. */
+export function applyEdit(text: string, edit: Edit): string {
+  const isCrlf = text.includes('\r\n') && !/(?<!\r)\n/.test(text)
+  if (!isCrlf) return editText(text, edit)
+  return editText(text.replaceAll('\r\n', '\n'), edit).replace(/\r?\n/g, '\r\n')
+}
+
+function editText(text: string, edit: Edit): string {
+  const written = String(bytes(textOf(edit)))
+  if ('replace' in edit) {
+    const pattern = new RegExp(edit.replace, `${edit.replace.flags.replace(/[gm]/g, '')}gm`)
+    return known(edit.with) instanceof Secret ? text.replace(pattern, () => written) : text.replace(pattern, written)
+  }
+  // Each line with its end.
+  const lines = text.match(/[^\n]*\n|[^\n]+/g) ?? []
+  if ('remove' in edit) return lines.filter(line => !matches(line, edit.remove)).join('')
+  return ('line' in edit ? setLine(lines, written, edit) : setBlock(lines, written, edit)).join('')
+}
+
+const withoutEnd = (line: string): string => line.replace(/\r?\n$/, '')
+const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
+
+/** Uses `search`, which ignores the position that a global pattern remembers. */
+function matches(line: string, pattern: string | RegExp | undefined): boolean {
+  return pattern instanceof RegExp ? withoutEnd(line).search(pattern) >= 0 : withoutEnd(line) === pattern
+}
+
+function setLine(lines: readonly string[], desired: string, edit: LineEdit): readonly string[] {
+  if (/[\r\n]/.test(desired)) throw new EditError('a line contains a line break; use a block for several lines')
+  const isCandidate = (line: string) => matches(line, desired) || matches(line, edit.match)
+  const last = lines.findLastIndex(isCandidate)
+  if (last < 0) return insert(lines, `${desired}\n`, edit)
+  return lines.flatMap((line, index) => {
+    if (index === last) return desired + line.slice(withoutEnd(line).length)
+    return edit.unique && isCandidate(line) ? [] : line
+  })
+}
+
+function setBlock(lines: readonly string[], body: string, edit: BlockEdit): readonly string[] {
+  const [begin, end] = markersOf(edit)
+  const positions = (marker: string) => lines.flatMap((line, index) => (matches(line, marker) ? index : []))
+  const [begins, ends] = [positions(begin), positions(end)]
+  if (begins.length + ends.length === 0)
+    return body === '' ? lines : insert(lines, `${begin}\n${terminated(body)}${end}\n`, edit)
+  const [[first = 0], [last = 0]] = [begins, ends]
+  if (begins.length !== 1 || ends.length !== 1 || last < first)
+    throw new EditError(`the lines "${begin}" and "${end}" must each occur once, in this order`)
+  return body === ''
+    ? lines.toSpliced(first, last - first + 1)
+    : lines.toSpliced(first + 1, last - first - 1, terminated(body))
+}
+
+function markersOf({ name = 'andamio', comment = '# {}' }: BlockEdit): readonly [begin: string, end: string] {
+  checkName('comment of one line with {}', comment, /^.*\{\}.*$/)
+  return [comment.replace('{}', () => `BEGIN ${name}`), comment.replace('{}', () => `END ${name}`)]
+}
+
+function insert(lines: readonly string[], text: string, { after, before }: LineEdit | BlockEdit): readonly string[] {
+  const previous = lines.findLastIndex(line => matches(line, after))
+  const next = lines.findIndex(line => matches(line, before))
+  const at = previous >= 0 ? previous + 1 : next >= 0 ? next : lines.length
+  return [...lines.slice(0, at).map(terminated), text, ...lines.slice(at)]
+}
