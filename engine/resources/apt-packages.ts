@@ -14,6 +14,7 @@ import {
   type PackagesState,
   replacingProbe,
 } from './dpkg-probe.ts'
+import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
 import { checkName } from './names.ts'
 import { unitRef } from './unit.ts'
 
@@ -28,6 +29,8 @@ export interface AptPackage {
    * that would be removed, and refuses. Any other installation that would remove something fails at its start.
    */
   readonly replaces?: readonly string[]
+  /** Installs this .deb file, with its dependencies from the repositories. Needs the `version` that it has. */
+  readonly deb?: Download
 }
 
 export interface AptPackagesOptions {
@@ -35,24 +38,34 @@ export interface AptPackagesOptions {
   readonly starts?: readonly string[]
   /** Further resources that their installation alters. */
   readonly alters?: readonly Ref[]
+  /** The release to install missing packages from: `bookworm-backports`. */
+  readonly release?: string
+  /** Replaces a newer version by the declared one. */
+  readonly downgrade?: boolean
   /** Default: the names, joined. */
   readonly id?: string
 }
 
 /**
- * Packages that are installed together, without recommended ones. Never downgrades, never changes held packages, and
- * never removes others.
+ * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
+ * others. `aptUpgrade` keeps packages at their latest versions.
  */
 export function aptPackages(
   packages: readonly (string | AptPackage)[],
-  { starts = [], alters = [], id }: AptPackagesOptions = {},
+  { starts = [], alters = [], id, release, downgrade = false }: AptPackagesOptions = {},
 ): Resource<PackagesState> {
   const wanted = packages.map(one => (typeof one === 'string' ? { name: one } : one))
-  for (const { name, version, keeps, replaces = [] } of wanted) {
+  for (const { name, version, keeps, replaces = [], deb } of wanted) {
+    if (deb) checkDownload(deb)
+    if (deb && version === undefined) throw new TypeError(`the .deb of ${name} needs its version`)
     for (const one of [name, ...replaces]) checkPackage(one)
     if (typeof version === 'string') checkVersion(version)
     if (keeps !== undefined) checkVersion(keeps)
   }
+  const flags = [
+    ...(release === undefined ? [] : ['--target-release', checkName('release', release, /^\w[\w./-]*$/)]),
+    ...(downgrade ? ['--allow-downgrades'] : []),
+  ]
   const names = wanted.map(({ name }) => name)
   const replacing = wanted.flatMap(({ name, replaces }) => (replaces ? [{ name, replaces }] : []))
   return {
@@ -60,13 +73,14 @@ export function aptPackages(
     id: id ?? names.join(' '),
     alters: [...starts.map(unitRef), ...alters],
     probe: replacing.length > 0 ? replacingProbe(names, replacing) : dpkgProbe(names),
+    ...(flags.length > 0 && { wish: { flags } }),
     diff: is => wanted.flatMap(one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined)),
     refuse: is =>
       is.is === 'present'
         ? (conflict(replacing.map(({ name }) => name).join(', '), is.state) ??
-          wanted.map(one => refusal(one, is.state[one.name])).find(Boolean))
+          wanted.map(one => refusal(one, is.state[one.name], downgrade)).find(Boolean))
         : undefined,
-    apply: (on, is) => install(on, wanted, is),
+    apply: (on, is) => install(on, wanted, is, flags),
   }
 }
 
@@ -95,15 +109,15 @@ const fits = (found: string, wish: string): boolean =>
 const spoken = (version: string): string => version.replace(/[-+~.]?\*$/, '')
 
 /** Returns why apt will not install the desired version in place of the current one, which someone has chosen. */
-function refusal(wish: AptPackage, found: PackageState | undefined): Failure | undefined {
+function refusal(wish: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
   const { name, version, keeps } = wish
   if (version === undefined || found?.status !== 'installed' || stays(found.version, wish)) return undefined
   const wished = spoken((version instanceof Late ? version.value : version) ?? keeps ?? '')
-  if (compareVersions(found.version, wished) > 0) {
+  if (!downgrade && compareVersions(found.version, wished) > 0) {
     return {
       code: 'package-newer',
       message: `${name} is installed in version ${found.version}, which is newer than ${wished}`,
-      next: `andamio does not downgrade packages. To get ${wished}, remove the newer one by hand: apt-get remove ${name}.`,
+      next: `andamio downgrades only with the option downgrade of aptPackages. To get ${wished}, remove the newer one by hand: apt-get remove ${name}.`,
     }
   }
   if (!found.held) return undefined
@@ -141,18 +155,18 @@ async function install(
   on: HostWriter,
   wanted: readonly AptPackage[],
   is: Present<PackagesState> | Absent,
+  flags: readonly string[] = [],
 ): Promise<void> {
   const missing = wanted.filter(
     one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined).length > 0,
   )
   if (missing.length === 0) return
   await repairDpkg(on)
-  const named = missing.map(({ name, version }) => {
-    const wished = version instanceof Late ? checkVersion(version.now()) : version
-    return wished === undefined ? name : `${name}=${wished}`
-  })
+  const named: string[] = []
+  for (const one of missing) named.push(await argumentFor(on, one))
   const command = `apt-get install ${named.join(' ')}`
-  const attempt = () => aptGet(on, ['install', '--no-install-recommends', '--no-remove', '--', ...named], command)
+  const attempt = () =>
+    aptGet(on, ['install', '--no-install-recommends', '--no-remove', ...flags, '--', ...named], command)
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
   let lists = (await listsAreOlder(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
@@ -160,12 +174,31 @@ async function install(
     lists = await fetchLists(on)
     result = await attempt()
   }
+  if (missing.some(({ deb }) => deb)) await on.run(sh`rm -r ${debFolder}`, { what: 'remove downloaded packages' })
   if (result.code === 0) return
   const removed = removedBy(result)
   if (removed.length > 0)
     throw new AndamioError({ place: on.host, ...wouldRemove(missing.map(({ name }) => name).join(', '), removed) })
   if (lists && listsMayBeWhy.test(result.output)) failIfBad(on, lists, 'apt-get update')
   failIfBad(on, result, command)
+}
+
+const debFolder = '/var/cache/andamio/debs'
+
+/** Returns how `apt-get install` is told of a package. Downloads a .deb, and checks that it is the declared one. */
+async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): Promise<string> {
+  const desired = version instanceof Late ? checkVersion(version.now()) : version
+  if (desired === undefined) return name
+  if (!deb) return `${name}=${desired}`
+  const path = `${debFolder}/${name}.deb`
+  const keep = sh`dpkg-deb --show "$file"; install -D -m 0644 "$file" ${path}`
+  const [foundName, foundVersion = ''] = (await fetchAndRun(on, deb, debFolder, keep)).split('\t')
+  if (foundName === name && fits(foundVersion, desired)) return path
+  throw new AndamioError({
+    code: 'package-mismatch',
+    message: `The .deb of ${name} ${desired} contains ${foundName} ${foundVersion}`,
+    next: 'It was not installed. Correct the name, the version or the URL.',
+  })
 }
 
 /** Returns the packages that apt would have removed without `--no-remove`. */
@@ -177,7 +210,7 @@ function removedBy({ output }: AptResult): readonly string[] {
 
 /** apt's errors if it does not know a package, or if its version is no longer in the repository. */
 const listsMayBeWhy =
-  /Unable to locate package|no installation candidate|was not found|not installable|unmet dependencies|Failed to fetch|Hash Sum mismatch/
+  /Unable to locate package|no installation candidate|was not found|not installable|unmet dependencies|Failed to fetch|Hash Sum mismatch|invalid for APT::Default-Release/
 
 /** Whether a repository was added or changed after the last update of the lists. */
 async function listsAreOlder(on: HostWriter): Promise<boolean> {

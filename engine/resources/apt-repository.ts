@@ -135,6 +135,7 @@ function renderPin({ packages, priority, origin }: NonNullable<AptRepositoryOpti
 /** The shell expands the pattern; apt has escaped all special characters in names. */
 const dropLists = (list: string): string => sh`cd /var/lib/apt/lists && rm -f -- ${list}*`
 
+/** Removes a repository with its key and its pin. Its packages stay. */
 export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
   const files = [sourcesFile(checkRepository(name)), pinFile(name), keyringFile(name)]
   return {

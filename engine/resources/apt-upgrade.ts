@@ -1,0 +1,128 @@
+/** Upgrades and automatic removals: apt simulates them for the probe, and the run does what was simulated. */
+import type { Change } from '../report/events.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import {
+  type Absent,
+  type AnyResource,
+  type Present,
+  present,
+  type Resource,
+  unknown,
+  type WillChange,
+} from '../resource/resource.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { aptGet, aptUpdate, failIfBad, repairDpkg } from './apt-get.ts'
+import { compare } from './content.ts'
+import { checkPackage } from './dpkg-probe.ts'
+import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
+
+export interface AptUpgradeOptions {
+  /** Keeps only these installed packages at their latest versions. Default: all. */
+  readonly only?: readonly string[]
+  /** The package lists are fetched first if they are older; until then `--check` cannot know the upgrades. Default 24. */
+  readonly maxAgeHours?: number
+}
+
+/** By package; null where it is not installed. */
+export type SimulationState = {
+  readonly [name: string]: { readonly before: string | null; readonly after: string | null }
+}
+
+/**
+ * Upgrades packages, as `apt upgrade` does: it installs new dependencies, but removes nothing and leaves held packages.
+ * List it after the repositories. Returns two resources: the package lists and the upgrade.
+ */
+export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): AnyResource[] {
+  only?.forEach(checkPackage)
+  if (!(maxAgeHours >= 0)) throw new TypeError(`not a number of hours: ${maxAgeHours}`)
+  const upgrade: Resource<SimulationState> = {
+    kind: 'apt-upgrade',
+    id: only?.join(' ') ?? 'all packages',
+    probe: {
+      ...simulationProbe,
+      merge: 'apt-upgrade',
+      script: () => `${ageScript}\n${simulate('upgrade', '--with-new-pkgs')}`,
+      parse: output =>
+        isFresh(output, maxAgeHours)
+          ? present(readSimulation(output, only))
+          : unknown('until the package lists are fetched'),
+    },
+    diff: changesOf,
+    unsure,
+    apply: async (on, is) => {
+      const upgrades = changesOf(is).filter(({ before }) => before !== null)
+      if (upgrades.length === 0) return
+      await repairDpkg(on)
+      // apt marks every package that is named as manually installed, which would hide it from autoremove.
+      const automatic = await on.run(sh`apt-mark showauto ${upgrades.map(({ attribute }) => attribute)}`, {
+        what: "read apt's marks",
+      })
+      const versions = upgrades.map(({ attribute, after }) => `${attribute}=${after}`)
+      const args = ['install', '--only-upgrade', '--no-install-recommends', '--no-remove', '--', ...versions]
+      const result = await aptGet(on, args, `upgrade ${versions.length} packages`)
+      if (automatic) await on.run(sh`apt-mark auto ${automatic.split('\n')}`, { what: "restore apt's marks" })
+      failIfBad(on, result, 'apt-get upgrade')
+    },
+  }
+  return [packageLists(maxAgeHours), upgrade]
+}
+
+/** Removes the packages that were installed as dependencies and are no longer needed. Their configuration stays. */
+export function aptAutoremove(): Resource<SimulationState> {
+  return {
+    kind: 'apt-autoremove',
+    id: 'unused packages',
+    probe: {
+      ...simulationProbe,
+      script: () => simulate('autoremove'),
+      parse: output => present(readSimulation(output)),
+    },
+    diff: changesOf,
+    unsure,
+    apply: async (on, is) => {
+      const names = changesOf(is).map(({ attribute }) => attribute)
+      await repairDpkg(on)
+      failIfBad(on, await aptGet(on, ['remove', '--', ...names], `remove ${names.join(' ')}`), 'apt-get remove')
+    },
+  }
+}
+
+const unsure = (_: unknown, will: WillChange): string | undefined => whyUnpredictable(will, mayAlterPackages)
+
+const changesOf = (is: Present<SimulationState> | Absent): readonly Change[] =>
+  is.is === 'present' ? Object.entries(is.state).map(([attribute, versions]) => ({ attribute, ...versions })) : []
+
+const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies Partial<HostProbe<SimulationState>>
+
+/** Even a simulation would write apt's caches and a log. */
+const simulate = (...args: readonly string[]): string =>
+  sh`apt-get --simulate --no-install-recommends -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o Dir::Log::Planner= ${args}`
+
+/** Reads `Inst name [old] (new ...)` and `Remv name [old]`. */
+function readSimulation(output: string, only?: readonly string[]): SimulationState {
+  const steps = [...output.matchAll(/^(?:Inst|Remv) (\S+)(?: \[(\S+)\])?(?: \((\S+))?/gm)]
+    .map(([, name = '', before = null, after = null]) => [name, { before, after }] as const)
+    .filter(([name, { before }]) => !only || (only.includes(name) && before))
+  return Object.fromEntries(steps)
+}
+
+/** apt dates its lists as the server does, so they do not show when they were fetched. */
+const marker = '/var/lib/andamio/apt-lists'
+
+const ageScript = sh`set -- /var/lib/apt/lists/*Packages*
+if [ -e "$1" ] && [ -e ${marker} ]; then echo "age $(($(date +%s) - $(stat -c %Y ${raw(marker)})))"; fi`
+
+/** By their age at the start of the run, so that they cannot expire during it. */
+const isFresh = (output: string, maxAgeHours: number): boolean =>
+  Number(/^age (-?\d+)/.exec(output)?.[1]) - Math.ceil(process.uptime()) <= maxAgeHours * 3600
+
+const packageLists = (maxAgeHours: number): Resource<boolean> => ({
+  kind: 'apt-lists',
+  id: `at most ${maxAgeHours} hours old`,
+  probe: { of: 'host', keys: [], script: () => ageScript, parse: output => present(isFresh(output, maxAgeHours)) },
+  diff: is => compare({ fresh: true }, { fresh: is.is === 'present' && is.state }),
+  apply: async on => {
+    await aptUpdate(on)
+    await on.run(sh`install -D -m 0644 /dev/null ${marker}`, { what: 'record the age of the package lists' })
+  },
+})
