@@ -14,8 +14,20 @@ test.each([
   ['directory', ['/srv'], 'directory takes its options as an object'],
   ['aptPackages', [['nginx'], { start: ['nginx'] }], 'did you mean starts?'],
   ['mount', [{ what: 'x', where: '/mnt', type: 'nfs', options: 'ro' }], 'options must be a list, not "ro"'],
+  ['editFile', [{ path: '/etc/x', edits: [{ line: 'a', match: '^a' }] }], 'match must be a RegExp'],
+  ['editFile', [{ path: '/etc/x', edits: [{ replace: /a/ }] }], 'needs the option with'],
+  ['editFile', [{ path: '/etc/x', edits: ['a'] }], 'an edit is one of'],
+  ['firewall', [{ allow: [{ ports: 22 }] }], 'did you mean port?'],
+  ['pipPackages', [['flask']], 'needs the option venv'],
+  ['pipPackages', [['flask>=3'], { venv: '/opt/app' }], 'name==version'],
+  ['gitCheckout', [{ path: '/srv/app' }], 'not a repository'],
 ])('%s refuses a mistake: %j', (name, args, why) => {
   expect(() => call(name, ...args)).toThrow(why)
+})
+
+test('removals can be given to map', () => {
+  const removals = [...['/srv/a'].map(resources.directoryAbsent), ...['ana'].map(resources.userAbsent)]
+  expect(removals.map(({ id }) => id)).toEqual(['/srv/a', 'ana'])
 })
 
 test('correct, late and missing values are accepted', () => {

@@ -8,62 +8,198 @@ type KeysOf<T> = T extends unknown ? keyof T : never
 /** The options in argument number `at` of a function. */
 type Options<N extends Name, At extends number> = KeysOf<NonNullable<Parameters<Functions[N]>[At]>>
 
-/** Result of `typeof`; `list` for an array, `any` for values that may also be late, secret or bytes. */
-type Kind = 'string' | 'number' | 'boolean' | 'string|number' | 'list' | 'any'
+/**
+ * Result of `typeof`; `list` for an array, `any` for values that may also be late, secret or bytes. A function checks
+ * each item of a list.
+ */
+type Kind =
+  | 'string'
+  | 'number'
+  | 'boolean'
+  | 'string|number'
+  | 'RegExp'
+  | 'string|RegExp'
+  | 'list'
+  | 'any'
+  | ((item: unknown) => void)
 interface Taken {
   readonly at: number
   readonly options: Readonly<Record<string, Kind>>
+  /** Options whose absence the function itself would not explain. */
+  readonly required: readonly string[]
 }
 
 /** The type requires every option of the function, so that a new one cannot be forgotten here. */
-const taken = <N extends Name, At extends number>(_: N, at: At, options: Record<Options<N, At>, Kind>): Taken => ({
-  at,
-  options,
-})
+const taken = <N extends Name, At extends number>(
+  _: N,
+  at: At,
+  options: Record<Options<N, At>, Kind>,
+  required: readonly string[] = [],
+): Taken => ({ at, options, required })
 
 const refs = 'list'
 const checks: { readonly [N in Name]?: Taken } = {
-  aptPackages: taken('aptPackages', 1, { starts: 'list', alters: refs, id: 'string' }),
+  aptPackages: taken('aptPackages', 1, {
+    starts: 'list',
+    alters: refs,
+    id: 'string',
+    release: 'string',
+    downgrade: 'boolean',
+  }),
   aptPackagesAbsent: taken('aptPackagesAbsent', 1, { id: 'string' }),
   aptRepository: taken('aptRepository', 0, {
-    ...{ name: 'string', uri: 'any', suite: 'any', components: 'list', key: 'any', pin: 'any' },
+    name: 'string',
+    uri: 'any',
+    suite: 'any',
+    components: 'list',
+    key: 'any',
+    pin: 'any',
   }),
+  aptUpgrade: taken('aptUpgrade', 0, { only: 'list', maxAgeHours: 'number' }),
+  archive: taken('archive', 0, {
+    url: 'any',
+    sha256: 'string',
+    path: 'string',
+    strip: 'number',
+    only: 'list',
+    exclude: 'list',
+    owner: 'string|number',
+    name: 'string',
+  }),
+  archiveAbsent: taken('archiveAbsent', 1, { name: 'string' }),
   assertion: taken('assertion', 0, { id: 'string', script: 'string', expect: 'any', next: 'string', after: refs }),
   attempt: taken('attempt', 1, { rescue: 'list' }),
+  authorizedKeys: taken('authorizedKeys', 0, { user: 'string', keys: 'list', exclusive: 'boolean' }, ['user', 'keys']),
+  authorizedKeysAbsent: taken('authorizedKeysAbsent', 0, { user: 'string', keys: 'list' }, ['user', 'keys']),
   command: taken('command', 0, {
     user: 'string',
     cwd: 'string',
     env: 'any',
     stdin: 'any',
     alters: refs,
-    ...{ id: 'string', run: 'string', timeoutSeconds: 'number', after: refs },
-    ...{ creates: 'string', done: 'string', reason: 'string', freshAfter: refs },
+    id: 'string',
+    run: 'string',
+    timeoutSeconds: 'number',
+    after: refs,
+    creates: 'string',
+    done: 'string',
+    reason: 'string',
+    freshAfter: refs,
+  }),
+  composeProject: taken('composeProject', 0, {
+    name: 'string',
+    file: 'string',
+    freshAfter: refs,
+    jobs: 'list',
+    timeoutSeconds: 'number',
+  }),
+  copy: taken('copy', 0, {
+    from: 'string',
+    path: 'string',
+    mode: 'string',
+    owner: 'string|number',
+    once: 'boolean',
+    backup: 'boolean',
+    after: refs,
   }),
   directory: taken('directory', 0, { path: 'string', owner: 'string|number', mode: 'string' }),
-  file: taken('file', 0, {
-    ...{ path: 'string', content: 'any', mode: 'string', owner: 'string|number', validate: 'string', after: refs },
+  directoryAbsent: taken('directoryAbsent', 1, { recursive: 'boolean' }),
+  download: taken('download', 0, {
+    url: 'any',
+    sha256: 'string',
+    path: 'string',
+    mode: 'string',
+    owner: 'string|number',
+    backup: 'boolean',
   }),
+  editFile: taken(
+    'editFile',
+    0,
+    {
+      path: 'string',
+      edits: refuseBadEdit,
+      create: 'boolean',
+      mode: 'string',
+      owner: 'string|number',
+      validate: 'string',
+      backup: 'boolean',
+      after: refs,
+    },
+    ['edits'],
+  ),
+  file: taken('file', 0, {
+    path: 'string',
+    content: 'any',
+    mode: 'string',
+    owner: 'string|number',
+    validate: 'string',
+    once: 'boolean',
+    backup: 'boolean',
+    after: refs,
+  }),
+  firewall: taken('firewall', 0, { allow: refuseBadRule, deny: refuseBadRule }, ['allow']),
   folder: taken('folder', 0, {
-    ...{ path: 'string', from: 'any', owner: 'string|number', mode: 'string', fileMode: 'string' },
+    path: 'string',
+    from: 'any',
+    owner: 'string|number',
+    mode: 'string',
+    fileMode: 'string',
+  }),
+  gitCheckout: taken('gitCheckout', 0, {
+    repository: 'string',
+    path: 'string',
+    ref: 'string',
+    user: 'string',
+    depth: 'number',
+    after: refs,
   }),
   group: taken('group', 0, { name: 'string', gid: 'number', system: 'boolean' }),
   kernelModules: taken('kernelModules', 1, { name: 'string' }),
   mount: taken('mount', 0, { what: 'any', where: 'string', type: 'string', options: 'list' }),
   nfsExport: taken('nfsExport', 0, { path: 'string', to: 'any', options: 'list', others: 'any' }),
+  permissions: taken('permissions', 0, {
+    path: 'string',
+    owner: 'string|number',
+    mode: 'string',
+    recursive: 'boolean',
+    fileMode: 'string',
+    after: refs,
+  }),
+  pipPackages: taken('pipPackages', 1, { venv: 'string', user: 'string', index: 'string' }, ['venv']),
+  pipPackagesAbsent: taken('pipPackagesAbsent', 1, { venv: 'string', user: 'string' }, ['venv']),
   read: taken('read', 0, { id: 'string', script: 'string', user: 'string', after: refs, timeoutSeconds: 'number' }),
   reboot: taken('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),
   symlink: taken('symlink', 0, { path: 'string', target: 'string' }),
   sysctl: taken('sysctl', 1, { name: 'string' }),
   systemdUnit: taken('systemdUnit', 0, {
-    ...{ name: 'string', enabled: 'boolean', running: 'boolean', unitFile: 'any' },
-    ...{ freshAfter: refs, reload: 'boolean', validate: 'string' },
+    name: 'string',
+    enabled: 'boolean',
+    running: 'boolean',
+    unitFile: 'any',
+    freshAfter: refs,
+    reload: 'boolean',
+    validate: 'string',
   }),
   user: taken('user', 0, {
-    ...{ name: 'string', uid: 'number', group: 'string', home: 'string', shell: 'string', groups: 'list' },
+    name: 'string',
+    uid: 'number',
+    group: 'string',
+    home: 'string',
+    shell: 'string',
+    groups: 'list',
+    comment: 'string',
+    password: 'any',
+    passwordHash: 'any',
     system: 'boolean',
   }),
+  userAbsent: taken('userAbsent', 1, { removeHome: 'boolean' }),
   waitFor: taken('waitFor', 0, {
-    ...{ id: 'string', script: 'string', limitSeconds: 'number', everySeconds: 'number', next: 'string', after: refs },
+    id: 'string',
+    script: 'string',
+    limitSeconds: 'number',
+    everySeconds: 'number',
+    next: 'string',
+    after: refs,
   }),
 }
 
@@ -78,24 +214,48 @@ export const resources: Functions = Object.fromEntries(
 type Make = (...args: readonly unknown[]) => unknown
 
 function checked(name: string, make: Make): Make {
-  const { at, options } = checks[name as Name] ?? {}
+  const { at, options, required = [] } = checks[name as Name] ?? {}
   if (at === undefined || !options) return make
   return (...args) => {
     const given = args[at]
-    if (given !== undefined) refuseSlips(name, given, options)
+    // `paths.map(directoryAbsent)` passes an index and the list.
+    const isIndex = typeof given === 'number' && Array.isArray(args[at + 1])
+    if (!isIndex) refuseSlips(name, given === undefined ? {} : given, options, required)
     return make(...args)
   }
 }
 
-function refuseSlips(name: string, given: unknown, options: Taken['options']): void {
+function refuseSlips(name: string, given: unknown, options: Taken['options'], required: readonly string[] = []): void {
   if (given === null || typeof given !== 'object')
     throw new TypeError(`${name} takes its options as an object: { ... }`)
   for (const [option, value] of Object.entries(given)) {
     const kind = options[option]
     if (kind === undefined)
       throw new TypeError(`${name} has no option ${option}: ${didYouMean(option, Object.keys(options), 'it has')}`)
-    const found = Array.isArray(value) ? 'list' : typeof value
-    if (value === undefined || kind === 'any' || kind.split('|').includes(found)) continue
-    throw new TypeError(`${name}: ${option} must be a ${kind.replace('|', ' or ')}, not ${JSON.stringify(value)}`)
+    const found = Array.isArray(value) ? 'list' : value instanceof RegExp ? 'RegExp' : typeof value
+    const allowed = typeof kind === 'function' ? ['list'] : kind.split('|')
+    if (value === undefined || kind === 'any') continue
+    if (!allowed.includes(found))
+      throw new TypeError(`${name}: ${option} must be a ${allowed.join(' or ')}, not ${JSON.stringify(value)}`)
+    if (typeof kind === 'function') value.forEach(kind)
   }
+  const missing = required.find(option => Reflect.get(given, option) === undefined)
+  if (missing) throw new TypeError(`${name} needs the option ${missing}`)
+}
+
+const editOptions = {
+  line: { line: 'any', match: 'RegExp', unique: 'boolean', after: 'RegExp', before: 'RegExp' },
+  block: { block: 'any', name: 'string', comment: 'string', after: 'RegExp', before: 'RegExp' },
+  replace: { replace: 'RegExp', with: 'any' },
+  remove: { remove: 'string|RegExp' },
+} as const
+
+function refuseBadEdit(edit: unknown): void {
+  const [form, options] = Object.entries(editOptions).find(([name]) => Object.hasOwn(Object(edit), name)) ?? []
+  if (!form || !options) throw new TypeError('an edit is one of { line }, { block }, { replace, with } and { remove }')
+  refuseSlips(`a ${form} edit`, edit, options, form === 'replace' ? [form, 'with'] : [form])
+}
+
+function refuseBadRule(rule: unknown): void {
+  refuseSlips('a firewall rule', rule, { port: 'string|number', protocol: 'string', from: 'any', interface: 'string' })
 }

@@ -1,0 +1,150 @@
+import type { Failure } from '../report/events.ts'
+import { Late } from '../resource/late.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { present, type Resource } from '../resource/resource.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { compare, removal, sha256 } from './content.ts'
+import { fileOccupied, partChanges, partText, putFile, rootFile } from './file-part.ts'
+import { admits, type FirewallRule, type Inbound, type Rules, renderRules, table } from './firewall-rules.ts'
+import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
+import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { replaceFile } from './replace-file.ts'
+
+export interface FirewallOptions {
+  /** What may come in: `[{ port: 22 }, { port: 5432, from: '10.0.0.0/8' }]`. */
+  readonly allow: readonly FirewallRule[]
+  /** Exceptions to `allow`. */
+  readonly deny?: readonly FirewallRule[]
+}
+
+export type FirewallState = {
+  readonly file: PathState | null
+  /** The kernel's rules. */
+  readonly live: 'as stored' | 'different' | null
+  readonly atBoot: boolean
+  /** The SSH connection of this run. */
+  readonly connection: Inbound | null
+}
+
+type Firewall = Resource<FirewallState> & { readonly rules: Rules }
+
+const rulesPath = '/etc/andamio-firewall.nft'
+const unit = 'andamio-firewall.service'
+const unitPath = `/etc/systemd/system/${unit}`
+const unitLink = `/etc/systemd/system/sysinit.target.wants/${unit}`
+
+/** Follows nftables.service, which deletes all tables when it starts. */
+const unitText = `[Unit]
+Description=Firewall rules declared with andamio
+DefaultDependencies=no
+Wants=network-pre.target
+Before=network-pre.target
+After=nftables.service
+PartOf=nftables.service
+ReloadPropagatedFrom=nftables.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/usr/sbin/nft -f ${rulesPath}
+ExecReload=/usr/sbin/nft -f ${rulesPath}
+
+[Install]
+WantedBy=sysinit.target
+`
+
+/**
+ * Drops incoming traffic that no rule allows, now and at boot. Replies, loopback, ICMP and DHCP always pass. The rules of
+ * all roles in a play are joined, and refused if they would lock out this SSH connection. They are an nftables table of
+ * their own, so the host needs the package nftables; other tables stay, and forwarded traffic, such as to the published
+ * ports of containers, is not filtered. On a node, allow the other nodes and the pod network.
+ */
+export function firewall({ allow, deny = [] }: FirewallOptions): Resource<FirewallState> {
+  const rules = { allow, deny }
+  const file = rootFile(rulesPath, renderRules(rules) ?? new Late('addresses of the rules', () => renderRules(rules)))
+  const resource: Firewall = {
+    kind: 'firewall',
+    id: 'input',
+    rules,
+    probe: withPrerequisites(firewallProbe, ['program nft']),
+    join: later => {
+      const more = (later as Partial<Firewall>).rules
+      return more && firewall({ allow: [...allow, ...more.allow], deny: [...deny, ...more.deny] })
+    },
+    diff: is => {
+      const state = is.is === 'present' ? is.state : undefined
+      return [
+        ...partChanges('rules', file, state?.file ?? null),
+        ...compare({ live: 'as stored', atBoot: true }, state ?? {}),
+      ]
+    },
+    refuse: (is, will) => {
+      const connection = is.is === 'present' && is.state.connection
+      if (connection && renderRules(rules) && !admits(rules, connection)) return lockout(connection)
+      return fileOccupied(file)(is) ?? prerequisiteMissing('The firewall', is.lacks, will)
+    },
+    texts: is => [partText('rules', file, is.is === 'present' ? is.state.file : null)],
+    apply: async on => {
+      await replaceFile(on, file, { validate: 'nft --check -f "$file"' })
+      await putFile(on, rootFile(unitPath, unitText))
+      const script = sh`systemctl enable --quiet ${unit}; systemctl reload-or-restart ${unit}`
+      await on.run(script, { what: 'load the firewall rules' })
+    },
+  }
+  return resource
+}
+
+/** Removes the rules of `firewall`, now and at boot. */
+export function firewallAbsent(): Resource<FirewallState> {
+  return {
+    kind: 'firewall',
+    id: 'input',
+    probe: firewallProbe,
+    diff: is => (is.is === 'present' && (is.state.file || is.state.live || is.state.atBoot) ? removal() : []),
+    apply: async (on, is) => {
+      const script = sh`${raw(is.is === 'present' && is.state.live ? `nft delete table ${table}` : '')}
+if [ -e ${unitPath} ]; then systemctl stop ${unit}; fi
+rm -f ${[unitLink, unitPath, rulesPath]}; systemctl daemon-reload`
+      await on.run(script, { what: 'remove the firewall rules' })
+    },
+  }
+}
+
+const lockout = ({ from, port }: Inbound): Failure => ({
+  code: 'firewall-lockout',
+  message: 'The firewall would lock out this SSH connection',
+  cause: `its rules do not let ${from} reach port ${port}`,
+  next: `The host keeps its rules. Allow { port: ${port} } or { port: ${port}, from: '${from}' }, and do not deny it.`,
+})
+
+/** sudo drops SSH_CONNECTION, so it is looked up in the ancestors of this shell. */
+const connectionScript = sh`pid=$$
+while [ "$pid" -gt 1 ]; do
+  set -- $(sed -zn 's/^SSH_CONNECTION=//p' /proc/$pid/environ 2>/dev/null)
+  if [ $# = 4 ]; then echo "\${1%\%*} $4 $(ip -o route get "\${1%\%*}")"; break; fi
+  read -r stat </proc/$pid/stat || exit
+  set -- \${stat##*\) }; pid=$2
+done`
+
+/** nft prints rules in its own way. So the stored ones are loaded into an empty network namespace, and printed there. */
+const firewallProbe: HostProbe<FirewallState> = {
+  of: 'host',
+  keys: [],
+  script: () => sh`${raw(heading('files'))}
+${raw(pathScript([rulesPath, unitPath, unitLink]))}
+${raw(heading('live'))}; nft list table ${raw(table)} 2>/dev/null
+${raw(heading('stored'))}; unshare --net sh -c ${`nft -f ${rulesPath} && nft list table ${table}`} 2>/dev/null
+${raw(heading('connection'))}
+${raw(connectionScript)}`,
+  parse: output => {
+    const read = (path: string) => readPath(section(output, 'files'), path)
+    const live = section(output, 'live')
+    const [, from, port, device = ''] = /^(\S+) (\d+)(?:.* dev (\S+))?/.exec(section(output, 'connection')) ?? []
+    return present({
+      file: read(rulesPath),
+      live: live === '' ? null : live === section(output, 'stored') ? 'as stored' : 'different',
+      atBoot: read(unitPath)?.sha256 === sha256(unitText) && read(unitLink) !== null,
+      connection: from === undefined ? null : { from, port: Number(port), interface: device },
+    })
+  },
+}
