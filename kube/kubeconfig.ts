@@ -9,11 +9,27 @@ import { adminConf, type ReachedAdminConf, serverName } from './api/cluster.ts'
 /** First line of every kubeconfig of ours: a file with it may be overwritten. */
 const marker = (lab: string): string => `# Written by andamio for the lab "${lab}"; written anew without a question.`
 
+export const serverOf = ({ address, port }: ReachedAdminConf): string =>
+  `https://${isIPv6(address) ? `[${address}]` : address}:${port}`
+
+/** The server in a kubeconfig that was written for this lab; undefined if there is no such file. */
+export async function readServer(path: string, lab: string): Promise<string | undefined> {
+  const text = await readIfExists(path)
+  return text?.startsWith(marker(lab)) ? /^ +server: (\S+)$/m.exec(text)?.[1] : undefined
+}
+
+const readIfExists = (path: string): Promise<string | undefined> =>
+  readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined
+    throw error
+  })
+
 /**
  * The cluster's kubeconfig for the operator: one context, named after the lab, with the address at which this machine
  * reaches the control plane. The server's certificate is verified by name, so it need not contain that address.
  */
-function operatorKubeconfig(lab: string, { conf, address, port }: ReachedAdminConf): string {
+function operatorKubeconfig(lab: string, reached: ReachedAdminConf): string {
+  const { conf } = reached
   const base64 = (pem: string): string => Buffer.from(pem).toString('base64')
   const user = `${lab}-admin`
   const config = {
@@ -23,7 +39,7 @@ function operatorKubeconfig(lab: string, { conf, address, port }: ReachedAdminCo
       {
         name: lab,
         cluster: {
-          server: `https://${isIPv6(address) ? `[${address}]` : address}:${port}`,
+          server: serverOf(reached),
           'tls-server-name': serverName,
           'certificate-authority-data': base64(conf.ca),
         },
@@ -43,10 +59,7 @@ function operatorKubeconfig(lab: string, { conf, address, port }: ReachedAdminCo
  * `kubeconfig-not-ours` before it connects, and `no-cluster` with `build` as the next step.
  */
 export async function writeKubeconfig(reach: Reach, path: string, build: string): Promise<void> {
-  const existing = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined
-    throw error
-  })
+  const existing = await readIfExists(path)
   if (existing !== undefined && !existing.startsWith(marker(reach.lab))) throw notOurs(path, existing)
   const found = await adminConf(reach)
   if (found.is !== 'present') throw noCluster(reach.lab, build, found.is === 'unknown' ? found.why : undefined)

@@ -1,5 +1,6 @@
 import pLimit from 'p-limit'
-import { AndamioError } from '../errors.ts'
+import { AndamioError, usageError } from '../errors.ts'
+import { commandFor } from '../inventory/command-for.ts'
 import type { ProviderPlan } from '../provider/provider.ts'
 import type { Failure } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
@@ -63,6 +64,50 @@ async function takeOver(run: Run, hosts: readonly string[]): Promise<void> {
   run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
   stopIfFailed(run)
 }
+
+/** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
+export function stopHosts({ last }: { readonly last?: string } = {}): Step {
+  const title = 'Stop the hosts'
+  return {
+    title,
+    roles: [],
+    groups: [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      const { provider, lab } = run
+      if (!provider.stop) throw cannotStop(run)
+      run.unlessDone.push(() => provider.stillThere?.())
+      const own = only(provider.stop(), host => !run.limited || run.takesPart(host))
+      const late = new Set(last === undefined ? [] : lab.groups.get(last))
+      const turns = [only(own, host => !late.has(host)), only(own, host => late.has(host))]
+      await timed(run, title, [...own.keys()], async () => {
+        for (const turn of turns) {
+          await playOwn(run, title, turn)
+          stopIfFailed(run)
+        }
+      })
+      if (!run.options.check) reportStopped(run)
+    },
+  }
+}
+
+function reportStopped({ found, provider, lab, emit }: Run): void {
+  const cost = provider.stillThere?.()
+  if (cost) emit({ type: 'notice', level: 'info', ...cost })
+  const text = [...found.values()].every(({ is }) => is === 'absent')
+    ? `The lab ${lab.name} has no hosts at ${provider.name}. If you meant another lab, give its --inventory.`
+    : `All data is kept. To start again: ${commandFor(lab, 'up')}`
+  emit({ type: 'notice', level: 'info', text })
+}
+
+const cannotStop = ({ provider, lab }: Run): AndamioError =>
+  usageError({
+    code: 'hosts-stay',
+    message: `Hosts of the provider ${provider.name} are not stopped; nothing was changed`,
+    place: lab.file,
+    cause: 'up could not start them again',
+    next: `Shut them down yourself, the storage host last: ${commandFor(lab, 'ssh', 'HOST', '--', 'sudo', 'poweroff')}`,
+  })
 
 /** Removes the hosts, including those no longer in the inventory, then what they shared. */
 export function noHosts(): Step {

@@ -9,6 +9,8 @@ export type Found =
       readonly is: 'running'
       readonly endpoint: SshEndpoint /** Address the lab's hosts use among themselves. */
       readonly address: string
+      /** Address for clients outside the hosts' network, if it is another one. It may change at each start. */
+      readonly publicAddress?: string
       /**
        * Set if this machine reaches only these ports of the host, under other numbers at the endpoint's address:
        * `49154` for 6443. All others are reached through its SSH connection.
@@ -65,6 +67,8 @@ export interface Provider {
    * is none. Reads only.
    */
   another?(): Promise<Failure | undefined>
+  /** CPU architecture of a host that may not exist yet, as `uname -m` or Go names it. Reads only. */
+  architecture?(host: string): Promise<string | undefined>
   find(): Promise<ReadonlyMap<string, Found>>
   /** Address at which the hosts reach this machine; undefined if there is none yet, or if they cannot reach it. */
   operatorAddress(): string | undefined

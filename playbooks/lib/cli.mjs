@@ -11,6 +11,7 @@ const commands = {
   up: 'build the lab, or bring it back to what its inventory says',
   status: 'show the state of hosts, nodes and pods',
   verify: 'run the acceptance checks',
+  stop: 'shut the hosts down and keep their data; up starts them again',
   down: 'remove the lab',
   restart: 'replace all pods of a system',
   ssh: 'open a shell on a host',

@@ -28,6 +28,7 @@ const clusterPlays = ({
   askToRetire,
   askToSpend,
   retire,
+  updateKubeconfig,
   cluster,
   registry,
   thisMachine,
@@ -59,6 +60,7 @@ const clusterPlays = ({
       play('Join the workers', { on: 'workers', roles: [roles.worker, roles.localStorage] }),
     ),
   ),
+  updateKubeconfig(),
   // Export to leaving nodes until now: their pods have used the storage while they were drained.
   retire(play('Export to those that stay', { on: 'storage', roles: [roles.nfsServerNarrowed] })),
   credentials(),

@@ -1,4 +1,5 @@
 import { access, readFile } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
 import { waitForSsh } from '../../connection/first-answer.ts'
 import { AndamioError } from '../../errors.ts'
 import type { Emit } from '../../report/events.ts'
@@ -71,7 +72,47 @@ export function localHost(wish: HostWish): Resource<HostState, undefined> {
   }
 }
 
-/** Stops the host. Its disk is a separate resource. */
+/** systemd waits 90 s for processes that ignore SIGTERM, and as long again for mounts. */
+const shutdownLimitSeconds = 300
+
+type StopOptions = Pick<HostWish, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'>
+
+/** A host that is shut down. Like a hypervisor, this cuts the power of a host that does not react. */
+export function stoppedLocalHost(options: StopOptions): Resource<HostState, undefined> {
+  const { host, emit, signal } = options
+  const lab = labLayout(options.stateFolder)
+  return {
+    kind: 'local-host',
+    id: host,
+    probe: onOperator(() => look(lab, host)),
+    diff: is => (is.is === 'present' && is.state.running ? [{ attribute: 'running', before: true, after: false }] : []),
+    async apply() {
+      await shutDown(options, lab).catch((error: Error) => {
+        signal?.throwIfAborted()
+        emit({ type: 'notice', level: 'warning', text: `Cutting the power of ${host}: ${error.message}` })
+      })
+      await endHost(options.lab, host, lab.host(host), () => runHere(`unplugging ${host}`, unplug(options)))
+    },
+  }
+}
+
+async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Promise<void> {
+  const found = await findHost(host, lab)
+  if (found.is !== 'running') return
+  const { connectSsh } = await import('../../connection/ssh.ts')
+  const connection = await connectSsh(host, found.endpoint, { patienceSeconds: 30, ...(signal && { signal }) })
+  // The connection may end before the answer arrives.
+  await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
+  await connection.close()
+  emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
+  const deadline = performance.now() + shutdownLimitSeconds * 1000
+  while (await hostRuns(lab.host(host))) {
+    if (performance.now() > deadline) throw new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
+    await pause(250, undefined, { signal })
+  }
+}
+
+/** Cuts the host's power. Its disk is a separate resource. */
 export function noLocalHost(wish: Pick<HostWish, 'lab' | 'host' | 'stateFolder'>): Resource<HostState, undefined> {
   const lab = labLayout(wish.stateFolder)
   return {

@@ -9,7 +9,7 @@ import { addressIn, operatorNumber, readRecord } from '../lab/subnet.ts'
 import type { Found, Provider, ProviderContext } from '../provider.ts'
 import { releaseOf } from './apt-sources.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
-import { findHost, type HostWish, localHost, noLocalHost } from './host.ts'
+import { findHost, type HostWish, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
 import { labOfAnother } from './lab-of-another.ts'
 import {
   forwarding,
@@ -58,6 +58,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
     release: releaseOf(lab, host),
     urgent: urgent.some(group => host.groups.includes(group)),
   }))
+  const names = hosts.map(({ name }) => name)
   const imageOf = (host: string): HostImage => {
     const image = boots.images.get(host)
     if (image === undefined) throw new Error(`there is no image for ${host}`)
@@ -141,12 +142,16 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
         ]),
       ),
     }),
+    stop: () =>
+      new Map(
+        everyHost(layout, names).map(host => [
+          host,
+          [stoppedLocalHost({ lab: lab.name, host, stateFolder, emit, signal })],
+        ]),
+      ),
     destroy: () => ({
       hosts: new Map(
-        everyHost(
-          layout,
-          hosts.map(({ name }) => name),
-        ).map((name): [string, AnyResource[]] => [
+        everyHost(layout, names).map((name): [string, AnyResource[]] => [
           name,
           [
             noLocalHost({ lab: lab.name, host: name, stateFolder }),

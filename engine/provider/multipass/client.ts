@@ -18,7 +18,7 @@ export interface LaunchWish {
  * Timeouts in seconds: for a query; for a start; for a launch, which downloads an image of half a gigabyte, boots it
  * and runs cloud-init.
  */
-const limits = { answer: 60, start: 600, launch: 1800, purge: 300 }
+const limits = { answer: 60, start: 600, stop: 600, launch: 1800, purge: 300 }
 
 export interface Size {
   readonly cpus?: number | undefined
@@ -97,6 +97,10 @@ export class MultipassClient {
 
   async start(name: string): Promise<void> {
     await this.#act(['start', '--timeout', String(limits.start), name], limits.start + 60)
+  }
+
+  async stop(name: string): Promise<void> {
+    await this.#act(['stop', name], limits.stop)
   }
 
   /** Recovers a deleted instance; it is stopped afterwards. */

@@ -103,12 +103,29 @@ export function multipassInstance(wish: InstanceWish): Resource<InstanceState, u
   }
 }
 
+type ExistingInstance = Pick<InstanceWish, 'host' | 'stateFolder' | 'client'>
+
 /** Deletes the host's instance for good. Only an instance with a name that we generated is touched. */
-export function noMultipassInstance({
-  host,
-  stateFolder,
-  client,
-}: Pick<InstanceWish, 'host' | 'stateFolder' | 'client'>): Resource<InstanceState, undefined> {
+export const noMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
+  ...actOnExisting(instance, name => instance.client.purge(name)),
+  diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+})
+
+/** A suspended instance stays so: Multipass could only stop it by discarding its memory. */
+const inactive = ['stopped', 'suspended', 'suspending', 'deleted']
+
+export const stoppedMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
+  ...actOnExisting(instance, name => instance.client.stop(name)),
+  diff: is =>
+    is.is === 'absent' || inactive.includes(is.state.state)
+      ? []
+      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+})
+
+function actOnExisting(
+  { host, stateFolder, client }: ExistingInstance,
+  act: (name: string) => Promise<void>,
+): Omit<Resource<InstanceState, undefined>, 'diff'> {
   const layout = labLayout(stateFolder).host(host)
   return {
     kind: 'multipass-instance',
@@ -118,10 +135,9 @@ export function noMultipassInstance({
       const instance = name === undefined ? undefined : (await client.list()).get(name)
       return instance === undefined ? absent : present({ state: instance.state })
     }),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
     async apply() {
       const name = recordedName(layout)
-      if (name !== undefined) await client.purge(name)
+      if (name !== undefined) await act(name)
     },
   }
 }

@@ -231,3 +231,16 @@ it('continues after a reported start failure if the instance runs, and fails if 
   })
   expect(calls('start').length).toBe(1)
 })
+
+it('stops running instances only, and starts the same ones again', async () => {
+  const two = { cp: size, worker1: size }
+  const stop = () => convergeHere({ shared: [], hosts: provider(two).stop?.() ?? new Map() })
+  expect(await stop()).toEqual([])
+  await convergeHere(provider(two).create())
+  here.standIn.remembered.instances[ours('worker1')] = { state: 'Suspended', ipv4: [] }
+  expect(await stop()).toEqual(['multipass-instance cp'])
+  expect(await stop()).toEqual([])
+  expect(calls('stop')).toEqual([`stop ${ours('cp')}`])
+  expect(await convergeHere(provider(two).create())).toEqual(['multipass-instance cp', 'multipass-instance worker1'])
+  expect(calls('launch')).toHaveLength(2)
+})

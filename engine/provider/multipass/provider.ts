@@ -11,7 +11,7 @@ import type { Found, Provider, ProviderContext } from '../provider.ts'
 import { isOlder, type Patience, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
 import { MultipassClient } from './client.ts'
-import { multipassInstance, noMultipassInstance } from './instance.ts'
+import { multipassInstance, noMultipassInstance, stoppedMultipassInstance } from './instance.ts'
 import { findInstance, type Instances, looksLike, recordedName } from './instances.ts'
 import { multipass } from './tool.ts'
 
@@ -71,6 +71,8 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
         }),
       ),
     }),
+    stop: () =>
+      new Map(everyHost(layout, names).map(host => [host, [stoppedMultipassInstance({ host, stateFolder, client })]])),
     destroy: () => ({
       hosts: new Map(
         everyHost(layout, names).map((host): [string, AnyResource[]] => [

@@ -3,7 +3,7 @@ import { keyType } from '../../connection/known-hosts.ts'
 import { type CallTool, callTool, inFlight, oddAnswer, type Tool, toolFailed } from '../tool/call-tool.ts'
 
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
-const limits = { answer: 120, up: 3600, destroy: 600 }
+const limits = { answer: 120, up: 3600, halt: 600, destroy: 600 }
 
 /** Client for the program `vagrant` in one project's folder. Answers are cached until our next change. */
 export class VagrantClient {
@@ -100,6 +100,10 @@ export class VagrantClient {
       if (names.length === 1) throw error
       return false
     }
+  }
+
+  async halt(name: string): Promise<void> {
+    await this.#inTurn(() => this.#ask(['halt', name, '--machine-readable'], limits.halt))
   }
 
   async destroy(name: string): Promise<void> {

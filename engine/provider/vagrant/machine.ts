@@ -44,6 +44,16 @@ export function vagrantMachine(wish: VagrantMachineWish): Resource<MachineState,
   }
 }
 
+/** A machine that does not run. A saved one stays so, because `vagrant halt` would discard its memory. */
+export const haltedVagrantMachine = (wish: VagrantMachineWish): Resource<MachineState, undefined> => ({
+  ...vagrantMachine(wish),
+  diff: is =>
+    is.is === 'absent' || statusOf(is.state) === 'startable'
+      ? []
+      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+  apply: () => wish.client.halt(wish.machine),
+})
+
 /** Destroys the machine and its disk. Only for a project of our own. */
 export function noVagrantMachine(wish: VagrantMachineWish): Resource<MachineState, undefined> {
   return {

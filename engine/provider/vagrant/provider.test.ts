@@ -229,3 +229,14 @@ it('says how a machine gets the new size from its inventory', async () => {
     `cp keeps its size until it restarts (memory: 2048 MiB, not 4G; cpus: 1, not 2). To apply the change now, after this run: cd ${project} && vagrant reload cp`,
   ])
 })
+
+it('halts running machines, also one that has left the inventory, and keeps a saved one', async () => {
+  const stop = () => convergeHere({ shared: [], hosts: provider().stop?.() ?? new Map() })
+  simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })
+  await convergeHere(provider(two).create())
+  there.machines.cp = { state: 'saved' }
+  expect(await stop()).toEqual(['vagrant-machine worker1'])
+  expect(await stop()).toEqual([])
+  expect(calls('halt')).toEqual(['halt worker1 --machine-readable'])
+  expect(await convergeHere(provider(two).create())).toEqual(['vagrant-machine cp', 'vagrant-machine worker1'])
+})

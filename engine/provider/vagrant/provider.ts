@@ -17,7 +17,7 @@ import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
 import { VagrantClient, vagrant } from './client.ts'
 import { findMachines, machineBegun } from './find.ts'
 import { knownMachine } from './host-key.ts'
-import { noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
+import { haltedVagrantMachine, noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
 import {
   inProject,
   machineFile,
@@ -41,7 +41,7 @@ export interface VagrantParts {
 
 /**
  * Vagrant machines on this machine. They come from our Vagrantfile, generated from the inventory in the lab's state
- * folder, or from the operator's own, whose machines are started but never removed.
+ * folder, or from the operator's own, whose machines are started and stopped but never removed.
  */
 export function vagrantProvider(context: ProviderContext, { call, patience }: VagrantParts = {}): Provider {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
@@ -125,6 +125,10 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
         ]),
       ),
     }),
+    stop() {
+      const machines = own ? inProject(folder, hosts).map(name => ({ name, machine: name })) : hosts
+      return new Map(machines.map(({ name, machine }) => [name, [haltedVagrantMachine(ofHost(name, machine))]]))
+    },
     destroy: () => ({
       hosts: new Map(
         // Include hosts that have left the inventory: their files stay in the project until their machines are gone.

@@ -59,12 +59,15 @@ export class MultipassStandIn {
     if (text === 'list --format json') return says({ list: this.#list() })
     if (text.startsWith('info --format json ')) return this.#info(rest.slice(2))
     if (launchForm.test(text)) return this.#launch(text, stdin)
-    const [, name = ''] = /^(?:start --timeout \d+|recover|delete --purge) (\S+)$/.exec(text) ?? []
+    const [, name = ''] = /^(?:start --timeout \d+|stop|recover|delete --purge) (\S+)$/.exec(text) ?? []
     if (name === '') throw new UnexpectedCall('multipass', args, 'unknown arguments')
     const guest = this.remembered.instances[name]
     if (guest === undefined) return complains(missing(command, name))
     if (command === 'start') return this.#start(name, guest)
-    if (command === 'recover') {
+    if (command === 'stop') {
+      if (guest.state !== 'Running') throw new UnexpectedCall('multipass', args, 'it is not running')
+      Object.assign(guest, { state: 'Stopped', ipv4: [] })
+    } else if (command === 'recover') {
       if (guest.state !== 'Deleted') throw new UnexpectedCall('multipass', args, 'it is not deleted')
       guest.state = 'Stopped'
     } else {

@@ -58,6 +58,8 @@ export class VagrantStandIn {
     if (command === 'ssh-config' && names.length > 0) return this.#sshConfig(names)
     const [, wished = ''] = /^up ([^-].*) --machine-readable$/.exec(text) ?? []
     if (wished !== '') return this.#upAll(wished.split(' '))
+    const [, halted = ''] = /^halt (\S+) --machine-readable$/.exec(text) ?? []
+    if (halted !== '') return this.#halt(halted)
     const [, gone = ''] = /^destroy --force (\S+) --machine-readable$/.exec(text) ?? []
     if (gone !== '') return this.#destroy(gone)
     const [, guest = ''] = /^ssh (\S+) --no-tty -c /.exec(text) ?? []
@@ -114,6 +116,12 @@ export class VagrantStandIn {
         ...[`${name},action,up,start`, `${name},action,up,end`],
       ]),
     )
+  }
+
+  /** Not recorded: these are the lines that Vagrant prints around every action. */
+  #halt(name: string): CallResult {
+    this.machines[name] = { ...this.machines[name], state: 'poweroff' }
+    return says(lines([`${name},metadata,provider,virtualbox`, `${name},action,halt,start`, `${name},action,halt,end`]))
   }
 
   #destroy(name: string): CallResult {
