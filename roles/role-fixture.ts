@@ -42,6 +42,7 @@ export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixtur
       source: 'mirror',
       hostsOf: group => groups[group] ?? [],
       addressOf: name => new Late(`address of ${name}`, () => address(name)),
+      publicAddressOf: name => new Late(`public address of ${name}`, () => address(name)),
       varsOf: (_, role) => view.varsOf(role),
       fact: <T>(name: string) => new Late(name, () => told[name] as T | undefined),
     },

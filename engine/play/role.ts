@@ -29,6 +29,8 @@ export interface RoleView {
     hostsOf(group: string): readonly string[]
     /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>
+    /** Address for clients outside the hosts' network. In a cloud it is another one, and changes at each start. */
+    publicAddressOf(host: string): Late<string>
     /**
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
      * Throws for a name that no step provides.
@@ -143,6 +145,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
       source: lab.source,
       hostsOf: group => lab.groups.get(group) ?? [],
       addressOf: name => new Late<string>(`address of ${name}`, () => undefined),
+      publicAddressOf: name => view.lab.addressOf(name),
       fact: <T>(name: string) => new Late(name, () => facts[name] as T | undefined),
       varsOf: (name, role) => resolveVars(role, givenVars(lab, name, role.name), view),
     },

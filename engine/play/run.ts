@@ -230,6 +230,11 @@ export class Run implements RunCore {
           if (!this.#hasHost(name)) throw this.#noHost(name)
           return new Late(`address of ${name}`, () => this.#addressAmongHosts(name))
         },
+        publicAddressOf: name =>
+          view.lab.addressOf(name).map(address => {
+            const found = this.found.get(name)
+            return (found?.is === 'running' && found.publicAddress) || address
+          }),
         varsOf: (host, role) => resolveVars(role, this.varsOf(host, role.name), view),
         fact: <T>(name: string) => {
           const of = this.#hostOfFact(name)

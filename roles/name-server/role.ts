@@ -23,7 +23,7 @@ export const nameServer = defineRole({
         unitFile: template(new URL('./name-server.service', import.meta.url), {
           domain: domainOf(view),
           listen: lab.addressOf(host),
-          address: lab.addressOf(balancerOf(view) ?? worker),
+          address: lab.publicAddressOf(balancerOf(view) ?? worker),
         }),
         enabled: true,
         running: true,
