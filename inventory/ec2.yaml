@@ -11,7 +11,8 @@ ec2:
   # network: 10.60.0.0/24       the lab gets its own network; default: the default network of the region
   # subnet: subnet-0123abcd     an existing subnet of yours
 hosts:
-  cp: { groups: [control-plane], type: t3.medium }
+  # AWS's free plan does not allow t3.medium.
+  cp: { groups: [control-plane], type: t3.medium, otherTypes: [c7i-flex.large, m7i-flex.large] }
   worker[1:3]: { groups: [workers], type: t3.small }
   nfs: { groups: [storage, registry], type: t3.micro }
 groups:

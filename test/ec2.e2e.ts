@@ -8,7 +8,8 @@ import { posture } from './e2e/ec2/posture.ts'
 import { Rig } from './e2e/ec2/rig.ts'
 import { seededRuns } from './e2e/ec2/seeded-runs.ts'
 import { simpleLife } from './e2e/ec2/simple-life.ts'
-import { timeToLive } from './e2e/ec2/time-to-live.ts'
+import { atAcademy, expiringCredentials, onFreePlan } from './e2e/ec2/student-accounts.ts'
+import { stopAndStart, timeToLive } from './e2e/ec2/time-to-live.ts'
 import { proof, prove } from './e2e/proof.ts'
 
 const [seeds = '500', from = '1'] = process.argv.slice(2)
@@ -20,6 +21,10 @@ await proof(
     await prove('a lab is planned, created, left unchanged, and removed', () => simpleLife(rig))
     await prove('an interrupted run reports what it leaves', () => endedEarly(rig))
     await prove('hosts expire by themselves', () => timeToLive(rig))
+    await prove('a stopped lab starts again, also after its expiry', () => stopAndStart(rig))
+    await prove("an account on AWS's free plan", () => onFreePlan(rig))
+    await prove('an account of AWS Academy', () => atAcademy(rig))
+    await prove('credentials that expire during a run', () => expiringCredentials(rig))
     await prove('a lab with a network of its own', () => ownNetwork(rig, Math.ceil(Number(seeds) / 5), 20))
     await prove('hosts behind a jump host', () => bastion(rig))
     await prove('bad input', () => badInput(rig))

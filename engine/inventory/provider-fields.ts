@@ -160,6 +160,8 @@ export const providerFields = {
       hours: whole('hours after which the hosts end themselves', 1, 720).optional(),
       /** Higher prices are refused. */
       mostPerHour: usd.optional(),
+      /** The account is a Learner Lab of AWS Academy, whose limits are checked first. */
+      academy: yesOrNo.optional(),
     },
     host: {
       type: word,

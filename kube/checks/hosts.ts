@@ -10,8 +10,8 @@ const stopSeconds = 120
 /** Seconds until restarted nodes report and their pods run. */
 const settleSeconds = 600
 
-/** Whether a stopped host can be started again from here. */
-export const canStart = (run: Run): boolean => !run.provider.hostsStay
+/** Whether a host that powers off can be started again from here. With `hours`, EC2 terminates it. */
+export const canStart = (run: Run): boolean => !run.provider.hostsStay && run.lab.settings.hours === undefined
 
 /** For a check that powers a worker off: skips it unless another worker stays, and `up` can start the host again. */
 export function needsSpareWorker(run: Run, check: Check): Check {

@@ -41,6 +41,7 @@ export const calls = [
   'revokeSecurityGroupIngress',
   'runInstances',
   'startInstances',
+  'stopInstances',
   'terminateInstances',
 ] as const
 

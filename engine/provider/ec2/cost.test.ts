@@ -4,19 +4,9 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { Account } from './account.ts'
 import type { Ec2Api } from './api.ts'
-import {
-  billOf,
-  endWords,
-  estimate,
-  foreseenCost,
-  foreseenWords,
-  pricedTypes,
-  pricesOf,
-  refuseTooDear,
-  spending,
-  stillThere,
-} from './cost.ts'
+import { billOf, endWords, foreseenCost, foreseenWords, refuseTooDear, spending, stillThere } from './cost.ts'
 import type { HostWish } from './launch.ts'
+import { estimate, pricedTypes, pricesOf } from './prices.ts'
 import { realClock } from './retry.ts'
 import { hostTag, idTag, labTag, type SeenInstance, tagList } from './seen.ts'
 
@@ -36,6 +26,9 @@ test('types have the prices of AWS', () => {
     'c5.xlarge': 0.17,
     'c6i.2xlarge': 0.34,
     'c7i.xlarge': 0.1785,
+    't4g.small': 0.0168,
+    'm7i-flex.large': 0.09576,
+    'c7i-flex.large': 0.08479,
     'r5.large': 0.126,
     'r6i.xlarge': 0.252,
   }
@@ -49,15 +42,15 @@ test('every type that the project names has its price, and the table its date', 
     ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'engine/provider/ec2/needs.ts', 'README.md'].map(projectFile),
   )
   const named = new Set(
-    texts.flatMap(text => text.match(/\b[a-z]+\d[a-z]*\.(?:nano|micro|small|medium|\d*x?large)\b/g) ?? []),
+    texts.flatMap(text => text.match(/\b[a-z]+\d[a-z-]*\.(?:nano|micro|small|medium|\d*x?large)\b/g) ?? []),
   )
   expect(named.size).toBeGreaterThanOrEqual(3)
   expect([...named].filter(type => !pricedTypes.includes(type))).toEqual([])
   expect(pricesOf).toMatch(/^20\d\d-(0[1-9]|1[0-2])$/)
 })
 
-test('the inventory that comes with the project says what its hosts cost', async () => {
-  const text = await projectFile('inventory/ec2.yaml')
+test.each(['ec2', 'academy'])('the inventory %s says what its hosts cost', async inventory => {
+  const text = await projectFile(`inventory/${inventory}.yaml`)
   const { ec2, hosts } = parse(text) as { ec2: { region: string }; hosts: Record<string, { type: string }> }
   const all = Object.entries(hosts).flatMap(([name, { type }]) =>
     Array.from({ length: name.includes('[1:3]') ? 3 : 1 }, () => ({
@@ -84,12 +77,14 @@ test('a type without a price is reported and counts as 0; a stopped instance cos
   const cost = estimate('us-east-1', hosts)
   expect(cost.unpriced).toEqual(['x9.huge'])
   expect(cost.hourly).toBeCloseTo((73 * 0.08) / 730 + 0.0208 + 0.005, 6)
-  expect(foreseenWords({ wished: cost, most: cost, hours: 2, stopping: { hosts: [], hourly: 0 } })).toContain('x9.huge')
+  expect(
+    foreseenWords({ wished: cost, most: cost, upperBound: 1, hours: 2, stopping: { hosts: [], hourly: 0 } }),
+  ).toContain('x9.huge')
   expect(estimate('us-east-1', [{ type: 't3.small', disk: 73, publicAddress: false }], { disksAlone: true })).toEqual({
     hourly: (73 * 0.08) / 730,
     unpriced: [],
   })
-  expect(estimate('af-south-1', [hosts[1] as (typeof hosts)[1]]).hourly).toBeCloseTo(0.0208 * 1.25 + 0.005, 6)
+  expect(estimate('mx-central-1', [hosts[1] as (typeof hosts)[1]]).hourly).toBeCloseTo(0.0208 * 1.25 + 0.005, 6)
 })
 
 const priced = (type: string, ...otherTypes: string[]) => ({
@@ -271,4 +266,16 @@ test('a disk without a host is billed separately; disks of ending hosts are not'
     { ...lab, disk: 'vol-3', gibibytes: 73, usdPerHour: month(73) },
     { ...lab, disk: 'vol-4', gibibytes: 500, since: '2026-11-01T00:00:00.000Z', usdPerHour: month(500) },
   ])
+})
+
+test.each([
+  ['sa-east-1', 't3.medium', 0, 0.0672],
+  ['sa-east-1', 't3.medium', 730, 0.0672 + 0.152],
+  ['eu-central-1', 'r5.large', 0, 0.152],
+  ['ap-southeast-2', 'c5.large', 0, 0.111],
+  ['ap-east-1', 't3.medium', 0, 0.0584],
+])('a limit just below the real price is refused: %s, %s, %i GiB', (region, type, disk, price) => {
+  const cost = foreseenCost(region, [{ ...priced(type), disk }])
+  expect(() => refuseTooDear(cost, price * 0.999, 'lab.yaml')).toThrow('more than the inventory allows')
+  expect(() => refuseTooDear(cost, price * 1.05, 'lab.yaml')).not.toThrow()
 })

@@ -4,90 +4,11 @@ import type { Bill, BilledDisk, BilledHost, Words } from '../provider.ts'
 import { type Account, placeOf } from './account.ts'
 import { type Ec2Lab, mine } from './lab.ts'
 import { gibibytes, type HostWish, whatOf } from './launch.ts'
+import { dearestOf, type Estimate, estimate, hoursOfMonth, pricesOf } from './prices.ts'
 import { goesByItself, idTag, isAlive, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
 
 /** `1 instance`, `3 instances`. */
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
-
-/**
- * When these prices were last compared. AWS's own page, aws.amazon.com/ec2/pricing/on-demand, could not be opened then:
- * these are the prices that ten other tables agree on.
- */
-export const pricesOf = '2026-11'
-
-const sizes = ['large', 'xlarge', '2xlarge'] as const
-
-/** USD per hour in us-east-1, Linux, on demand, for size `large` of a family. Each next size costs twice as much. */
-const families: Readonly<Record<string, number>> = {
-  t3: 0.0832,
-  t3a: 0.0752,
-  m5: 0.096,
-  m6i: 0.096,
-  m7i: 0.1008,
-  c5: 0.085,
-  c6i: 0.085,
-  c7i: 0.08925,
-  r5: 0.126,
-  r6i: 0.126,
-}
-/** Families with smaller sizes, each at half the price of the next. */
-const small = ['medium', 'small', 'micro', 'nano'] as const
-
-/** USD per hour in us-east-1, by type. */
-const hourly = new Map(
-  Object.entries(families).flatMap(([family, large]) => [
-    ...sizes.map((size, index): [string, number] => [`${family}.${size}`, large * 2 ** index]),
-    ...small.flatMap((size, index): [string, number][] =>
-      family.startsWith('t') ? [[`${family}.${size}`, large / 2 ** (index + 1)]] : [],
-    ),
-  ]),
-)
-/** The most expensive type with a known price; the first type if no price is known. */
-const dearestOf = (types: readonly [string, ...string[]]): string =>
-  types.reduce((dearest, type) => ((hourly.get(type) ?? 0) > (hourly.get(dearest) ?? 0) ? type : dearest))
-export const pricedTypes: readonly string[] = [...hourly.keys()]
-
-/** Approximate price factor of a region. Other regions were not compared and count as 25% more expensive. */
-const regions: Readonly<Record<string, number>> = {
-  'us-east-1': 1,
-  'us-east-2': 1,
-  'us-west-2': 1,
-  'eu-north-1': 1.04,
-  'eu-west-1': 1.1,
-  'eu-west-3': 1.14,
-  'eu-central-1': 1.15,
-}
-const elsewhere = 1.25
-
-/** USD per hour for a public IPv4 address, in every region. */
-const address = 0.005
-/** USD per month for a GiB of gp3 in us-east-1. */
-const gibibyte = 0.08
-const hoursOfMonth = 730
-
-interface Priced {
-  readonly type: string
-  /** GiB. */
-  readonly disk: number
-  readonly publicAddress: boolean
-}
-
-interface Estimate {
-  /** USD, for all hosts with a known price; without traffic. */
-  readonly hourly: number
-  /** Types that are missing in the table. */
-  readonly unpriced: readonly string[]
-}
-
-export function estimate(region: string, hosts: readonly Priced[], { disksAlone = false } = {}): Estimate {
-  const factor = regions[region] ?? elsewhere
-  const each = hosts.map(({ type, disk, publicAddress }) => {
-    const machine = disksAlone ? 0 : (hourly.get(type) ?? 0) * factor
-    return machine + (disk * gibibyte * factor) / hoursOfMonth + (publicAddress ? address : 0)
-  })
-  const unpriced = [...new Set(hosts.flatMap(({ type }) => (hourly.has(type) || disksAlone ? [] : [type])))]
-  return { hourly: each.reduce((sum, one) => sum + one, 0), unpriced }
-}
 
 /** The part of a host's definition that determines its cost. */
 type PricedWish = Pick<HostWish, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>
@@ -97,6 +18,8 @@ export interface ForeseenCost {
   readonly wished: Estimate
   /** If each host gets the most expensive type that it may have. */
   readonly most: Estimate
+  /** The same with the highest prices of the region, in USD per hour. */
+  readonly upperBound: number
   /** Hours after which the hosts shut themselves down. */
   readonly hours: number | undefined
   /** Hosts that are only stopped then, and the cost of their disks from then on, in USD per hour. */
@@ -114,6 +37,7 @@ export function foreseenCost(region: string, hosts: readonly PricedWish[]): Fore
   return {
     wished,
     most: { hourly: estimate(region, dearest).hourly, unpriced },
+    upperBound: estimate(region, dearest, { upperBound: true }).hourly,
     hours: hosts[0]?.expiry?.hours,
     stopping: {
       hosts: stopped.map(({ name }) => name),
@@ -122,10 +46,10 @@ export function foreseenCost(region: string, hosts: readonly PricedWish[]): Fore
   }
 }
 
-/** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types have capacity (prices of ...)`. */
+/** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types are available (prices of ...)`. */
 export function foreseenWords({ wished, most, hours }: ForeseenCost): string {
   const other =
-    most.hourly > wished.hourly ? `, up to ${spent(most.hourly, hours)} if only other types have capacity` : ''
+    most.hourly > wished.hourly ? `, up to ${spent(most.hourly, hours)} if only other types are available` : ''
   const rest =
     most.unpriced.length === 0 ? '' : `, and what ${most.unpriced.join(' and ')} cost: they are not in the table`
   return `about ${spent(wished.hourly, hours)}${other}${rest} (prices of ${pricesOf}, without traffic)`
@@ -151,8 +75,12 @@ const spent = (hourly: number, hours: number | undefined): string => {
 
 /** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
 export function refuseTooDear(cost: ForeseenCost, most: number | undefined, file: string): void {
-  if (most === undefined || (cost.most.hourly <= most && cost.most.unpriced.length === 0)) return
-  throw tooDear(`they cost ${foreseenWords(cost)}; the inventory allows ${most.toFixed(2)} USD an hour`, file)
+  if (most === undefined || (cost.upperBound <= most && cost.most.unpriced.length === 0)) return
+  const bound = `the upper bound for this region is ${cost.upperBound.toFixed(3)}`
+  throw tooDear(
+    `they cost ${foreseenWords(cost)}; ${bound}, and the inventory allows ${most.toFixed(2)} USD an hour`,
+    file,
+  )
 }
 
 const tooDear = (cause: string, place: string): AndamioError =>
@@ -220,6 +148,7 @@ export function stillThere(
     { disksAlone: true },
   )
   const usdPerHour = hourly + disks.hourly
+  const price = run.length === 0 ? spent(usdPerHour, undefined) : `${usdPerHour.toFixed(2)} USD an hour`
   const sentences = [
     ...(run.length === 0
       ? []
@@ -232,7 +161,7 @@ export function stillThere(
     ...(awaited.length === 0
       ? []
       : [`${awaited.join(', ')} ${be(awaited, 'was', 'were')} asked for and may still come.`]),
-    ...(there.length === 0 ? [] : [`That costs about ${usdPerHour.toFixed(2)} USD an hour${besides(unpriced)}.`]),
+    ...(there.length === 0 ? [] : [`That costs about ${price}${besides(unpriced)}.`]),
     ...(run.some(({ expires }) => expires) ? ['Of these, only those that up has logged in to end by themselves.'] : []),
     `To remove it all: ${down}`,
   ]

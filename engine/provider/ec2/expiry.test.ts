@@ -22,7 +22,7 @@ test('a missing, unreadable or different expiry is set again', () => {
   const expires = expiryFrom(noon, 8)
   expect(isDue(undefined, undefined, wish, noon)).toBe(true)
   expect(isDue('soon', 'terminate', wish, noon)).toBe(true)
-  expect(isDue(expires, 'stop', wish, noon)).toBe(true)
+  expect(isDue(expires, 'terminate', { ...wish, atEnd: 'stop' }, noon)).toBe(true)
   expect(isDue(expires, 'terminate', { ...wish, hours: 2 }, noon)).toBe(true)
   expect(isDue(expires, 'terminate', undefined, noon)).toBe(true)
   expect(isDue(undefined, undefined, undefined, noon)).toBe(false)

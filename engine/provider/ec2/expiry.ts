@@ -29,7 +29,8 @@ export function isDue(
   const left = (Date.parse(expires ?? '') - now) / hour
   // An invalid date gives NaN, and every comparison with it is false.
   const fits = left >= wish.hours / 2 && left <= wish.hours + 1
-  return !fits || atEnd !== wish.atEnd
+  // The change from stop to terminate is left to `terminatedAtExpiry`.
+  return !fits || (atEnd !== wish.atEnd && atEnd !== 'stop')
 }
 
 const service = 'andamio-ends.service'

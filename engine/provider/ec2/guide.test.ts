@@ -23,7 +23,7 @@ test('its policy permits the same calls, each once, and removal of tagged things
   const [, text = ''] = /```json\n([\s\S]*?)```/.exec(guide) ?? []
   const { Statement: statements } = JSON.parse(text) as { readonly Statement: readonly Statement[] }
   expect(statements.flatMap(({ Action }) => Action).sort()).toEqual(actions.map(action => `ec2:${action}`))
-  const ending = actions.filter(action => /^(Delete|Terminate)/.test(action) && action !== 'DeleteTags')
+  const ending = actions.filter(action => /^(Delete|Stop|Terminate)/.test(action) && action !== 'DeleteTags')
   const marked = statements.filter(({ Condition }) => Condition !== undefined)
   expect(marked.flatMap(({ Action }) => Action).sort()).toEqual(ending.map(action => `ec2:${action}`))
   // The second list has exactly the permission that can be left out.

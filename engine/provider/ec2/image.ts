@@ -15,8 +15,14 @@ import { isService } from './service-error.ts'
 const canonicalIn = (region: string): string =>
   region.startsWith('cn-') ? '837727238323' : region.startsWith('us-gov-') ? '513442679011' : '099720109477'
 
-/** Canonical's image names for Ubuntu 24.04 on x86-64. */
-const newest = 'ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-amd64-server-*'
+/** Graviton types have a `g` after their generation: `t4g`, `c7gn`. The first of them was `a1`. */
+export const architectureOf = (type: string): 'amd64' | 'arm64' =>
+  /^(a1\.|[a-z]+\d+[a-z]*g[a-z]*[.-])/.test(type) ? 'arm64' : 'amd64'
+
+/** All types of an inventory have the same one. */
+export const labArchitecture = ({ types }: Ec2Lab) => architectureOf(types[0]?.[0] ?? '')
+
+const inEc2 = { amd64: 'x86_64', arm64: 'arm64' } as const
 
 /**
  * The image of the lab's hosts, found once and kept in a tag. Otherwise every new image would make all hosts outdated.
@@ -61,12 +67,15 @@ export async function imageToTake(lab: Ec2Lab): Promise<Image> {
 const newestImage = (lab: Ec2Lab): Promise<Image> => lab.once('newest image', () => findNewest(lab))
 export const imageOf = (lab: Ec2Lab, id: string): Promise<Image> => lab.once(id, () => describeImage(lab, id))
 
-async function findNewest({ account }: Ec2Lab): Promise<Image> {
+async function findNewest(lab: Ec2Lab): Promise<Image> {
+  const { account } = lab
+  const architecture = labArchitecture(lab)
+  const newest = `ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${architecture}-server-*`
   const wish = {
     Owners: [canonicalIn(account.region)],
     Filters: [
       { Name: 'name', Values: [newest] },
-      { Name: 'architecture', Values: ['x86_64'] },
+      { Name: 'architecture', Values: [inEc2[architecture]] },
       { Name: 'state', Values: ['available'] },
     ],
   }
@@ -91,8 +100,9 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
   const [found] = Images
   if (!found)
     throw noImage(region, `there is no image ${image}, or it is no longer there`, await anotherImage(lab, image))
-  if ((found.Architecture ?? 'x86_64') === 'x86_64') return found
-  const cause = `${image} is for ${found.Architecture}, and the lab's hosts are x86-64`
+  const architecture = inEc2[labArchitecture(lab)]
+  if ((found.Architecture ?? architecture) === architecture) return found
+  const cause = `${image} is for ${found.Architecture}, and the lab's hosts are ${architecture}`
   throw noImage(region, cause, await anotherImage(lab, image))
 }
 

@@ -4,6 +4,7 @@ import { type Ec2Lab, foreign, mine, ours } from './lab.ts'
 import { type HostWish, launch, whatOf } from './launch.ts'
 import { diskTag, isAlive, type SeenInstance } from './seen.ts'
 import { isService } from './service-error.ts'
+import { dropIneligibleTypes } from './student-accounts.ts'
 
 /** Instances of a host that have not ended. Normally there is one. */
 export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string): readonly SeenInstance[] =>
@@ -45,7 +46,7 @@ export function instance(lab: Ec2Lab, wish: HostWish): Resource<string, undefine
       const place = lab.network.subnet
       const after = wish.expiry && { late: `in ${wish.expiry.hours} hours` }
       return [
-        { attribute: 'instance', before: null, after: wish.type },
+        { attribute: 'instance', before: null, after: dropIneligibleTypes(lab, wish).type },
         { attribute: 'disk', before: null, after: `${wish.disk} GiB` },
         ...(wish.zones.length === 0 ? [] : [{ attribute: 'zone', before: null, after: wish.zones.join(' or ') }]),
         ...(place === undefined ? [] : [{ attribute: 'subnet', before: null, after: place }]),

@@ -30,6 +30,8 @@ export interface Ec2Lab {
   zone(): Promise<string | undefined>
   /** Allowed types of each host, the preferred one first. */
   readonly types: readonly (readonly string[])[]
+  /** Types that the account's free plan has refused in a dry run. */
+  readonly ineligibleTypes: Set<string>
   /** Hosts created in this run. They are still unchanged. */
   readonly fresh: Set<string>
   /** Hosts whose expiry was changed in this run: their own timers are outdated. */

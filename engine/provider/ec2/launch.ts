@@ -18,7 +18,7 @@ import {
   seenInstance,
   tagged,
 } from './seen.ts'
-import { isService, ServiceError } from './service-error.ts'
+import { isIneligible, isService, ServiceError } from './service-error.ts'
 
 interface FirstBoot {
   readonly host: string
@@ -120,6 +120,7 @@ const placeWords = ({ type, zone }: Placement): string => `${type}${zone ? ` in 
 export function notHere(error: unknown, place: Placement): string | undefined {
   if (isService(error, /Insufficient\w*Capacity/)) return `AWS has no capacity for ${placeWords(place)}`
   if (isService(error, 'InsufficientFreeAddressesInSubnet')) return `${place.zone ?? 'the subnet'} has no free address`
+  if (isIneligible(error)) return `the free plan of this account does not allow ${place.type}`
   // The zone lacks the type, or the type does not support the image, the disk or a setting. Only AWS knows.
   if (isService(error, 'Unsupported')) return `AWS refuses ${placeWords(place)}: ${error.said.replace(/\.$/, '')}`
   return undefined
@@ -263,7 +264,7 @@ const ended = (lab: Ec2Lab, { name }: HostWish, instance: SeenInstance | undefin
 export interface HostWish {
   readonly name: string
   readonly type: string
-  /** Types to try, in this order, if AWS has no capacity for the first. */
+  /** Types to try, in this order, if AWS has no capacity for the first, or the free plan does not allow it. */
   readonly otherTypes: readonly string[]
   /** Zones to try, in this order; empty: AWS chooses. */
   readonly zones: readonly string[]

@@ -60,11 +60,11 @@ export function findHosts(
 function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {
   if (!found) return { is: 'absent' }
   if (second) return { is: 'unknown', why: `two instances are ${host}: ${found.id} and ${second.id}` }
-  const { state, address } = found
+  const { state, address, publicAddress } = found
   const endpoint = endpointTo(lab, host, found)
   if (state !== 'running' || address === undefined || endpoint === undefined)
     return { is: 'stopped', ...(address === undefined ? {} : { address }) }
-  return { is: 'running', address, endpoint }
+  return { is: 'running', address, endpoint, ...(publicAddress && { publicAddress }) }
 }
 
 /** SSH endpoint of a host's instance; undefined while it has no address. */

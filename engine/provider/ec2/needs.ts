@@ -2,6 +2,7 @@ import * as z from 'zod'
 import type { InventoryHost, LabHosts } from '../../inventory/lab.ts'
 import type { RefuseHost } from '../../inventory/parse.ts'
 import type { SettingsOf, SizeOf } from '../../inventory/provider-fields.ts'
+import { architectureOf } from './image.ts'
 import { gibibytes } from './launch.ts'
 
 /** Shortest prefix that is accepted without `openToTheWorld`. */
@@ -64,9 +65,6 @@ const forms = {
 
 const typeForm = /^[a-z][a-z0-9-]*\.(nano|micro|small|medium|large|\d*xlarge|metal(-\d+xl)?)$/
 
-/** Whether this type has ARM processors: `t4g`, `c7gn`, `a1`. */
-const isArm = (type: string): boolean => /^(a1\.|[a-z]+\d+[a-z]*g[a-z]*[.-])/.test(type)
-
 /** Part of a zone's name after the region: `a`, for a Local Zone `-lax-1a`, for a Wavelength Zone `-wl1-bos-wlz-1`. */
 const zoneForm = /^([a-z]|(-[a-z0-9]+){2,})$/
 
@@ -107,7 +105,8 @@ export function ec2Needs(lab: LabHosts, refuse: RefuseHost): void {
     const problem = problemOfNetwork(network as string, settings.openToTheWorld === true)
     if (problem) setting(field, problem.message, problem.hint)
   }
-  for (const host of lab.hosts) hostNeeds(host, refuse)
+  const firstType = String(lab.hosts[0]?.size.type)
+  for (const host of lab.hosts) hostNeeds(host, firstType, refuse)
 }
 
 /** AWS's limits for a network and a subnet. */
@@ -142,7 +141,7 @@ function ownNetworkNeeds(
 const roomIn = (prefix: number): number => 2 ** (32 - prefix) - keptAddresses
 const prefixWith = (hosts: number): number => 32 - Math.ceil(Math.log2(hosts + keptAddresses))
 
-function hostNeeds({ name, size }: InventoryHost, refuse: RefuseHost): void {
+function hostNeeds({ name, size }: InventoryHost, firstType: string, refuse: RefuseHost): void {
   const { type, otherTypes, disk: wished } = size as SizeOf<'ec2'>
   const others = Array.isArray(otherTypes) ? otherTypes : []
   const named = [['type', type], ...others.map(other => ['otherTypes', other])] as const
@@ -155,8 +154,13 @@ function hostNeeds({ name, size }: InventoryHost, refuse: RefuseHost): void {
         'AWS lists them: aws ec2 describe-instance-types',
         field,
       )
-    else if (isArm(one))
-      refuse(name, `${one} has ARM processors, and the lab's hosts are x86-64`, 'such as t3 or m6i', field)
+    else if (architectureOf(one) !== architectureOf(firstType))
+      refuse(
+        name,
+        `${one} is ${architectureOf(one)}, and ${firstType} of the first host is ${architectureOf(firstType)}`,
+        'all hosts need one CPU architecture: t3 and m6i are amd64, t4g is arm64',
+        field,
+      )
   }
   const gigabytes = gibibytes(typeof wished === 'string' ? wished : undefined)
   if (gigabytes < disk.least || gigabytes > disk.most)

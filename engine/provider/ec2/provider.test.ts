@@ -204,3 +204,15 @@ test('unknown entries of a missing host are explained once, and only if there ar
   ])
   expect(estimate?.()).toMatch(/^The lab of test\.yaml costs about 0\.0\d USD an hour, .* until it is removed\.$/)
 })
+
+test('what cannot work on EC2 is refused for a new lab, and only a warning for one that runs', async () => {
+  const unsupported = { code: 'ec2-no-metallb', message: 'No MetalLB', next: 'Remove it.' }
+  const warnings: string[] = []
+  const emit: Emit = event => void (event.type === 'notice' && warnings.push(event.text))
+  const context = { ...labHere('ec2', { cp: { type: 't3.medium' } }, { region: 'eu-west-1' }, state), emit }
+  const foresee = (there: There) =>
+    ec2Provider(context, { table: [], open: () => account(there), unsupported }).foresee?.()
+  expect(await foresee({})).toEqual([])
+  expect(warnings).toEqual(['No MetalLB. Remove it.'])
+  expect(await foresee({ type: null })).toContainEqual(unsupported)
+})

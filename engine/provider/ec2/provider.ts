@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { AndamioError } from '../../errors.ts'
 import { commandFor } from '../../inventory/command-for.ts'
 import type { SettingsOf, SizeOf } from '../../inventory/provider-fields.ts'
+import type { Failure } from '../../report/events.ts'
 import { Late } from '../../resource/late.ts'
 import type { AnyResource } from '../../resource/resource.ts'
 import { ImageRecord, knownImage } from '../lab/image-record.ts'
@@ -22,7 +23,7 @@ import {
 } from './cost.ts'
 import { hostEnd, isDue, noHostEnd } from './expiry.ts'
 import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
-import { imageToTake, pinned, pinnedImage, pristineInstance } from './image.ts'
+import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
 import { type Ec2Lab, groupsOf, labId, labOfAnother, mine, type Networks, type OpenPort } from './lab.ts'
@@ -35,7 +36,9 @@ import { whatRemains } from './removal.ts'
 import { type Clock, realClock } from './retry.ts'
 import { running } from './running.ts'
 import { groupRules, noGroupRules, noSecurityGroup, securityGroup } from './security-group.ts'
-import { isAlive } from './seen.ts'
+import { isAlive, isStopped } from './seen.ts'
+import { stoppedInstance, terminatedAtExpiry } from './stop.ts'
+import { checkAcademyLimits, dropIneligibleTypes, warnOfAcademyLimit } from './student-accounts.ts'
 import { vpcOf, zoneOf } from './vpc.ts'
 
 /** Hosts on EC2, one instance each. Only tags decide what in an account belongs to the lab. */
@@ -59,6 +62,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
   })
   const names = wishes.map(({ name }) => name)
   const takesPart = ({ name }: HostWish): boolean => context.lab.selected.includes(name)
+  const warn = (text: string) => context.emit({ type: 'notice', level: 'warning', text })
   const record = new ImageRecord(join(context.cacheFolder, 'ec2', 'images'))
   /** The image for new hosts, if it is known. */
   let newest: string | undefined
@@ -71,12 +75,25 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     return wishes.filter(wish => takesPart(wish) && !there.has(wish.name))
   }
 
+  /** Limits that EC2's dry runs do not show. */
+  const checkLimits = async (): Promise<void> => {
+    const there = mine(lab, await account.instances.now()).filter(isAlive)
+    const starts = ({ name }: HostWish) => there.every(one => one.host !== name || isStopped(one))
+    if (settings.academy) await checkAcademyLimits(lab, wishes.filter(takesPart).filter(starts))
+    if (settings.academy === undefined && there.length < wishes.length)
+      for (const text of warnOfAcademyLimit(settings.region, wishes.length)) warn(text)
+    if (parts.unsupported === undefined) return
+    if (there.length === 0) throw new AndamioError(parts.unsupported)
+    warn(`${parts.unsupported.message}. ${parts.unsupported.next}`)
+  }
+
   const against = (missing: readonly HostWish[]): Promise<readonly AndamioError[]> =>
-    lab.once('refusals', () => refusals(lab, missing))
+    lab.once('refusals', () => refusals(lab, missing, checkLimits))
 
   /** Cost of the whole lab. Throws `ec2-too-dear`. */
   const checkedCost = (): ForeseenCost => {
-    const cost = foreseenCost(settings.region, wishes)
+    const eligible = wishes.map(host => dropIneligibleTypes(lab, host))
+    const cost = foreseenCost(settings.region, eligible)
     refuseTooDear(cost, settings.mostPerHour, context.lab.file)
     return cost
   }
@@ -97,7 +114,9 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   const endOn = (host: string): readonly AnyResource[] => {
     if (!settings.hours) return noHostEnd()
-    return knowsItsEnd(host) ? [] : hostEnd(endOf(host))
+    if (knowsItsEnd(host)) return []
+    const terminates = wishes.some(({ name, expiry }) => name === host && expiry?.atEnd === 'terminate')
+    return [...hostEnd(endOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
   }
 
   let explained = false
@@ -131,7 +150,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
     },
     async foresee() {
-      for (const text of letInByNobody(settings)) context.emit({ type: 'notice', level: 'warning', text })
+      for (const text of letInByNobody(settings)) warn(text)
       const missing = await missingHosts()
       const failures = (await against(missing)).map(({ failure }) => failure)
       if (missing.length === 0) return failures
@@ -140,12 +159,12 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       if (record.some) newest = (await imageToTake(lab).catch(unlessStopped(context.signal)))?.ImageId
       const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
       const text = `${where} lab costs ${priceWords(cost)}`
-      const data = { usdPerHour: cost.wished.hourly, usdPerHourAtMost: cost.most.hourly }
+      const data = { usdPerHour: cost.wished.hourly, usdPerHourAtMost: cost.upperBound }
       context.emit({ type: 'notice', level: 'info', text, data })
       return failures
     },
     async spends() {
-      checkedCost()
+      if ((await missingHosts()).length > 0) checkedCost()
       return spending(lab, wishes.filter(takesPart))
     },
     place: () => placeOf(lab),
@@ -153,6 +172,10 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       return inventoryDifferences(lab, wishes.filter(takesPart), commandFor(context.lab, 'up'))
     },
     another: () => labOfAnother(lab),
+    async architecture(host) {
+      const existing = lastSeen(host)
+      return existing ? architectureOf(existing.type) : labArchitecture(lab)
+    },
     async find() {
       const [seen] = await Promise.all([account.instances.now(), account.groups.now()])
       return findHosts(lab, names, seen)
@@ -172,6 +195,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
         wishes.map((wish): [string, AnyResource[]] => [wish.name, [instance(lab, wish), running(lab, wish)]]),
       ),
     }),
+    stop: () => new Map(everyHost().map(host => [host, [stoppedInstance(lab, host)]])),
     destroy: () => ({
       hosts: new Map(
         everyHost().map((host): [string, AnyResource[]] => [
@@ -266,6 +290,8 @@ export interface Ec2Parts {
   readonly table: readonly OpenPort[]
   /** Groups whose hosts hold data: when the lab's time is over they are only stopped. */
   readonly keepsData?: readonly string[]
+  /** Something in the inventory that cannot work on EC2: refused for a new lab, a warning for an existing one. */
+  readonly unsupported?: Failure | undefined
   open?(region: string): Ec2Api
   readonly clock?: Clock
   answers?: Ec2Lab['answers']
@@ -295,6 +321,7 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
     emit,
     signal,
     table,
+    ineligibleTypes: new Set(),
     fresh: new Set(),
     endMoved: new Set(),
     groups: lab.groups,

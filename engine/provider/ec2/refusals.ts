@@ -6,7 +6,7 @@ import { type HostWish, instanceRequest, notHere, placed, placements } from './l
 import { vpcRequest } from './network.ts'
 import { groupRequest } from './security-group.ts'
 import { everyHost, type Marked } from './seen.ts'
-import { isService, type ServiceError } from './service-error.ts'
+import { isIneligible, isService, type ServiceError } from './service-error.ts'
 import { refuseElsewhere, refuseFullSubnet, refuseTypesElsewhere } from './vpc.ts'
 
 /** After one of these errors all other calls would fail too. */
@@ -17,7 +17,11 @@ const noAnswer = /^ec2-(busy|not-reached|no-credentials|credentials-\w+)$/
  * are tested with the real requests as dry runs (`DryRun`) before anything is created: otherwise missing permissions
  * would leave half a lab.
  */
-export async function refusals(lab: Ec2Lab, wishes: readonly HostWish[]): Promise<readonly AndamioError[]> {
+export async function refusals(
+  lab: Ec2Lab,
+  wishes: readonly HostWish[],
+  checkLimits: () => Promise<void>,
+): Promise<readonly AndamioError[]> {
   const { account, network } = lab
   const found: AndamioError[] = []
   const hear = async (ask: () => Promise<unknown>): Promise<void> => {
@@ -34,6 +38,7 @@ export async function refusals(lab: Ec2Lab, wishes: readonly HostWish[]): Promis
     if (taken) throw new AndamioError(taken)
   })
   if (found.length > 0) return found
+  await hear(checkLimits)
   await hear(() => refuseElsewhere(lab))
   if (wishes.length === 0 || found.some(({ failure }) => failure.code === 'ec2-network-differs')) return found
   let vpcs: readonly Marked[] | undefined
@@ -56,8 +61,8 @@ export async function refusals(lab: Ec2Lab, wishes: readonly HostWish[]): Promis
   const [image] = images
   if (image === undefined) return found
   await hear(async () => refuseSmallDisks(account.region, wishes, image))
-  // One host per type: AWS does not check the other differences between hosts.
-  const byType = new Map(wishes.toReversed().map(wish => [wish.type, wish]))
+  // One host per list of types: AWS does not check the other differences between hosts.
+  const byType = new Map(wishes.toReversed().map(wish => [[wish.type, ...wish.otherTypes].join(), wish]))
   for (const wish of [...byType.values()].toReversed()) await hear(() => mayRun(lab, wish, image, butFor))
   return found
 }
@@ -105,6 +110,7 @@ async function mayRun(lab: Ec2Lab, wish: HostWish, image: Image, butFor: readonl
       return
     } catch (error) {
       if (isService(error, 'UnauthorizedOperation') && defaults.includes(refusedThing(error))) return
+      if (isIneligible(error)) lab.ineligibleTypes.add(place.type)
       if (notHere(error, place) === undefined || index + 1 === places.length) throw error
     }
   }

@@ -10,6 +10,7 @@ import { type HostWish, whatOf } from './launch.ts'
 import { firstAnswer } from './login.ts'
 import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
 import { isService, type ServiceError } from './service-error.ts'
+import { setShutdownBehavior } from './stop.ts'
 
 /** State of an instance that should run. A type, not an interface, because it must be JSON. */
 type RunningState = {
@@ -81,6 +82,8 @@ async function mustRun(lab: Ec2Lab, wish: HostWish, id: string): Promise<void> {
     if (settled && isGone(settled)) lab.journal.settled(whatOf(wish.name))
     if (!settled || isGone(settled)) throw neverRan(lab, wish, id, settled)
     if (settled.state === 'running') return lab.journal.settled(whatOf(wish.name))
+    // Its old timer must not terminate it before this run has renewed the timer.
+    if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
     await account
       .call('startInstances', api => api.startInstances({ InstanceIds: [id] }))
       .catch(error => {
@@ -165,15 +168,10 @@ async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostWish, id: 
   const seen = (await account.instances.now()).find(one => one.id === id)
   if (!seen || !isDue(seen.expires, seen.atEnd, expiry, account.clock.now())) return
   lab.endMoved.add(host)
-  // Change the behaviour before the tags, so that the tags are never wrong.
-  const Value = expiry?.atEnd ?? 'stop'
-  if (seen.atEnd !== expiry?.atEnd)
-    await account.call('modifyInstanceAttribute', api =>
-      api.modifyInstanceAttribute({ InstanceId: id, InstanceInitiatedShutdownBehavior: { Value } }),
-    )
+  if (seen.atEnd !== expiry?.atEnd && seen.atEnd !== 'stop') await setShutdownBehavior(lab, id, 'stop')
   const expires = expiry && expiryFrom(account.clock.now(), expiry.hours)
-  if (expiry && expires !== undefined) {
-    const Tags = tagList({ [expiresTag]: expires, [atEndTag]: expiry.atEnd })
+  if (expires !== undefined) {
+    const Tags = tagList({ [expiresTag]: expires })
     await account.call('createTags', api => api.createTags({ Resources: [id], Tags }))
   } else {
     const Tags = [{ Key: expiresTag }, { Key: atEndTag }]

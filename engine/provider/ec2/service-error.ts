@@ -9,11 +9,14 @@ export class ServiceError extends AndamioError {
   readonly said: string
   /** EC2 itself refused: the call was not carried out. */
   readonly answered: boolean
+  /** Every further call would fail too, so a probe ends with this error and does not answer `unknown`. */
+  readonly fatal: boolean
 
   constructor(service: string, said: string, failure: Failure, cause: unknown) {
     super(failure, undefined, { cause })
     this.service = service
     this.said = said
+    this.fatal = /credentials/.test(failure.code)
     this.answered = (cause as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode !== undefined
   }
 }
@@ -21,6 +24,17 @@ export class ServiceError extends AndamioError {
 export const isService = (error: unknown, ...codes: readonly (string | RegExp)[]): error is ServiceError =>
   error instanceof ServiceError &&
   codes.some(code => (typeof code === 'string' ? code === error.service : code.test(error.service)))
+
+/** The account is on AWS's free plan, which does not allow the instance type. */
+export const isIneligible = (error: unknown): boolean =>
+  error instanceof ServiceError && error.failure.code === 'ec2-free-plan'
+
+export const academyRegions = ['us-east-1', 'us-west-2']
+
+const renewAcademySession =
+  'In the Learner Lab, press "Start Lab", and copy "AWS Details > AWS CLI" into ~/.aws/credentials.'
+
+const denied = /^(UnauthorizedOperation|AccessDenied(Exception)?|Client\.UnauthorizedOperation)$/
 
 interface Kind {
   readonly codes: RegExp
@@ -67,7 +81,7 @@ const kinds: readonly Kind[] = [
       message: 'The credentials for AWS have expired',
       place: place(said),
       cause: said.message,
-      next: `Get new ones (\`aws sso login\`, or a new session token), check the clock of this machine, and run again.${whichKeys()}`,
+      next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${whichKeys()}`,
     }),
   },
   {
@@ -92,7 +106,44 @@ const kinds: readonly Kind[] = [
     }),
   },
   {
-    codes: /^(UnauthorizedOperation|AccessDenied(Exception)?|Client\.UnauthorizedOperation)$/,
+    // Academy revokes a session's credentials with this policy.
+    codes: denied,
+    says: /policy\/voc-cancel-cred/,
+    make: said => ({
+      code: 'ec2-credentials-expired',
+      message: 'The AWS Academy session has ended',
+      place: place(said),
+      cause: said.message,
+      next: `${renewAcademySession} Then run the same command again: it continues.${whichKeys()}`,
+    }),
+  },
+  {
+    // The role of Academy's students, who cannot change its policy. Not every denial names the policy.
+    codes: denied,
+    says: /assumed-role\/voclabs\//,
+    make: said => ({
+      code: 'ec2-not-permitted',
+      message: `AWS Academy does not permit ec2:${said.action} in ${said.region}`,
+      place: place(said),
+      cause: said.message,
+      next: academyRegions.includes(said.region)
+        ? `The session may have ended. ${renewAcademySession} If it is running, compare your inventory with inventory/academy.yaml.`
+        : `Academy allows only ${academyRegions.join(' and ')}: give --inventory academy, or change \`region\` under \`ec2\`.`,
+    }),
+  },
+  {
+    codes: /^InvalidParameterCombination$/,
+    says: /not eligible for Free Tier/i,
+    make: said => ({
+      code: 'ec2-free-plan',
+      message: 'The free plan of this AWS account does not allow an instance type of the lab',
+      place: place(said),
+      cause: said.message,
+      next: 'Give every host one of these as `type` or in `otherTypes`: t3.micro (1 GiB), t3.small (2 GiB), c7i-flex.large (4 GiB), m7i-flex.large (8 GiB). Or upgrade the account to the paid plan.',
+    }),
+  },
+  {
+    codes: denied,
     make: said => ({
       code: 'ec2-not-permitted',
       message: `These credentials do not permit ec2:${said.action}`,

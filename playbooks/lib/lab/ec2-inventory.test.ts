@@ -146,7 +146,7 @@ test('accepts regions of all AWS partitions, zones of all kinds, and all x86-64 
   expect(refusals({ region: 'us-east-1', zones: '[us-east-1-wl1-bos-wlz-1]' })).toEqual([])
   const { _InstanceType: types } = await import('@aws-sdk/client-ec2')
   const refused = refusals({ otherTypes: `[${Object.values(types).join(', ')}]` })
-  expect(refused.filter(message => !message.includes('has ARM processors'))).toEqual([])
+  expect(refused.filter(message => !message.includes('is arm64, and'))).toEqual([])
 })
 
 test('2,000 malformed networks, ports, types and counts are each refused with a place and a reason', () => {

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import type { ProviderName } from '../../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../../engine/provider/provider.ts'
+import type { Failure } from '../../../engine/report/events.ts'
 import type { AnySystem } from '../../../roles/systems/system.ts'
 
 /** Providers of this version. Other names are refused at their line in the inventory. */
@@ -62,5 +63,15 @@ async function ec2Provider(context: ProviderContext, systems?: readonly AnySyste
     import('../../../engine/provider/ec2/provider.ts'),
     import('./lab-ports.ts'),
   ])
-  return make(context, { table: labPorts(context.lab, systems), keepsData: ['storage'] })
+  const { lab } = context
+  const unsupported = lab.vars['load-balancers']?.installed === true ? noMetalLb(lab.file) : undefined
+  return make(context, { table: labPorts(lab, systems), keepsData: ['storage'], unsupported })
 }
+
+const noMetalLb = (inventory: string): Failure => ({
+  code: 'ec2-no-metallb',
+  message: 'MetalLB (load-balancers) cannot work on EC2',
+  place: inventory,
+  cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
+  next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
+})

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../engine/provider/ec2/retry.ts'
-import type { Refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import { type Refusal, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import type { Machines } from './machines.ts'
 
 /** Faults of AWS that moto does not have; queried for each call. */
@@ -22,6 +22,15 @@ export interface Faults {
   /** Refuses a call with another error of EC2. */
   refuses?(action: string, request: URLSearchParams): Refusal | undefined
 }
+
+/** "Track your Free Tier usage for Amazon EC2" in the user guide, for accounts created since 15 July 2025. */
+const freeTypes = ['t3.micro', 't3.small', 't4g.micro', 't4g.small', 'c7i-flex.large', 'm7i-flex.large']
+
+/** Refusals of an account on AWS's free plan. */
+export const freePlan = (action: string, request: URLSearchParams): Refusal | undefined =>
+  action === 'RunInstances' && !freeTypes.includes(request.get('InstanceType') ?? '')
+    ? refusal('InvalidParameterCombination')
+    : undefined
 
 /** A clock on which five minutes pass at once: a sleep advances it. */
 export class VirtualClock implements Clock {

@@ -4,10 +4,11 @@ import { join } from 'node:path'
 import type { EC2 } from '@aws-sdk/client-ec2'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { parseInventory } from '../../../engine/inventory/parse.ts'
-import { hosts, noHosts } from '../../../engine/play/hosts.ts'
+import { hosts, noHosts, stopHosts } from '../../../engine/play/hosts.ts'
+import { playList } from '../../../engine/play/play-roles.ts'
 import { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
-import { RunStopped } from '../../../engine/play/stop.ts'
+import { RunStopped, stopIfFailed } from '../../../engine/play/stop.ts'
 import type { OpenPort } from '../../../engine/provider/ec2/lab.ts'
 import { ec2Provider } from '../../../engine/provider/ec2/provider.ts'
 import type { Words } from '../../../engine/provider/provider.ts'
@@ -124,6 +125,10 @@ export class Rig {
     return this.#run(hosts(), inventory, wish)
   }
 
+  stopLab(inventory = smallLab, wish: RunWish = {}): Promise<Ran> {
+    return this.#run(stopHosts({ last: 'storage' }), inventory, wish)
+  }
+
   down(inventory = smallLab, wish: RunWish = {}): Promise<Ran> {
     return this.#run(noHosts(), inventory, wish)
   }
@@ -143,8 +148,7 @@ export class Rig {
       return true
     })
     const context = { lab, stateFolder: this.#stateFolder, cacheFolder: '/nowhere', emit, signal: killed.signal }
-    // A step on the host itself needs one that boots, so it is left out.
-    const { firstLogin: _, ...provider } = ec2Provider(context, {
+    const { firstLogin, ...provider } = ec2Provider(context, {
       table: this.table(lab),
       keepsData: ['storage'],
       clock: this.clock,
@@ -164,6 +168,12 @@ export class Rig {
       await run.refuseAnother()
       await run.find()
       await step.perform(run)
+      // Of the first login, only what goes through the API: the rest needs a host that boots.
+      for (const { name } of step.title === hosts().title ? lab.hosts : []) {
+        const resources = firstLogin?.(name).filter(({ probe }) => probe.of === 'api') ?? []
+        await playList(run, step.title, name, false, async () => resources.map(resource => ({ resource, role: 'ec2' })))
+      }
+      stopIfFailed(run)
     } catch (thrown) {
       error = thrown instanceof RunStopped ? failureIn(events) : thrown
     }

@@ -1,3 +1,4 @@
+import { refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import { equal, figure, holds } from '../proof.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
 
@@ -64,4 +65,40 @@ export async function timeToLive(rig: Rig): Promise<void> {
     ],
     'without hours',
   )
+}
+
+/** A stopped lab outlasts its expiry, and its old timers cannot terminate a host that is being started. */
+export async function stopAndStart(rig: Rig): Promise<void> {
+  // The policy that earlier releases published.
+  const refuses = (action: string) => (action === 'StopInstances' ? refusal('UnauthorizedOperation') : undefined)
+  await rig.reset({ moveSeconds: 10, refuses })
+  equal((await rig.stopLab(withHours)).changed, [], 'changes of stop without a lab')
+  noError(await rig.up(withHours), 'up')
+  const denied = await rig.stopLab(withHours)
+  holds(JSON.stringify(denied.error).includes('ec2:StopInstances'), 'stop names the missing permission')
+
+  rig.proxy.setFaults({ clock: rig.clock, moveSeconds: 10 })
+  const inOrder = ['ec2-running cp', 'ec2-running nfs']
+  equal((await rig.stopLab(withHours, { check: true })).changed, inOrder, 'predicted changes of stop')
+  equal((await rig.stopLab(withHours)).changed, inOrder, 'changes of stop')
+  equal((await rig.stopLab(withHours)).changed, [], 'changes of a second stop')
+
+  const behaviors = async () => (await ends(rig)).map(([, behavior]) => behavior)
+  await rig.up(withHours, { interruptAt: 'SSH' })
+  equal(await behaviors(), ['stop', 'stop'], 'shutdown behavior before the first login')
+  noError(await rig.up(withHours), 'the next up')
+  equal(await behaviors(), ['terminate', 'stop'], 'shutdown behavior after it')
+
+  noError(await rig.stopLab(withHours), 'stop')
+  await rig.clock.sleep(100 * hour)
+  rig.proxy.setFaults({ clock: rig.clock, moveSeconds: 10, refuses })
+  const moved = withHours.replace('203.0.113.7', '198.51.100.9')
+  const plan = await rig.up(moved, { check: true })
+  const started = await rig.up(moved)
+  noError(started, 'up after the expiry, from another address')
+  equal(plan.changed.toSorted(), started.changed.toSorted(), 'predicted changes')
+  holds(!started.calls.some(call => /^(Run|Terminate)/.test(call)), 'no instance was replaced')
+  for (const [host, , expires] of await ends(rig))
+    holds(Date.parse(expires) - rig.clock.now() > 7.9 * hour, `${host} has all its hours again`)
+  equal((await rig.up(moved)).changed, [], 'changes of a second up')
 }

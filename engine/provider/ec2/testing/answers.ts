@@ -44,6 +44,12 @@ const answers = {
   'InvalidInstanceID.NotFound': [400, id => `The instance ID '${id}' does not exist`],
   'InvalidInternetGatewayID.NotFound': [400, id => `The internetGateway ID '${id}' does not exist`],
   'InvalidKeyPair.NotFound': [400, name => `The key pair '${name}' does not exist`],
+  // LinkedInLearning/learning-terraform-3087701#345.
+  InvalidParameterCombination: [
+    400,
+    () =>
+      "The specified instance type is not eligible for Free Tier. For a list of Free Tier instance types, run 'describe-instance-types' with the filter 'free-tier-eligible=true'.",
+  ],
   InvalidParameterValue: [400, type => `Invalid value '${type}' for InstanceType.`],
   'InvalidSubnetID.NotFound': [400, id => `The subnet ID '${id}' does not exist`],
   'InvalidVpcID.NotFound': [400, id => `The vpc ID '${id}' does not exist`],
@@ -100,6 +106,12 @@ export function refusal(code: RefusalCode, ...names: readonly string[]): Refusal
   const [status, words]: readonly [number, Words] = answers[code]
   return { status, code, message: words(...names) }
 }
+
+/** A denial in an AWS Academy account, from students' public Terraform logs. Older messages name no policy. */
+export const academyDenial = (action: string, policy?: string): Refusal => ({
+  ...refusal('UnauthorizedOperation'),
+  message: `You are not authorized to perform this operation. User: arn:aws:sts::123456789012:assumed-role/voclabs/user1=student is not authorized to perform: ec2:${action} with an explicit deny in an identity-based policy${policy ? `: arn:aws:iam::123456789012:policy/${policy}` : ''}`,
+})
 
 /** The same error as the AWS SDK throws it. */
 export function refused(code: RefusalCode, ...names: readonly string[]): Error {

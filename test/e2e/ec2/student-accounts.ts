@@ -1,0 +1,77 @@
+import { academyDenial, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import type { Failure } from '../../../engine/report/events.ts'
+import { equal, holds } from '../proof.ts'
+import { accountState } from './account-state.ts'
+import { freePlan } from './faults.ts'
+import { newest, ofArm } from './images.ts'
+import { noError, type Ran, type Rig, smallLab } from './rig.ts'
+
+function expectFailure({ error }: Ran, code: string, text: RegExp): void {
+  const { failure } = (error ?? {}) as { failure?: Failure }
+  holds(failure?.code === code && text.test(JSON.stringify(failure)), `${code}, ${text}: ${JSON.stringify(failure)}`)
+}
+
+async function listInstances(rig: Rig, field: 'InstanceType' | 'ImageId'): Promise<readonly unknown[]> {
+  const { Reservations = [] } = await rig.account.describeInstances({})
+  return Reservations.flatMap(({ Instances = [] }) => Instances.map(instance => instance[field])).sort()
+}
+
+export async function onFreePlan(rig: Rig): Promise<void> {
+  await rig.reset({ refuses: freePlan })
+  expectFailure(await rig.up(), 'ec2-free-plan', /c7i-flex\.large \(4 GiB\)/)
+  equal((await accountState(rig.account)).tagged, [], 'created before the refusal')
+
+  const lab = smallLab.replace('t3.medium', 't3.medium, otherTypes: [c7i-flex.large]')
+  const { events } = await rig.up(lab, { check: true })
+  holds(JSON.stringify(events).includes('"after":"c7i-flex.large"'), 'the plan has the eligible type')
+  // It is not documented whether a dry run shows the refusal.
+  await rig.reset({ refuses: (action, form) => (form.has('DryRun') ? undefined : freePlan(action, form)) })
+  noError(await rig.up(lab), 'up')
+  equal(await listInstances(rig, 'InstanceType'), ['c7i-flex.large', 't3.micro'], 'types')
+  equal((await rig.up(lab)).changed, [], 'changes of a second up')
+
+  await rig.reset({ refuses: freePlan })
+  noError(await rig.up(smallLab.replaceAll(/t3\.\w+/g, 't4g.small')), 'up on ARM')
+  equal(await listInstances(rig, 'ImageId'), [ofArm, ofArm], 'images of ARM types')
+}
+
+export async function atAcademy(rig: Rig): Promise<void> {
+  await rig.reset({ refuses: action => academyDenial(action) })
+  expectFailure(await rig.up(), 'ec2-not-permitted', /only us-east-1 and us-west-2/)
+
+  await rig.reset()
+  const lab = smallLab.replace('ec2: { ', 'ec2: { academy: true, ')
+  const large = `${lab}  w[1:8]: { groups: [workers], type: t3.xlarge, disk: 200G }`
+  expectFailure(await rig.up(large), 'ec2-academy-limit', /t3\.xlarge.*200 GiB.*10 instances/)
+  const undeclared = large.replace('academy: true, region: eu-west-1', 'region: us-east-1')
+  const { events } = await rig.up(undeclared, { check: true })
+  holds(JSON.stringify(events).includes('If this is an AWS Academy account'), 'ten hosts give a warning')
+  equal((await accountState(rig.account)).tagged, [], 'created before the refusal')
+
+  noError(await rig.up(lab), 'up')
+  await rig.account.runInstances({ ImageId: newest, MinCount: 8, MaxCount: 8 })
+  noError(await rig.up(lab), 'up of a lab that runs')
+  noError(await rig.stopLab(lab), 'stop')
+  expectFailure(await rig.up(lab), 'ec2-academy-limit', /10 instances.*running now: i-/)
+}
+
+/** The credentials expire at every third call of an `up` in turn. */
+export async function expiringCredentials(rig: Rig): Promise<void> {
+  await rig.reset()
+  const { calls } = await rig.up()
+  for (let valid = 0; valid < calls.length - 2; valid += 3) {
+    const expired = (action: string) =>
+      valid % 2 ? academyDenial(action, 'voc-cancel-cred') : refusal('RequestExpired')
+    await rig.reset({ refuses: action => (rig.proxy.calls.length > valid ? expired(action) : undefined) })
+    const cut = await rig.up()
+    expectFailure(cut, 'ec2-credentials-expired', /Start Lab/)
+    for (const host of (await accountState(rig.account)).hosts)
+      holds(
+        cut.unlessDone.some(({ text }) => text.includes(host)),
+        `the run names ${host}, which costs money`,
+      )
+    rig.proxy.setFaults({ clock: rig.clock })
+    noError(await rig.up(), `up with new credentials, after ${valid} calls`)
+    equal((await accountState(rig.account)).hosts, ['cp', 'nfs'], 'hosts')
+  }
+}
