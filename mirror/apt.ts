@@ -51,6 +51,15 @@ export const aptPaths = {
   docker: 'download.docker.com/linux/debian',
 } as const
 
+/**
+ * The key that has signed each repository, below the folder of `apt`. After an import it may differ from the one that
+ * `aptKeys` has made on this machine.
+ */
+export const aptKeyPaths = {
+  kubernetes: `${aptPaths.kubernetes}/Release.key`,
+  docker: `${aptPaths.docker}/gpg`,
+} as const
+
 /** Both package repositories, as static files. */
 export const apt: MirrorStep = {
   name: 'apt',
@@ -69,7 +78,7 @@ export const apt: MirrorStep = {
 /** Both repositories as apt sources (deb822) on this machine, for an image that is built here. */
 export function localRepositories(work: Pick<StepWork, 'of'>, release: DebianRelease): string {
   const source = (path: string, suites: string, vendor: Vendor) =>
-    `Types: deb\nURIs: copy:${join(work.of(apt), path)}\n${suites}\nSigned-By: ${join(work.of(aptKeys), publicKeyFile(vendor))}\n`
+    `Types: deb\nURIs: copy:${join(work.of(apt), path)}\n${suites}\nSigned-By: ${join(work.of(apt), aptKeyPaths[vendor])}\n`
   return [
     source(aptPaths.kubernetes, 'Suites: ./', 'kubernetes'),
     source(aptPaths.docker, `Suites: ${release}\nComponents: stable`, 'docker'),
@@ -104,7 +113,7 @@ async function kubernetesRepository(work: StepWork): Promise<void> {
     },
     secretKeyFile: join(work.of(aptKeys), secretKeyFile('kubernetes')),
   })
-  await cp(join(work.of(aptKeys), publicKeyFile('kubernetes')), join(root, 'Release.key'))
+  await cp(join(work.of(aptKeys), publicKeyFile('kubernetes')), join(work.out, aptKeyPaths.kubernetes))
 }
 
 /**
@@ -127,5 +136,5 @@ async function dockerRepository(work: StepWork): Promise<void> {
       release: { origin: 'Docker', label: 'Docker CE', suite: codename, codename, components: 'stable' },
       secretKeyFile: join(work.of(aptKeys), secretKeyFile('docker')),
     })
-  await cp(join(work.of(aptKeys), publicKeyFile('docker')), join(root, 'gpg'))
+  await cp(join(work.of(aptKeys), publicKeyFile('docker')), join(work.out, aptKeyPaths.docker))
 }

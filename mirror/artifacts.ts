@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { apt, aptKeys, publicKeyFile, type Vendor } from './apt.ts'
+import { fingerprints } from '../engine/resources/openpgp.ts'
+import { apt, aptKeyPaths, aptKeys, type Vendor } from './apt.ts'
 import { registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
 import { registry } from './registry.ts'
@@ -35,7 +36,6 @@ export async function mirrorArtifacts(cacheFolder: string): Promise<MirrorArtifa
 
 /** Public key of a repository, for a built mirror: armoured, with its fingerprint of 40 hex digits. */
 export async function aptKey(cacheFolder: string, vendor: Vendor): Promise<{ key: string; fingerprint: string }> {
-  const { aptKeys: folder } = await mirrorArtifacts(cacheFolder)
-  const fingerprints = JSON.parse(await readFile(join(folder, 'fingerprints.json'), 'utf8')) as Record<Vendor, string>
-  return { key: await readFile(join(folder, publicKeyFile(vendor)), 'utf8'), fingerprint: fingerprints[vendor] }
+  const key = await readFile(join(await folderOf(cacheFolder, apt), aptKeyPaths[vendor]), 'utf8')
+  return { key, fingerprint: fingerprints(key)[0] as string }
 }

@@ -24,7 +24,7 @@ interface Choice {
   readonly patches: string
 }
 
-const noteIn = (cacheFolder: string) => join(cacheFolder, 'mirror', 'kernel', 'source.json')
+export const choiceFile = (cacheFolder: string) => join(cacheFolder, 'mirror', 'kernel', 'source.json')
 
 async function patchFiles(): Promise<string[]> {
   return (await readdir(patches))
@@ -36,7 +36,7 @@ async function patchFiles(): Promise<string[]> {
 const patchTexts = async () => Promise.all((await patchFiles()).map(file => readFile(file, 'utf8')))
 
 async function chosen(cacheFolder: string, texts: readonly string[]): Promise<Choice | undefined> {
-  const text = await readFile(noteIn(cacheFolder), 'utf8').catch((error: NodeJS.ErrnoException) => {
+  const text = await readFile(choiceFile(cacheFolder), 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
     throw error
   })
@@ -60,7 +60,7 @@ export async function chooseSource(work: ChoiceWork, open = openSuite): Promise<
   if (earlier && (await exists(earlier.archive))) return
   const settle = async (version: string, archive: string, suite: string, why = '') => {
     const choice: Choice = { version, archive, patches: hashOf([tested, ...texts]) }
-    const note = noteIn(work.cacheFolder)
+    const note = choiceFile(work.cacheFolder)
     await writeFile(`${note}.new`, JSON.stringify(choice))
     await rename(`${note}.new`, note)
     const exact = basename(archive).split('_')[1] ?? version

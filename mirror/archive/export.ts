@@ -1,0 +1,52 @@
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { readJson } from '../../engine/provider/lab/atomic.ts'
+import { ImageCache } from '../../kube/images/image-cache.ts'
+import type { BuildOptions } from '../build-step.ts'
+import { choiceFile } from '../kernel-source.ts'
+import type { MirrorStep } from '../step.ts'
+import { folderOf, keyOf } from '../step-key.ts'
+import { fileOf, forEachMember, imagesMember, type Manifest, manifestName, runTar } from './format.ts'
+import { inStaging } from './staging.ts'
+
+interface Contents {
+  /** All of them are built. */
+  readonly steps: readonly MirrorStep[]
+  /** Puts the images into the archive's cache, and returns their names. */
+  addImages(cache: ImageCache): Promise<Manifest['images']>
+}
+
+/** Writes a mirror archive. The file appears only when it is complete. */
+export function writeArchive(file: string, { steps, addImages }: Contents, options: BuildOptions): Promise<void> {
+  const { cacheFolder, signal } = options
+  return inStaging(options, async staging => {
+    const imagesFolder = join(staging, imagesMember)
+    await mkdir(imagesFolder)
+    const manifest: Manifest = {
+      format: 1,
+      steps: {},
+      images: await addImages(new ImageCache(imagesFolder)),
+      checksums: {},
+      kernelChoice: readJson(choiceFile(cacheFolder)),
+    }
+    const members = [...steps.map(({ name }) => name), imagesMember]
+    await forEachMember('Packing the mirror', members, options, async member => {
+      const step = steps.find(({ name }) => name === member)
+      const folder = step ? await folderOf(cacheFolder, step) : imagesFolder
+      const packed = join(staging, fileOf(member))
+      // Much of it is compressed already, so higher levels gain little.
+      await runTar(['--sparse', '--hard-dereference', '-I', 'gzip -1', '-cf', packed, '-C', folder, '.'], signal)
+      manifest.checksums[member] = await hashOfFile(packed, 'sha256', 'hex')
+      if (step) manifest.steps[member] = await keyOf(step, cacheFolder)
+    })
+    await writeFile(join(staging, manifestName), `${JSON.stringify(manifest, undefined, 2)}\n`)
+    const partial = `${file}.partial`
+    try {
+      await runTar(['-cf', partial, '-C', staging, manifestName, ...members.map(fileOf)], signal)
+      await rename(partial, file)
+    } finally {
+      await rm(partial, { force: true })
+    }
+  })
+}

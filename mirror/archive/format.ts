@@ -1,0 +1,70 @@
+// A mirror archive is a plain tar file: `mirror.json`, then one `NAME.tar.gz` for each step and one for the images.
+// GNU tar does the work, because it keeps the holes of disk images.
+import * as z from 'zod'
+import { AndamioError } from '../../engine/errors.ts'
+import { askTool, type ToolAnswer } from '../../kube/images/tool.ts'
+import type { BuildOptions } from '../build-step.ts'
+
+export const manifestName = 'mirror.json'
+/** The member with an `ImageCache`. */
+export const imagesMember = 'images'
+export const fileOf = (member: string): string => `${member}.tar.gz`
+
+const fileName = z.string().regex(/^\w[\w.-]*$/)
+
+export const manifestSchema = z.object({
+  format: z.literal(1),
+  /** Key of each step, by name. */
+  steps: z.record(fileName, z.string()),
+  images: z.array(z.object({ name: fileName, tag: fileName })),
+  /** SHA-256 of each member. */
+  checksums: z.record(fileName, z.string()),
+  /** The exporter's choice of a kernel source, on which the kernel's key depends. */
+  kernelChoice: z.record(z.string(), z.string()).optional(),
+})
+
+export type Manifest = z.infer<typeof manifestSchema>
+
+/** Runs tar. Throws if the disk is full or tar did not run; other failures are left to the caller. */
+export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolAnswer> {
+  const env = { LC_ALL: 'C', TAR_OPTIONS: '' }
+  const answer = await askTool('tar', ['--force-local', ...args], { timeoutSeconds: 3600, env, signal })
+  signal.throwIfAborted()
+  if (answer.code === null || /No space left|quota exceeded|Wrote only/.test(answer.stderr)) throw tarFailed(answer)
+  return answer
+}
+
+export async function runTar(args: readonly string[], signal: AbortSignal): Promise<void> {
+  const answer = await tryTar(args, signal)
+  if (answer.code !== 0) throw tarFailed(answer)
+}
+
+const tarFailed = ({ stderr }: ToolAnswer): AndamioError =>
+  new AndamioError({
+    code: 'mirror-step-failed',
+    message: 'tar could not write the files of the mirror',
+    place: 'this machine',
+    cause: stderr.trim().split('\n')[0] ?? '',
+    next: 'Check that GNU tar and gzip are installed and that the disk has room, then run the same command again.',
+  })
+
+/** Calls `work` for each member, and reports the progress. */
+export async function forEachMember(
+  task: string,
+  members: readonly string[],
+  { emit }: BuildOptions,
+  work: (member: string) => Promise<void>,
+): Promise<void> {
+  const began = performance.now()
+  const progress = () => ({ type: 'progress', task, seconds: (performance.now() - began) / 1000 }) as const
+  try {
+    for (const [done, member] of members.entries()) {
+      emit({ ...progress(), detail: member, done, total: members.length, unit: 'parts' })
+      await work(member)
+    }
+    emit({ ...progress(), ended: 'ok' })
+  } catch (error) {
+    emit({ ...progress(), ended: 'failed' })
+    throw error
+  }
+}

@@ -1,0 +1,188 @@
+import { access, constants, mkdir, rename, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { type AndamioError, usageError } from '../../engine/errors.ts'
+import { writeFileAtomically } from '../../engine/provider/lab/atomic.ts'
+import { ImageCache } from '../../kube/images/image-cache.ts'
+import { stepsToBuild } from '../build-mirror.ts'
+import type { BuildOptions } from '../build-step.ts'
+import { kernel } from '../kernel.ts'
+import { choiceFile } from '../kernel-source.ts'
+import type { MirrorStep } from '../step.ts'
+import { folderOf, isBuilt, keyOf } from '../step-key.ts'
+import {
+  fileOf,
+  forEachMember,
+  imagesMember,
+  type Manifest,
+  manifestName,
+  manifestSchema,
+  runTar,
+  tryTar,
+} from './format.ts'
+import { inStaging } from './staging.ts'
+
+interface Destination {
+  /** All steps of this release. */
+  readonly steps: readonly MirrorStep[]
+  readonly images: ImageCache
+}
+
+/**
+ * Adds the steps and images of an archive that the cache lacks, and returns how many. Nothing is added until all of them
+ * are unpacked and checked. Throws `mirror-archive-damaged`, `-other-release` and `-unsafe`.
+ */
+export async function importArchive(
+  file: string,
+  destination: Destination,
+  options: BuildOptions,
+): Promise<{ readonly steps: number; readonly images: number }> {
+  const { cacheFolder, signal } = options
+  const manifest = await readManifest(file, signal)
+  return inStaging(options, async staging => {
+    recordKernelChoice(manifest, staging)
+    const steps = await stepsToBuild(cacheFolder, await matchSteps(file, manifest, destination.steps, staging))
+    const members = [...steps.map(({ name }) => name), imagesMember]
+    await forEachMember('Unpacking the mirror', members, options, async member => {
+      const packed = join(staging, fileOf(member))
+      await runTar(['-xf', file, '-C', staging, fileOf(member)], signal)
+      if ((await hashOfFile(packed, 'sha256', 'hex')) !== manifest.checksums[member])
+        throw damaged(file, `${fileOf(member)} does not have its checksum`)
+      checkPaths(file, await listEntries(file, packed, signal))
+      await mkdir(join(staging, member))
+      await runTar(['--no-same-owner', '-xf', packed, '-C', join(staging, member)], signal)
+      await rm(packed)
+    })
+
+    const images = await copyImages(file, manifest, new ImageCache(join(staging, imagesMember)), destination.images)
+    if (steps.includes(kernel)) recordKernelChoice(manifest, cacheFolder)
+    for (const step of steps) {
+      const folder = await folderOf(cacheFolder, step)
+      await mkdir(dirname(folder), { recursive: true })
+      if (!(await isBuilt(cacheFolder, step))) await rename(join(staging, step.name), folder)
+    }
+    return { steps: steps.length, images }
+  })
+}
+
+async function readManifest(file: string, signal: AbortSignal): Promise<Manifest> {
+  await access(file, constants.R_OK).catch((error: Error) => {
+    throw usageError({
+      message: 'Cannot read the mirror archive',
+      place: file,
+      cause: error.message,
+      next: 'Give --import the file that --export has written.',
+    })
+  })
+  const entries = await listEntries(file, file, signal)
+  const unsafe = entries.find(({ type, path }) => type !== '-' || path.includes('/'))
+  if (entries[0]?.path !== manifestName) throw damaged(file, `it does not begin with ${manifestName}`)
+  if (unsafe) throw unsafeEntry(file, unsafe)
+  const json = parseJson((await tryTar(['-xOf', file, manifestName], signal)).stdout)
+  if (typeof json?.format === 'number' && json.format > 1) throw otherRelease(file, `it has format ${json.format}`)
+  const { data: manifest } = manifestSchema.safeParse(json)
+  if (!manifest) throw damaged(file, `${manifestName} is not valid`)
+  // tar takes a file that was cut between two members for complete.
+  const members = [...Object.keys(manifest.steps), imagesMember].map(fileOf)
+  const missing = members.filter(member => entries.every(({ path }) => path !== member))
+  if (missing.length > 0) throw damaged(file, `it is truncated, and lacks ${missing.join(', ')}`)
+  return manifest
+}
+
+function parseJson(text: string): { readonly format?: unknown } | undefined {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
+function recordKernelChoice({ kernelChoice }: Manifest, cacheFolder: string): void {
+  if (kernelChoice) writeFileAtomically(choiceFile(cacheFolder), JSON.stringify(kernelChoice))
+}
+
+/** The steps in the archive. Throws unless this release would build each of them from the same inputs. */
+async function matchSteps(
+  file: string,
+  manifest: Manifest,
+  known: readonly MirrorStep[],
+  cacheFolder: string,
+): Promise<readonly MirrorStep[]> {
+  const steps: MirrorStep[] = []
+  const differing: string[] = []
+  for (const [name, key] of Object.entries(manifest.steps)) {
+    const step = known.find(one => one.name === name)
+    if (step && (await keyOf(step, cacheFolder)) === key) steps.push(step)
+    else differing.push(name)
+  }
+  if (differing.length > 0) throw otherRelease(file, `these parts have other sources here: ${differing.join(', ')}`)
+  return steps
+}
+
+async function copyImages(file: string, { images }: Manifest, from: ImageCache, to: ImageCache): Promise<number> {
+  let copied = 0
+  for (const named of images) {
+    if (await to.find(named)) continue
+    const image = await from.find(named)
+    if (!image) throw damaged(file, `it lacks the image ${named.name}`)
+    await to.keep(named, image)
+    copied++
+  }
+  return copied
+}
+
+interface Entry {
+  /** As in `ls -l`: `-`, `d`, `l`; `h` is a hard link. */
+  readonly type: string
+  readonly path: string
+}
+
+async function listEntries(file: string, archive: string, signal: AbortSignal): Promise<readonly Entry[]> {
+  const { code, stdout, stderr } = await tryTar(['--numeric-owner', '--quoting-style=c', '-tvf', archive], signal)
+  if (code !== 0)
+    throw damaged(file, /Unexpected EOF/.test(stderr) ? 'it is truncated' : (stderr.trim().split('\n')[0] ?? ''))
+  return stdout
+    .split('\n')
+    .filter(Boolean)
+    .map(line => ({ type: line.charAt(0), path: /"((?:[^"\\]|\\.)*)"/.exec(line)?.[1] ?? line }))
+}
+
+/** Every entry must be new, and lie directly in a folder that an earlier entry has made: never behind a link. */
+function checkPaths(file: string, entries: readonly Entry[]): void {
+  const types = new Map([['.', 'd']])
+  for (const entry of entries) {
+    if (entry.path === './' && entry.type === 'd') continue
+    const [, parent = '', name = ''] = /^(.*)\/([^/]+)\/?$/.exec(entry.path) ?? []
+    const path = `${parent}/${name}`
+    const isInside = types.get(parent) === 'd' && name !== '.' && name !== '..'
+    if (!isInside || types.has(path) || !'-dl'.includes(entry.type)) throw unsafeEntry(file, entry)
+    types.set(path, entry.type)
+  }
+}
+
+const damaged = (file: string, cause: string): AndamioError =>
+  usageError({
+    code: 'mirror-archive-damaged',
+    message: 'This is not a complete mirror archive; nothing was imported',
+    place: file,
+    cause,
+    next: 'Copy or download it again, and compare its sha256sum with the one that --export has printed.',
+  })
+
+const otherRelease = (file: string, cause: string): AndamioError =>
+  usageError({
+    code: 'mirror-archive-other-release',
+    message: 'The mirror archive is of another release of andamio; nothing was imported',
+    place: file,
+    cause,
+    next: 'Use the release that has exported it, or export it again with this one.',
+  })
+
+const unsafeEntry = (file: string, { path }: Entry): AndamioError =>
+  usageError({
+    code: 'mirror-archive-unsafe',
+    message: 'The mirror archive has an entry that --export never writes; nothing was imported',
+    place: file,
+    cause: `${path} is outside its folder, or is a special file`,
+    next: 'Do not use this file. Get the archive again from someone you trust.',
+  })
