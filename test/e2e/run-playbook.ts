@@ -32,9 +32,14 @@ export function startPlaybook(
   env: NodeJS.ProcessEnv = {},
   within: readonly string[] = [],
 ): RunningPlaybook {
-  const began = performance.now()
   const words = ['npx', 'zx', name.includes('/') ? name : `playbooks/${name}.mjs`, '--json', ...args]
-  const [program = '', ...rest] = [...within, ...words]
+  return startCommand(name, [...within, ...words], env)
+}
+
+/** Starts any command that prints the events of a run on stdout. `name` labels its text output. */
+export function startCommand(name: string, command: readonly string[], env: NodeJS.ProcessEnv = {}): RunningPlaybook {
+  const began = performance.now()
+  const [program = '', ...rest] = command
   // Its own process group, so that a kill reaches everything that npx has started, and nothing else.
   const child = spawn(program, rest, {
     cwd: project,
