@@ -52,7 +52,10 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
     texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
     apply: async (on, is) => {
       const found = is.is === 'present' ? is.state.file : null
-      await on.run(sh`modprobe -a -- ${modules}`, { what: `load ${modules.join(' ')}`, ...withFile(file, found) })
+      // Without an index of modules, as in Docker Desktop, modprobe fails even for one that is built in.
+      const missing = modules.filter(module => is.is !== 'present' || !is.state.loaded.includes(module))
+      const script = missing.length > 0 ? sh`modprobe -a -- ${missing}` : ':'
+      await on.run(script, { what: `load ${modules.join(' ')}`, ...withFile(file, found) })
     },
   }
 }
@@ -68,8 +71,8 @@ export const kernelModulesAbsent = (name: string): Resource<ModulesState> =>
   })
 
 /**
- * Built-in modules with neither parameters nor version are only in modules.builtin; that file is long, so it is read
- * last.
+ * Built-in modules with neither parameters nor version are not in /sys/module. Some show by their feature; the others
+ * are in modules.builtin, if the machine has it.
  */
 function modulesScript(keys: readonly string[]): string {
   const names = keys.filter(key => !key.startsWith('/'))
@@ -79,7 +82,10 @@ function modulesScript(keys: readonly string[]): string {
       ? sh`
 pattern=
 for module in ${names.map(spelt)}; do
-  if [ -e "/sys/module/$module" ]; then echo "$module"; else
+  if [ -e "/sys/module/$module" ]; then echo "$module"
+  elif [ "$module" = br_netfilter ] && [ -e /proc/sys/net/bridge/bridge-nf-call-iptables ]; then echo "$module"
+  elif grep -qw -- "$module" /proc/filesystems; then echo "$module"
+  else
     rest=$module; name=
     while :; do case $rest in (*_*) name=$name\${rest%%_*}[-_]; rest=\${rest#*_} ;; (*) break ;; esac; done
     pattern="$pattern\${pattern:+|}$name$rest"
