@@ -104,6 +104,22 @@ export function initConfig(settings: InitSettings): string {
 }
 
 /**
+ * Prints further lines for the kubelets' configuration, the last document of `initConfig`. Containers see the disk of
+ * the whole machine, which evicting their pods would not free; kind has the same settings.
+ */
+export const kubeletConfigScript = ({ container }: NodePaths): string => sh`
+if [ -e ${container} ]; then printf %s ${noDiskEviction}; fi`
+
+const noDiskEviction = stringify({
+  imageGCHighThresholdPercent: 100,
+  evictionHard: { 'nodefs.available': '0%', 'nodefs.inodesFree': '0%', 'imagefs.available': '0%' },
+})
+
+/** Adds to `$ignored` the preflight check that reads the kernel's configuration, which most containers cannot. */
+export const ignoreKernelCheckScript = ({ container }: NodePaths): string => sh`
+if [ -e ${container} ]; then ignored=$ignored,SystemVerification; fi`
+
+/**
  * Prints what `initConfig` must add on this host. In a container, only the machine may set how many connections the kernel
  * tracks, and kube-proxy would end when it tries. With 0 it leaves the number as it is.
  */
@@ -175,6 +191,8 @@ export const nodePaths = (root = '') =>
     /** Exists from the start of an init on an empty host until its successful end. */
     initBegun: `${root}/var/lib/andamio/init-begun`,
     machineId: `${root}/etc/machine-id`,
+    /** systemd creates it in a container. */
+    container: `${root}/run/systemd/container`,
     listening: `${root}/proc/net`,
     trackedConnections: `${root}/proc/sys/net/netfilter/nf_conntrack_max`,
   }) as const

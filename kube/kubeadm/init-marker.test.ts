@@ -36,6 +36,15 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
     expect(marked()).toBe(false)
   })
 
+  test('in a container, neither needs the configuration of the kernel nor evicts pods for the disk', () => {
+    const { container, initConfig } = nodePaths(root())
+    write(container)
+    expect(runInit(1)).toBe('failed')
+    expect(calls()[0]).toMatch(/--ignore-preflight-errors=none,SystemVerification$/)
+    expect(execFileSync('cat', [initConfig], { encoding: 'utf8' })).toContain('nodefs.available: 0%')
+    expect(marked()).toBe(true)
+  })
+
   test('completes an interrupted init without the checks that its leftovers fail', () => {
     write(`${nodePaths(root()).manifests}/.kubelet-keep`)
     expect(runInit(1)).toBe('failed')

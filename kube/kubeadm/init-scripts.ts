@@ -1,7 +1,7 @@
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { podNetworkGone } from '../nodes/pod-network.ts'
-import { criSocket, type NodePaths, proxyConfigScript } from './config.ts'
+import { criSocket, ignoreKernelCheckScript, kubeletConfigScript, type NodePaths, proxyConfigScript } from './config.ts'
 
 /** Preflight checks that fail because of an unfinished init of the same cluster; all others stay active. */
 const leftovers = [
@@ -27,7 +27,8 @@ const patience = 30
 export const initScript = (paths: NodePaths): string => sh`
 mkdir -p ${paths.patches}
 cat > ${paths.initConfig}
-{ ${raw(proxyConfigScript(paths))}
+{ ${raw(kubeletConfigScript(paths))}
+${raw(proxyConfigScript(paths))}
 } >> ${paths.initConfig}
 for part in etcd kube-apiserver kube-controller-manager kube-scheduler; do
   printf '{"spec":{"containers":[{"name":"%s","livenessProbe":{"failureThreshold":%s}}]}}\n' "$part" ${patience} \
@@ -38,6 +39,7 @@ for file in ${paths.initBegun} ${paths.adminConf} ${paths.etcdMember} ${raw(path
   if [ -e "$file" ]; then ignored=${leftovers}; fi
 done
 if [ "$ignored" = none ]; then : > ${paths.initBegun}; fi
+${raw(ignoreKernelCheckScript(paths))}
 skipped=show-join-command
 if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
 kubeadm init --config ${paths.initConfig} --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2

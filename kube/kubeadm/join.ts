@@ -8,14 +8,14 @@ import type { ApiProbe, HostProbe, JointProbe } from '../../engine/resource/prob
 import { type Answer, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { sh } from '../../engine/shell/sh.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
 import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controlPlaneTrouble } from '../nodes/control-plane.ts'
 import { readiness } from '../nodes/readiness.ts'
-import { joinConfig, type NodePaths, nodePaths, strangeAddress } from './config.ts'
+import { ignoreKernelCheckScript, joinConfig, type NodePaths, nodePaths, strangeAddress } from './config.ts'
 import { resetNode } from './init-scripts.ts'
 import { toldRun } from './told-run.ts'
 
@@ -121,7 +121,9 @@ mkdir -p /run/andamio
 trap ${`rm -f ${joinFile}`} EXIT
 trap 'exit 143' HUP INT TERM
 cat > ${joinFile}
-kubeadm join --config ${joinFile} >&2`
+ignored=none
+${raw(ignoreKernelCheckScript(nodePaths()))}
+kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" >&2`
 
 /** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. Then it runs again. */
 async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Promise<void> {
