@@ -122,3 +122,10 @@ it.each([
 ])('knows whether %s is older than %s: %s', (version, oldest, older) => {
   expect(isOlder(version, oldest)).toBe(older)
 })
+
+it('finds the Windows program from WSL2, unless there is a native one', async () => {
+  await writeFile(join(folder, 'hypervisor.exe'), '', { mode: 0o755 })
+  expect(await findProgram('hypervisor', [], folder)).toBe(join(folder, 'hypervisor.exe'))
+  await writeFile(join(folder, 'hypervisor'), '', { mode: 0o755 })
+  expect(await findProgram('hypervisor', [], folder)).toBe(join(folder, 'hypervisor'))
+})

@@ -128,7 +128,7 @@ function silent(tool: Tool, { args, limitSeconds }: ToolCall, cause: AndamioErro
 
 /**
  * Full path of a program, from PATH or `elsewhere`: sudo and graphical sessions omit folders that a shell has.
- * Undefined if it is in none.
+ * In WSL2 it may be a Windows program, `NAME.exe`. Undefined if it is in none.
  */
 export async function findProgram(
   name: string,
@@ -136,10 +136,9 @@ export async function findProgram(
   path: string = process.env.PATH ?? '',
 ): Promise<string | undefined> {
   // An empty entry in PATH means the working directory. Skip it, so that nothing is run from there by accident.
-  for (const folder of [...path.split(delimiter), ...elsewhere].filter(Boolean)) {
-    const file = join(folder, name)
+  const folders = [...path.split(delimiter), ...elsewhere].filter(Boolean)
+  for (const file of [name, `${name}.exe`].flatMap(each => folders.map(folder => join(folder, each))))
     if (await runs(file)) return file
-  }
   return undefined
 }
 
