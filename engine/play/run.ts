@@ -88,6 +88,12 @@ export class Run implements RunCore {
   /** Asks the provider for the state of its hosts. */
   async find(): Promise<void> {
     this.found = await this.provider.find()
+    // A stopped host may come back at another address or port.
+    for (const [host, session] of this.#hosts) {
+      if (this.found.get(host)?.is !== 'stopped') continue
+      this.#hosts.delete(host)
+      session.then(({ connection }) => connection.close()).catch(() => undefined)
+    }
   }
 
   /** Hosts of a group (or one host by its name) that take part in the run. */

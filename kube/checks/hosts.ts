@@ -55,7 +55,10 @@ export async function underPowerFailure(
 /** Reboots hosts, all at once, and waits for them. */
 export async function rebootHosts(run: Run, names: readonly string[]): Promise<void> {
   const before = await bootsOf(run, names)
-  await Promise.all(names.map(host => lastWords(run, host, 'systemctl reboot --force')))
+  // A container ends instead of rebooting.
+  const inContainers = run.provider.name === 'docker'
+  await Promise.all(names.map(host => (inContainers ? stopHost : lastWords)(run, host, 'systemctl reboot --force')))
+  if (inContainers) await startHosts(run)
   await until(run, `${names.join(', ')} to reboot`, settleSeconds, async () => {
     const now = await bootsOf(run, names)
     const waiting = names.filter(host => (now.get(host)?.id ?? before.get(host)?.id) === before.get(host)?.id)

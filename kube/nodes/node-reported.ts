@@ -53,12 +53,14 @@ export function nodeReported(host: string): Resource<Standing> {
   }
 }
 
+/** A container starts later than its kernel, so the last time counts. */
 export const bootScript = `printf 'boot '; cat /proc/sys/kernel/random/boot_id
-sed -n 's/^btime /booted /p' /proc/stat`
+sed -n 's/^btime /booted /p' /proc/stat
+if [ -e /run/systemd/container ]; then stat -c 'booted %Y' /run/systemd/container; fi`
 
 export function readBoot(output: string): Boot {
   const [, id] = output.match(/^boot (\S+)$/m) ?? []
-  const [, at] = output.match(/^booted (\d+)$/m) ?? []
+  const [, at] = [...output.matchAll(/^booted (\d+)$/gm)].at(-1) ?? []
   if (id === undefined || at === undefined) throw new Error('it reports no boot time')
   return { id, at: Number(at) }
 }

@@ -6,6 +6,7 @@ import { AndamioError } from '../../errors.ts'
 import { readPublicKey } from '../lab/keys.ts'
 import type { LabLayout } from '../lab/layout.ts'
 import { askTool, type CallTool, callTool, inFlight, readAnswer, type Tool, toolFailed } from '../tool/call-tool.ts'
+import { usableProxies } from './proxy.ts'
 
 /** Labels of everything that belongs to a lab. */
 export const labels = {
@@ -82,6 +83,11 @@ export const podman: Tool = {
 export interface Engine {
   readonly version: string
   readonly system: string
+  /** Host name and kernel release, which show what kind of virtual machine it is. */
+  readonly hostname: string
+  readonly kernel: string
+  /** `x86_64` or `aarch64` for Docker, `amd64` or `arm64` for Podman. */
+  readonly architecture: string
   readonly cgroup: string
   readonly rootless: boolean
   /** Windows containers need a setting of Docker Desktop. */
@@ -105,9 +111,13 @@ export interface Container {
   readonly cpus: number
 }
 
+export const mtuOption = 'com.docker.network.driver.mtu'
+
 export interface NetworkSeen {
   readonly name: string
   readonly subnets: readonly string[]
+  /** Set if Docker was configured with one. */
+  readonly mtu?: string | undefined
   readonly lab?: string
   readonly owner?: string
 }
@@ -188,7 +198,10 @@ export class DockerClient {
   }
 
   async build(name: string, folder: string): Promise<void> {
-    await this.#act(limits.build, ['build', '--tag', name, folder])
+    // Without a value, docker takes it from the environment: a proxy's URL may contain a password.
+    const proxies = Object.keys(usableProxies(process.env))
+    const variables = proxies.length > 0 ? [...proxies, 'no_proxy'] : []
+    await this.#act(limits.build, ['build', ...variables.flatMap(each => ['--build-arg', each]), '--tag', name, folder])
   }
 
   async pull(name: string): Promise<void> {
@@ -242,6 +255,9 @@ const engineShape = z.union([
     .object({
       ServerVersion: z.string().min(1),
       OperatingSystem: z.string(),
+      Name: z.string(),
+      KernelVersion: z.string(),
+      Architecture: z.string(),
       OSType: z.string(),
       CgroupVersion: z.string().default('1'),
       SecurityOptions: z.array(z.string()).nullish(),
@@ -252,6 +268,9 @@ const engineShape = z.union([
       (info): Engine => ({
         version: info.ServerVersion,
         system: info.OperatingSystem,
+        hostname: info.Name,
+        kernel: info.KernelVersion,
+        architecture: info.Architecture,
         cgroup: info.CgroupVersion,
         rootless: (info.SecurityOptions ?? []).some(option => option.includes('name=rootless')),
         linux: info.OSType === 'linux',
@@ -262,6 +281,9 @@ const engineShape = z.union([
   z
     .object({
       host: z.object({
+        hostname: z.string(),
+        kernel: z.string(),
+        arch: z.string(),
         cgroupVersion: z.string(),
         memTotal: z.number(),
         cpus: z.number(),
@@ -274,6 +296,9 @@ const engineShape = z.union([
       ({ host, version }): Engine => ({
         version: version.Version,
         system: host.distribution.distribution,
+        hostname: host.hostname,
+        kernel: host.kernel,
+        architecture: host.arch,
         cgroup: host.cgroupVersion.replace(/^v/, ''),
         rootless: host.security.rootless,
         linux: true,
@@ -317,11 +342,13 @@ const networkShape = z
       .object({
         Name: z.string(),
         Labels: networkLabels,
+        Options: networkLabels,
         IPAM: z.object({ Config: z.array(z.object({ Subnet: z.string().optional() })).nullable() }),
       })
-      .transform(({ Name, Labels, IPAM }) => ({
+      .transform(({ Name, Labels, Options, IPAM }) => ({
         name: Name,
         given: Labels,
+        mtu: Options?.[mtuOption],
         subnets: (IPAM.Config ?? []).map(({ Subnet }) => Subnet ?? ''),
       })),
     z
@@ -333,10 +360,11 @@ const networkShape = z
       .transform(({ name, labels: given, subnets }) => ({
         name,
         given,
+        mtu: undefined,
         subnets: (subnets ?? []).map(({ subnet }) => subnet),
       })),
   ])
-  .transform(({ name, given, subnets }): NetworkSeen => {
+  .transform(({ name, given, mtu, subnets }): NetworkSeen => {
     const { [labels.lab]: lab, [labels.owner]: owner } = given ?? {}
-    return { name, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
+    return { name, mtu, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
   })

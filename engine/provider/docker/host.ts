@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { tar } from '../../archive/tar.ts'
+import { type TarEntry, tar } from '../../archive/tar.ts'
 import { waitForSsh } from '../../connection/first-answer.ts'
 import { connectSsh } from '../../connection/ssh.ts'
 import { AndamioError } from '../../errors.ts'
@@ -29,11 +29,9 @@ export interface HostWish {
   readonly ports: readonly number[]
   /** `8080:30080`: a port of the machine with the containers, and one of the host. */
   readonly publish: readonly string[]
-  /** Kernel modules that must be loaded. */
-  readonly modules: readonly string[]
   readonly way: () => Promise<Way>
-  /** A resolv.conf that works in the pods of the host, too. */
-  readonly resolver: () => Promise<string>
+  /** Further files for the new container. */
+  readonly files: () => Promise<readonly TarEntry[]>
   readonly made: () => void
   /** Command that recreates the host. */
   readonly recreate: string
@@ -53,11 +51,7 @@ export function dockerHost(wish: HostWish): Resource<HostState, undefined> {
   return {
     kind: 'docker-host',
     id: host,
-    probe: onOperator(async (): Promise<Answer<HostState>> => {
-      const container = await containerOf(client, layout, host)
-      if (container === undefined) return absent
-      return isUnclear(container) ? unknown(whyUnclear(container)) : present({ state: container.state })
-    }),
+    probe: onOperator(() => readState(client, layout, host)),
     diff(is) {
       const before = is.is === 'present' ? is.state.state : null
       if (before === 'running') return []
@@ -76,11 +70,41 @@ export function dockerHost(wish: HostWish): Resource<HostState, undefined> {
         await client.unpack(name, await seed(wish, layout))
       }
       await client.act([state === 'paused' ? 'unpause' : 'start', name])
-      for (const module of wish.modules) await load(wish, module)
       await untilItAnswers(wish, layout)
       if (neverRan) wish.made()
     },
   }
+}
+
+/** Longer than the 90 s that systemd gives a service to end. */
+const shutdownSeconds = 120
+
+/** Shuts the host down, and keeps its container and its volume. */
+export function stoppedDockerHost({
+  lab,
+  host,
+  stateFolder,
+  client,
+}: Pick<HostWish, 'lab' | 'host' | 'stateFolder' | 'client'>): Resource<HostState, undefined> {
+  return {
+    kind: 'docker-host',
+    id: host,
+    probe: onOperator(() => readState(client, labLayout(stateFolder), host)),
+    diff: is =>
+      is.is === 'present' && ['running', 'paused'].includes(is.state.state)
+        ? [{ attribute: 'state', before: is.state.state, after: 'stopped' }]
+        : [],
+    async apply(_, is) {
+      if (is.is === 'present' && is.state.state === 'paused') await client.act(['unpause', nameOf(lab, host)])
+      await client.act(['stop', '-t', String(shutdownSeconds), nameOf(lab, host)])
+    },
+  }
+}
+
+async function readState(client: DockerClient, layout: LabLayout, host: string): Promise<Answer<HostState>> {
+  const container = await containerOf(client, layout, host)
+  if (container === undefined) return absent
+  return isUnclear(container) ? unknown(whyUnclear(container)) : present({ state: container.state })
 }
 
 /** Removes the host's container in any state, and its volume. */
@@ -153,7 +177,11 @@ export function findHost(host: string, layout: LabLayout, list: readonly Contain
   return { is: 'running', address, endpoint, published: container.ports }
 }
 
-async function containerOf(client: DockerClient, layout: LabLayout, host: string): Promise<Container | undefined> {
+export async function containerOf(
+  client: DockerClient,
+  layout: LabLayout,
+  host: string,
+): Promise<Container | undefined> {
   const owner = ownerOf(layout)
   if (owner === undefined) return undefined
   return (await client.containers()).find(one => one.host === host && one.owner === owner)
@@ -192,7 +220,7 @@ async function create(wish: HostWish, layout: LabLayout): Promise<void> {
 }
 
 /** What makes a container of the image this host. An archive goes through stdin, because it contains a private key. */
-async function seed({ host, resolver }: HostWish, lab: LabLayout): Promise<string> {
+async function seed({ host, files }: HostWish, lab: LabLayout): Promise<string> {
   const layout = lab.host(host)
   const file = (path: string, content: string, mode = 0o644) => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
@@ -200,30 +228,13 @@ async function seed({ host, resolver }: HostWish, lab: LabLayout): Promise<strin
     { path: 'etc/lab-host/', mode: 0o755 },
     file('etc/lab-host/hostname', `${host}\n`),
     file('etc/lab-host/hosts', `127.0.0.1 localhost\n127.0.1.1 ${host}\n`),
-    file('etc/lab-host/resolv.conf', await resolver()),
+    ...(await files()),
     file('etc/ssh/ssh_host_ed25519_key', readPrivateKey(layout.hostKey), 0o600),
     file('etc/ssh/ssh_host_ed25519_key.pub', `${readPublicKey(layout.hostKey)}\n`),
     { path: `home/${loginUser}/.ssh/`, mode: 0o700, ...home },
     { ...file(`home/${loginUser}/.ssh/authorized_keys`, `${readPublicKey(lab.loginKey)}\n`, 0o600), ...home },
   ]).toString('latin1')
 }
-
-/** Loads a module into the kernel that all containers share. */
-async function load({ lab, host, client }: HostWish, module: string): Promise<void> {
-  try {
-    await client.act(['exec', nameOf(lab, host), 'modprobe', '--', module])
-  } catch (error) {
-    if (!(error instanceof AndamioError) || error.failure.code !== 'tool-failed') throw error
-    throw new AndamioError({ ...moduleMissing(host, module), cause: error.failure.cause ?? error.message })
-  }
-}
-
-export const moduleMissing = (host: string, module: string) => ({
-  code: 'docker-module-missing',
-  message: `${host} needs the kernel module ${module}, and the machine that runs the containers does not have it`,
-  place: `lib/modules of that machine`,
-  next: `Install it there: on Debian and Ubuntu it is in linux-image-$(uname -r) or linux-modules-extra-$(uname -r), then \`sudo modprobe ${module}\`. Or take this host from elsewhere (--inventory local, vagrant, multipass).`,
-})
 
 async function untilItAnswers(wish: HostWish, layout: LabLayout): Promise<void> {
   const { lab, host, client, emit, signal } = wish

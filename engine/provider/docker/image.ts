@@ -25,12 +25,16 @@ export function dockerImage(
   client: DockerClient,
   own: string | undefined,
   emit: Emit,
+  /** False if all hosts exist: they keep the image that they were made from. */
+  isNeeded: () => Promise<boolean>,
 ): Resource<ImageState, undefined> {
   const image = own ?? hostImage()
   return {
     kind: 'docker-image',
     id: image,
-    probe: onOperator(async () => ((await client.images(image)).length > 0 ? present({ image }) : absent)),
+    probe: onOperator(async () =>
+      !(await isNeeded()) || (await client.images(image)).length > 0 ? present({ image }) : absent,
+    ),
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'image', before: null, after: own ? 'pulled' : 'built' }]),
     async apply() {
       const what = own ? `image ${image} to be pulled` : 'image of the hosts to be built'

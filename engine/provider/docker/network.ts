@@ -7,7 +7,7 @@ import { AndamioError } from '../../errors.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../resource/resource.ts'
 import { labLayout } from '../lab/layout.ts'
 import { freeSubnet, overlaps, readRecord, removeRecord, subnetsOfOthers, writeRecord } from '../lab/subnet.ts'
-import { type DockerClient, labelled, ownerOf } from './client.ts'
+import { type DockerClient, labelled, mtuOption, ownerOf } from './client.ts'
 
 /** How this machine reaches the containers. */
 export type Way =
@@ -73,8 +73,12 @@ export function dockerNetwork(wish: NetworkWish): Resource<NetworkState, undefin
     },
     async apply(_, is) {
       const subnet = is.is === 'present' ? is.state.subnet : (wish.subnet ?? (await free(client, layout.network)))
-      if (is.is === 'absent')
-        await client.act(['network', 'create', ...labelled(lab, layout), '--subnet', subnet, nameOfNetwork(lab)])
+      if (is.is === 'absent') {
+        // Docker applies a configured MTU, as a VPN needs it, only to its default network.
+        const mtu = (await client.networks()).find(({ name }) => name === 'bridge')?.mtu
+        const options = ['--subnet', subnet, ...(mtu ? ['--opt', `${mtuOption}=${mtu}`] : [])]
+        await client.act(['network', 'create', ...labelled(lab, layout), ...options, nameOfNetwork(lab)])
+      }
       writeRecord(layout.network, { subnet, addresses: {} })
     },
   }

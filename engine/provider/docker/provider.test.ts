@@ -1,8 +1,8 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { dirname, join } from 'node:path'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { labLayout } from '../lab/layout.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
@@ -24,11 +24,12 @@ beforeAll(async () => {
 })
 afterAll(() => void sshd.close())
 beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'docker-'))
+  state = join(mkdtempSync(join(tmpdir(), 'docker-')), 'test')
+  mkdirSync(state)
   standIn = new DockerStandIn()
   standIn.sshPort = (sshd.address() as AddressInfo).port
 })
-afterEach(() => rmSync(state, { recursive: true }))
+afterEach(() => rmSync(dirname(state), { recursive: true }))
 
 const call: CallTool = async (_, { args, stdin }) => {
   const { code, stdout, stderr } = standIn.answer(args, stdin)
@@ -48,7 +49,7 @@ const troubles = async (hosts?: Record<string, object>) => (await provider(hosts
 
 describe('a lab', () => {
   it('becomes containers that are labelled and have our keys, and a second run changes nothing', async () => {
-    const needs = { ports: { all: [6443] }, modules: { all: ['nfsd'] } }
+    const needs = { ports: { all: [6443] } }
     expect(await convergeHere((await provider(undefined, {}, needs)).create())).toEqual([
       'login-key test',
       `docker-image ${hostImage()}`,
@@ -61,7 +62,6 @@ describe('a lab', () => {
     const found = (await again.find()).get('cp')
     expect(found).toMatchObject({ is: 'running', endpoint: { address: '127.0.0.1', port: standIn.sshPort } })
     expect(found?.is === 'running' && found.published?.get(6443)).toBe(46443)
-    expect(standIn.calls).toContain('exec andamio-test-cp modprobe -- nfsd')
     const { labels, seed = '' } = standIn.containers.get('andamio-test-cp') ?? { labels: {} }
     expect(labels).toEqual({
       'andamio.lab': 'test',
@@ -120,6 +120,29 @@ describe('a lab', () => {
     if (box) box.state = was
     expect((await (await provider()).find()).get('cp')).toMatchObject({ is: 'stopped' })
     expect(await convergeHere((await provider()).create())).toEqual(['docker-host cp'])
+  })
+
+  it('is stopped, with hosts that have left the inventory, and started again without a new image', async () => {
+    await convergeHere((await provider({ cp: size, worker1: size })).create())
+    const stop = async () => convergeHere({ shared: [], hosts: (await provider()).stop?.() ?? new Map() })
+    expect((await stop()).toSorted()).toEqual(['docker-host cp', 'docker-host worker1'])
+    expect(await stop()).toEqual([])
+    standIn.images.delete(hostImage())
+    expect(await convergeHere((await provider()).create())).toEqual(['docker-host cp'])
+  })
+
+  it("gets Docker's MTU and the proxies that containers can reach, without a password in any argument", async () => {
+    onTestFinished(() => void vi.unstubAllEnvs())
+    vi.stubEnv('https_proxy', 'http://ada:hunter2@proxy.example:3128')
+    vi.stubEnv('http_proxy', 'http://127.0.0.1:8118')
+    // The option's name is in Docker's manual of the bridge driver.
+    standIn.bridgeOptions = { 'com.docker.network.driver.mtu': '1400' }
+    await convergeHere((await provider()).create())
+    const [calls, seed] = [standIn.calls.join('\n'), standIn.containers.get('andamio-test-cp')?.seed]
+    expect(calls).toMatch(/--build-arg https_proxy .*--opt com.docker.network.driver.mtu=1400/s)
+    expect(calls).not.toContain('hunter2')
+    expect(seed).toContain('HTTPS_PROXY=http://ada:hunter2@proxy.example:3128')
+    expect(seed).not.toContain(':8118')
   })
 
   it('shows how limits differ, and the command that changes them', async () => {
@@ -202,10 +225,14 @@ describe('refuses', () => {
     expect(standIn.containers.get('andamio-test-cp')?.args).toContain('127.0.0.1:8081:80')
   })
 
-  it('a machine without the kernel module that a host needs', async () => {
-    standIn.fails = { when: /^exec .* modprobe/, stderr: 'modprobe: FATAL: Module nfsd not found.' }
-    const lab = await provider(undefined, {}, { modules: { all: ['nfsd'] } })
-    await expect(convergeHere(lab.create())).rejects.toMatchObject({ failure: { code: 'docker-module-missing' } })
+  it.each([
+    [{ OperatingSystem: 'Docker Desktop' }, 'Docker Desktop 4 GB'],
+    [{ OperatingSystem: 'Docker Desktop', KernelVersion: '5.15.167.4-microsoft-standard-WSL2' }, 'memory=4GB'],
+    [{ Name: 'colima' }, 'colima start --memory 4'],
+  ])('too little memory of %o by expected use, with advice for that engine', async (info, advice) => {
+    standIn.info = { ...recorded.info, ...info, MemTotal: 2 * 2 ** 30 }
+    expect(await troubles({ cp: { memory: '3G' } })).toEqual([])
+    expect(await troubles({ cp: { memory: '5G' } })).toMatchObject([{ next: expect.stringContaining(advice) }])
   })
 })
 

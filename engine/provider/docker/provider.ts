@@ -15,16 +15,15 @@ import type { Found, Provider, ProviderContext } from '../provider.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
 import { DockerClient, docker, type Engine, labels, ownerOf, podman } from './client.ts'
-import { dockerHost, findHost, moduleMissing, noDockerHost } from './host.ts'
+import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
 import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
+import { proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
 export interface Needs {
   /** Ports that this machine uses, besides SSH. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
-  /** Kernel modules, which only the machine that runs the containers can have. */
-  readonly modules?: Readonly<Record<string, readonly string[]>>
   /** Groups whose folders other hosts mount. */
   readonly exports?: readonly string[]
 }
@@ -44,7 +43,7 @@ export async function dockerProvider(
     name,
     ...(size as SizeOf<'docker'>),
     ports: groups.flatMap(group => needs.ports?.[group] ?? []),
-    modules: groups.flatMap(group => needs.modules?.[group] ?? []),
+    exports: groups.some(group => needs.exports?.includes(group)),
   }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
@@ -53,12 +52,27 @@ export async function dockerProvider(
     known = await wayTo(client)
     return known
   })
-  const resolver = once(() => client.ask('run', '--rm', '--entrypoint', 'cat', image, '/etc/resolv.conf'))
+  const files = once(async () => [
+    ...(lab.source === 'upstream' ? proxyFiles(process.env) : []),
+    ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
+  ])
+  const needsImage = async () => {
+    const containers = await Promise.all(names.map(name => containerOf(client, layout, name)))
+    return containers.some(container => container === undefined || container.state === 'created')
+  }
+  // If docker does not answer, `foresee` says why.
+  const architecture = once(() =>
+    client.engine().then(
+      engine => engine.architecture,
+      () => undefined,
+    ),
+  )
   const network = { lab: lab.name, stateFolder, client, subnet: settings.subnet }
 
   return {
     name: 'docker',
     ...foreseen(stateFolder, () => troubles(client, lab, hosts, ownerOf(layout), way)),
+    architecture,
     async leavesAsIs() {
       const owner = ownerOf(layout)
       if (owner === undefined) return []
@@ -78,7 +92,7 @@ export async function dockerProvider(
     async find(): Promise<ReadonlyMap<string, Found>> {
       // If nothing was ever begun, docker is not called.
       const begun = ownerOf(layout) !== undefined
-      const list = begun ? await client.containers().catch((error: Error) => error) : []
+      const list = begun ? await client.containers(true).catch((error: Error) => error) : []
       const reached = begun && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
       return new Map(names.map(name => [name, findHost(name, layout, list, reached)]))
     },
@@ -89,19 +103,27 @@ export async function dockerProvider(
       return subnet && addressIn(subnet, 1)
     },
     create: () => ({
-      shared: [loginKey(lab.name, stateFolder), dockerImage(client, settings.image, emit), dockerNetwork(network)],
+      shared: [
+        loginKey(lab.name, stateFolder),
+        dockerImage(client, settings.image, emit, needsImage),
+        dockerNetwork(network),
+      ],
       hosts: new Map(
-        hosts.map(({ name, memory, cpus, publish = [], ports, modules }): [string, AnyResource[]] => {
-          const wish = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports, modules }
+        hosts.map(({ name, memory, cpus, publish = [], ports }): [string, AnyResource[]] => {
+          const wish = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports }
           const recreate = `${commandFor(lab, 'down', '--limit', name)} && ${commandFor(lab, 'up')}`
           const made = () => fresh.add(name)
           return [
             name,
-            [hostKey(name, layout.host(name)), dockerHost({ ...wish, way, resolver, made, recreate, emit, signal })],
+            [hostKey(name, layout.host(name)), dockerHost({ ...wish, way, files, made, recreate, emit, signal })],
           ]
         }),
       ),
     }),
+    stop: () =>
+      new Map(
+        everyHost(layout, names).map(host => [host, [stoppedDockerHost({ lab: lab.name, host, stateFolder, client })]]),
+      ),
     destroy: () => ({
       hosts: new Map(
         everyHost(layout, names).map((host): [string, AnyResource[]] => [
@@ -110,9 +132,7 @@ export async function dockerProvider(
         ]),
       ),
       // Nothing can end a process that waits for files of a server that is gone, not even `docker rm --force`.
-      last: lab.hosts
-        .filter(({ groups }) => groups.some(group => needs.exports?.includes(group)))
-        .map(({ name }) => name),
+      last: hosts.filter(host => host.exports).map(({ name }) => name),
       shared: [noDockerNetwork(network), noDockerImage(client, lab.name), noLoginKey(lab.name, stateFolder)],
     }),
     ...knownImage({
@@ -126,6 +146,22 @@ export async function dockerProvider(
 
 const noWay: Way = { by: 'address' }
 
+/** An image from an earlier release of the Dockerfile does not boot without this file. */
+async function resolverFile(client: DockerClient, image: string) {
+  const content = await client.ask('run', '--rm', '--entrypoint', 'cat', image, '/etc/resolv.conf')
+  return { path: 'etc/lab-host/resolv.conf', mode: 0o644, content }
+}
+
+/** Describes the engine, by default this machine's. Throws if it does not answer or cannot run hosts. */
+export async function usableEngine(given?: DockerClient): Promise<Engine> {
+  const client = given ?? new DockerClient('', await toolFor(undefined))
+  const engine = await client.engine()
+  const tooOld = isOlder(engine.version, client.tool.oldest.version)
+  const failure = tooOld ? toolTooOld(client.tool, engine.version) : unsuitableFor(client, engine)
+  if (failure) throw new AndamioError(failure)
+  return engine
+}
+
 /** Docker, or Podman if it is the only one. */
 async function toolFor(engine: 'docker' | 'podman' | undefined) {
   if (engine !== undefined) return engine === 'podman' ? podman : docker
@@ -137,7 +173,7 @@ interface Wanted {
   readonly name: string
   readonly memory?: string | undefined
   readonly cpus?: number | undefined
-  readonly modules: readonly string[]
+  readonly exports: boolean
 }
 
 /** Finds what would keep hosts from being created; the most basic problem first. Changes nothing. */
@@ -149,10 +185,7 @@ async function troubles(
   way: () => Promise<Way>,
 ): Promise<readonly Failure[]> {
   try {
-    const engine = await client.engine()
-    if (isOlder(engine.version, client.tool.oldest.version)) return [toolTooOld(client.tool, engine.version)]
-    const unsuitable = unsuitableFor(client, engine)
-    if (unsuitable) return [unsuitable]
+    const engine = await usableEngine(client)
     const theirs = (await client.containers()).filter(one => one.owner !== owner)
     if (theirs.length > 0)
       return [
@@ -166,10 +199,8 @@ async function troubles(
     const reached = await way()
     const here = reached.by === 'address'
     if (lab.source === 'mirror' && !here && !(reached.by === 'port' && reached.operator)) return [noMirror(lab)]
-    const missing = wanted.flatMap(({ name, modules }) =>
-      modules.filter(module => here && !hasModule(module)).map(module => moduleMissing(name, module)),
-    )
-    return [...tooSmall(client, engine, lab, wanted), ...missing]
+    const cannotMount = owner === undefined && here && wanted.some(host => host.exports) && !hasModule('nfs')
+    return [...tooSmall(client, engine, lab, wanted), ...(cannotMount ? [noNfsClient] : [])]
   } catch (error) {
     if (error instanceof AndamioError) return [error.failure]
     throw error
@@ -188,7 +219,7 @@ function unsuitableFor({ tool: { name } }: DockerClient, engine: Engine): Failur
     return failure('it runs Windows containers', 'In the menu of Docker Desktop, choose "Switch to Linux containers".')
   if (engine.rootless)
     return failure(
-      'it is rootless, so containers can neither load kernel modules nor serve NFS',
+      'it is rootless, so containers can neither load kernel modules nor mount NFS',
       name === 'podman'
         ? 'Run andamio as root (sudo), or on macOS and Windows: podman machine stop && podman machine set --rootful && podman machine start'
         : "Use the system's own service: docker context use default",
@@ -227,32 +258,53 @@ const removal = (name: string, lab: string): string =>
     .map(([list, remove]) => `${name} ${remove} $(${name} ${list} --quiet --filter label=${labels.lab}=${lab})`)
     .join('; ')
 
+/** Limits reserve nothing: hosts use at most this share of them (docs/guides/docker.md has the measurement). */
+const usedShare = 0.55
+
 function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: readonly Wanted[]): readonly Failure[] {
-  const total = hosts.reduce((sum, { memory }) => sum + (memory ? inBytes(memory) : 0), 0)
-  const most = Math.max(0, ...hosts.map(({ cpus = 0 }) => cpus))
-  const failure = (cause: string, next: string): Failure => ({
-    code: 'docker-too-small',
-    message: `The machine that runs the containers is too small for the lab`,
-    place: `${client.tool.name} info`,
-    cause,
-    next: `${next} in ${lab.file}, or give Docker Desktop more (Settings, Resources).`,
-  })
-  return [
-    ...(total > engine.memory
-      ? [
-          failure(
-            `the hosts may use ${gigabytes(total)}, and it has ${gigabytes(engine.memory)}`,
-            'Lower their `memory`',
-          ),
-        ]
-      : []),
-    ...(most > engine.cpus
-      ? [failure(`a host wants ${most} processors, and it has ${engine.cpus}`, 'Lower `cpus`')]
-      : []),
-  ]
+  const memory = usedShare * hosts.reduce((sum, host) => sum + (host.memory ? inBytes(host.memory) : 0), 0)
+  const cpus = Math.max(0, ...hosts.map(host => host.cpus ?? 0))
+  const failures: Failure[] = []
+  const refuse = (cause: string, advice: string) =>
+    failures.push({
+      code: 'docker-too-small',
+      message: 'The machine that runs the containers is too small for the lab',
+      place: `${client.tool.name} info`,
+      cause,
+      next: `${advice} ${howToEnlarge(client, engine, memory, cpus)}`.trim(),
+    })
+  if (memory > engine.memory)
+    refuse(
+      `the hosts need about ${gigabytes(memory)} of memory, and it has ${gigabytes(engine.memory)}`,
+      `Use fewer hosts in ${lab.file}; --inventory small fits 4 GiB.`,
+    )
+  if (cpus > engine.cpus)
+    refuse(`a host wants ${cpus} CPUs, and it has ${engine.cpus}`, `Lower \`cpus\` in ${lab.file}.`)
+  return failures
 }
 
-/** Whether this machine's kernel has a module, loaded or not. If its list cannot be read, it is tried later. */
+/** Empty if the engine is not in a virtual machine of a known kind. */
+function howToEnlarge({ tool }: DockerClient, engine: Engine, neededMemory: number, neededCpus: number): string {
+  const gib = Math.ceil(Math.max(neededMemory / 2 ** 30 + 1, engine.memory / 2 ** 30))
+  const cpus = Math.max(neededCpus, engine.cpus)
+  if (/microsoft/i.test(engine.kernel))
+    return `Or set memory=${gib}GB and processors=${cpus} under [wsl2] in %UserProfile%\\.wslconfig, then: wsl --shutdown`
+  if (engine.system === 'Docker Desktop')
+    return `Or give Docker Desktop ${gib} GB and ${cpus} CPUs (Settings, Resources).`
+  if (engine.hostname.startsWith('colima')) return `Or: colima stop && colima start --memory ${gib} --cpu ${cpus}`
+  if (tool.name === 'podman' && process.platform !== 'linux')
+    return `Or: podman machine stop && podman machine set --memory ${gib * 1024} --cpus ${cpus} && podman machine start`
+  return ''
+}
+
+const noNfsClient: Failure = {
+  code: 'docker-module-missing',
+  message: 'The nodes need the kernel module nfs for shared storage, and this machine does not have it',
+  place: '/lib/modules',
+  next: 'On Ubuntu, install linux-modules-extra-$(uname -r). Or use virtual machines: --inventory multipass or vagrant.',
+}
+
+/** Whether this machine's kernel has a module, loaded or not. True if it has no index of them. */
 function hasModule(module: string): boolean {
   if (existsSync(`/sys/module/${module}`)) return true
   const lists = ['modules.dep', 'modules.builtin'].map(file => join('/lib/modules', release(), file)).filter(existsSync)

@@ -34,6 +34,7 @@ export const machineChecks: readonly Check[] = [
     id: 'limits',
     title: 'The kernel limits of this machine are high enough',
     async look({ lab, provider }) {
+      if (lab.provider === 'docker') return 'new hosts raise the inotify limits of their machine when they start'
       if (lab.provider !== 'local') return `not needed for provider ${lab.provider}`
       expect(process.platform === 'linux', 'local hosts need Linux')
       const { name } = mappings

@@ -15,7 +15,7 @@ export const exported: Check = {
   async look(run: Run): Promise<string> {
     const [host] = run.lab.groups.get('storage') ?? []
     expect(host !== undefined, 'the inventory has no storage host')
-    const answer = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
+    const answer = await listExports(run, host)
     expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
     const path = run.view(host).varsOf(nfsServer).path
     const clients = clientsOf(path, answer.state)
@@ -34,10 +34,18 @@ export const exported: Check = {
   },
 }
 
+/** NFS-Ganesha, which serves where the kernel cannot, shows an export only to its clients. */
+async function listExports(run: Run, host: string) {
+  const own = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
+  const [node] = run.lab.groups.get('cluster') ?? []
+  if (node === undefined || own.is !== 'present' || own.state.trim() !== '') return own
+  return run.reach().readOn(node, `showmount --no-headers -e ${host}`)
+}
+
 /** Clients of an exported folder, from the output of showmount: one line per folder, `/path   client,client`. */
 export function clientsOf(path: string, shown: string): readonly string[] | undefined {
   const line = shown.split('\n').find(line => line.startsWith(`${path} `))
-  return line?.slice(path.length).trim().split(',')
+  return line?.slice(path.length).trim().replaceAll('/32', '').split(',')
 }
 
 const title = 'Verify the lab'

@@ -54,8 +54,8 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {
   const { dockerProvider: make } = await import('../../../engine/provider/docker/provider.ts')
-  // The API for kubectl; the kernel's NFS server for shared storage.
-  return make(context, { ports: { 'control-plane': [6443] }, modules: { storage: ['nfsd'] }, exports: ['storage'] })
+  // The API is published for kubectl.
+  return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'] })
 }
 
 async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {

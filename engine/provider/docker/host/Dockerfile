@@ -1,11 +1,11 @@
-# A host of a lab: Debian 12 with systemd and sshd, without anything that a role installs. `up` builds it; by hand:
+# A host of a lab: Debian 12 with systemd, sshd and an NFS server for kernels without one. `up` builds it; by hand:
 #   docker build engine/provider/docker/host
 FROM debian:12
 
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      ca-certificates curl dbus ethtool gpg iproute2 iputils-ping kmod netbase openssh-server procps python3 sudo \
-      systemd systemd-sysv \
+      ca-certificates curl dbus ethtool gpg iproute2 iptables iputils-ping kmod netbase nfs-ganesha nfs-ganesha-vfs \
+      openssh-server procps python3 sudo systemd systemd-sysv \
  && apt-get clean
 
 # Debian's images of containers keep services from starting when their package is installed. A host wants them to start.
@@ -19,6 +19,8 @@ RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean /etc/ssh/ssh_ho
       systemd-binfmt.service systemd-remount-fs.service systemd-random-seed.service systemd-pstore.service \
       fstrim.timer e2scrub_all.timer e2scrub_reap.service apt-daily.timer apt-daily-upgrade.timer \
       dev-hugepages.mount sys-kernel-config.mount sys-kernel-debug.mount sys-kernel-tracing.mount \
+ # nfs-generator starts this server where it is needed.
+ && systemctl mask nfs-ganesha.service nfs-ganesha-lock.service \
  && systemctl enable ssh.service \
  && useradd --create-home --shell /bin/bash --uid 1000 debian \
  && echo 'debian ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/90-lab \
@@ -27,7 +29,8 @@ RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean /etc/ssh/ssh_ho
 COPY sshd.conf /etc/ssh/sshd_config.d/10-lab.conf
 COPY journald.conf /etc/systemd/journald.conf.d/10-lab.conf
 COPY nfs.conf /etc/nfs.conf.d/10-lab.conf
-COPY init /usr/lib/lab-host/init
+COPY nfs-generator /etc/systemd/system-generators/
+COPY init ganesha-config.py /usr/lib/lab-host/
 
 # systemd tells programs by this that they run in a container.
 ENV container=docker

@@ -19,6 +19,7 @@ export class DockerStandIn {
   readonly networks = new Map<string, { readonly labels: Labels; readonly subnet: string }>()
   readonly images = new Set(['debian:12'])
   info: object = recorded.info
+  bridgeOptions: Labels = {}
   place = 'tcp://127.0.0.1:2375'
   /** Port of a server that answers as a host's sshd. */
   sshPort = 0
@@ -55,7 +56,9 @@ export class DockerStandIn {
         return says(['bridge', ...this.networks.keys()].join('\n'))
       case 'network inspect':
         return says([
-          ...recorded.networks.filter(({ Name }) => Name === 'bridge'),
+          ...recorded.networks
+            .filter(({ Name }) => Name === 'bridge')
+            .map(bridge => ({ ...bridge, Options: this.bridgeOptions })),
           ...[...this.networks].map(([Name, { labels: Labels, subnet: Subnet }]) => ({
             ...{ Name, Labels, IPAM: { Driver: 'default', Config: [{ Subnet }] } },
           })),
@@ -87,7 +90,10 @@ export class DockerStandIn {
         return this.#change(last, box => {
           box.state = 'running'
         })
-      case 'exec':
+      case 'stop':
+        return this.#change(last, box => {
+          box.state = 'exited'
+        })
       case 'logs':
         return says('')
       case 'rm':
