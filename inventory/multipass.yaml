@@ -1,4 +1,4 @@
-# Five Multipass instances with Ubuntu on this machine (Linux, macOS or Windows), with 10 GiB of memory in all. Packages and
+# Five Multipass instances with Ubuntu on this machine (Linux, macOS or WSL2), with 10 GiB of memory in all. Packages and
 # images come from their publishers, so this machine needs the internet. More in docs/guides/multipass.md.
 #   npx zx playbooks/up.mjs --inventory multipass --check
 lab: multipass
@@ -16,7 +16,5 @@ hosts:
 groups:
   cluster: { children: [control-plane, workers] }
 vars:
-  # Instances have this machine's architecture. On ARM, such as Apple's processors, build the images for it:
-  # images: { platform: linux/arm64 }
-  # manifests: { platform: linux/arm64 }
   control-plane: { ignorePreflightErrors: [Mem] }
+  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/systems/file-manager.md

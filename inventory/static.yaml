@@ -13,3 +13,5 @@ hosts:
   nfs: { groups: [storage, registry], address: 192.0.2.30 }
 groups:
   cluster: { children: [control-plane, workers] }
+vars:
+  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/systems/file-manager.md

@@ -17,3 +17,5 @@ hosts:
   nfs: { groups: [storage, registry], memory: 1G, cpus: 1 }
 groups:
   cluster: { children: [control-plane, workers] }
+vars:
+  file-manager: { variant: advanced2 } # none, basic, advanced1: docs/systems/file-manager.md
