@@ -36,14 +36,11 @@ export function forward(args: readonly string[] = []): Step {
     groups: [],
     async perform(run: Run): Promise<void> {
       const services = await listServices(run)
-      const api = { target: masterOf(run), port: apiPort, description: 'Kubernetes API' }
       const offered = clientPorts(run, services)
-      // Only where kubeconfig names it: Docker Desktop's own Kubernetes has the same local port.
-      const defaults = (await run.ports.isDirect(api.target, api.port)) ? offered : [...offered, api]
       const forwards =
         specs.length > 0
           ? specs.map(spec => ({ ...resolveSpec(run, spec, offered, services), localPort: spec.localPort }))
-          : defaults.map(each => ({ ...each, localPort: unprivileged(each.port) }))
+          : [...offered, ...(await indirectApi(run))].map(each => ({ ...each, localPort: unprivileged(each.port) }))
       if (forwards.length === 0)
         throw usageError({ message: 'The lab has no NodePort', next: 'Name a port, such as 8080:default/web:80.' })
       for (const each of forwards) await listen(run, each, forwards, args)
@@ -61,6 +58,12 @@ export function forward(args: readonly string[] = []): Step {
       if (!run.signal.aborted) await once(run.signal, 'abort')
     },
   }
+}
+
+/** The API is forwarded only if the kubeconfig needs that: Docker Desktop's own Kubernetes has the same local port. */
+async function indirectApi(run: Run): Promise<readonly ClientPort[]> {
+  const target = masterOf(run)
+  return (await run.ports.isDirect(target, apiPort)) ? [] : [{ target, port: apiPort, description: 'Kubernetes API' }]
 }
 
 const describe = ({ target, port, description }: ClientPort): string =>

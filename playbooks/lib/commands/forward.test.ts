@@ -1,0 +1,74 @@
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { expect, onTestFinished, test } from 'vitest'
+import { freePort } from '../../../engine/connection/testing/sshd.ts'
+import { loopback } from '../../../engine/play/ports.ts'
+import { inventoryView } from '../../../engine/play/role.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { directPorts } from '../../../engine/play/testing/ports.ts'
+import { present } from '../../../engine/resource/resource.ts'
+import { forward } from './forward.ts'
+
+/** A lab whose Service shop/web is a server on this machine. `start` returns the first notice of `forward`. */
+async function openLab() {
+  const server = createServer(socket => socket.on('error', () => undefined).end('hello'))
+  await once(server.listen(0, loopback), 'listening')
+  const { port } = server.address() as AddressInfo
+  const spec = { clusterIP: loopback, ports: [{ port, nodePort: port, protocol: 'TCP' }] }
+  const lab = labOf(['cp'], { 'control-plane': ['cp'] })
+  const ports = Object.assign(directPorts(new Map([['cp', loopback]])), { isDirect: async () => true })
+  const interrupt = new AbortController()
+  onTestFinished(() => {
+    interrupt.abort()
+    ports.close()
+    server.close()
+  })
+  const run = {
+    lab,
+    ports,
+    signal: interrupt.signal,
+    view: (host: string) => inventoryView(lab, host),
+    api: async () =>
+      present({ reader: { list: async () => [{ metadata: { namespace: 'shop', name: 'web' }, spec }] } }),
+  }
+  const start = (...args: string[]) =>
+    new Promise((emit, reject) =>
+      forward(args)
+        .perform({ ...run, emit } as unknown as Run)
+        .catch(reject),
+    )
+  return { port, start }
+}
+
+test.each(['', 'cp:', 'shop/web:'])('forwards LOCAL:%sPORT', async target => {
+  const [{ port, start }, localPort] = [await openLab(), await freePort()]
+  expect(await start(`${localPort}:${target}${port}`)).toMatchObject({ data: { forwards: [{ localPort, port }] } })
+  expect(await text(connect(localPort, loopback))).toBe('hello')
+})
+
+test('a local port in use gets its cause and a command with another one', async () => {
+  const { port, start } = await openLab()
+  await expect(start()).rejects.toMatchObject({
+    failure: {
+      code: 'local-port-unavailable',
+      message: `Cannot forward the local port ${port} to cp:${port} (shop/web)`,
+      cause: expect.stringContaining('in use'),
+      next: expect.stringMatching(`forward.mjs \\d+:${port}$`),
+    },
+  })
+})
+
+test.each([
+  ['web', 'is not a port'],
+  ['70000', 'is not a port'],
+  ['0:80', 'is not a port'],
+  ['shop/wbe:80', 'no host or Service shop/wbe'],
+  ['shop/web:80', 'has no port 80'],
+])('refuses %s', async (arg, message) => {
+  await expect((await openLab()).start(arg)).rejects.toMatchObject({
+    exit: 64,
+    message: expect.stringContaining(message),
+  })
+})
