@@ -25,7 +25,8 @@ export async function statusOf(
   surroundings: ProgramSurroundings,
 ): Promise<ExitCode> {
   try {
-    const options = optionsOf(name, read, about)
+    const { adaptToMachine } = await import('../lab/default-inventory.ts')
+    const options = await adaptToMachine(optionsOf(name, read, about), read, surroundings.stderr)
     const { runPlaybook } = await import('./run-playbook.ts')
     return await runPlaybook(name, about, options, steps, surroundings)
   } catch (error) {
