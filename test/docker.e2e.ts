@@ -45,7 +45,9 @@ const labelled = async (): Promise<readonly string[]> => {
 
 async function steps(): Promise<void> {
   await prove(`${engine} runs in a local host, with the image debian:12`, async () => {
-    if (!given) await lab.start()
+    if (given) return
+    await lab.boot()
+    await lab.start()
   })
   await writeFile(
     lab.inventory,
@@ -82,12 +84,26 @@ async function steps(): Promise<void> {
     }
   })
 
+  const on = (host: string, script: string) => ask('exec', `andamio-${lab.name}-${host}`, 'sh', '-euc', script)
+
+  await prove("a network namespace like a pod's reaches the name server of its host", async () => {
+    const script = `ip netns add pod; ip link add pod type veth peer eth0 netns pod
+ip address add 10.244.0.1/24 dev pod; ip link set pod up
+ip -n pod address add 10.244.0.2/24 dev eth0; ip -n pod link set eth0 up; ip -n pod route add default via 10.244.0.1
+iptables -t nat -A POSTROUTING -s 10.244.0.0/24 -j MASQUERADE
+ip netns exec pod getent ahostsv4 andamio-${lab.name}-worker1.`
+    holds((await on('cp', script)).length > 0, 'the name of another container has an address')
+  })
+
   await prove('a stopped host is started again, and keeps its files', async () => {
-    await ask('stop', '--time', '60', `andamio-${lab.name}-cp`)
+    const bootId = async () => String(await on('cp', 'cat /proc/sys/kernel/random/boot_id'))
+    const before = await bootId()
+    equal(changedIds(await lab.run('stop', '--limit', 'cp')), ['cp docker-host cp'], 'changes of stop')
     const status = await lab.run('status')
     holds(status.stderr.includes('its container is exited'), `status reports it as stopped: ${status.stderr}`)
     const started = await lab.run(prepare)
     equal([started.exit, changedIds(started)], [0, ['cp docker-host cp']], 'exit status and changes')
+    holds((await bootId()) !== before, 'it has a new boot id')
   })
 
   await prove('down leaves nothing', async () => {

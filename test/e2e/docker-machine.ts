@@ -1,13 +1,16 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { docker, podman } from '../../engine/provider/docker/client.ts'
+import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { readRecord } from '../../engine/provider/lab/subnet.ts'
 import { sourcesFor } from '../../engine/provider/local/apt-sources.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { askTool } from '../../engine/provider/tool/call-tool.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import type { SecondUpstream } from '../second-upstream/second-upstream.ts'
 import { convergePlan } from './converge-plan.ts'
 import { nameOfThisRun } from './lab-name.ts'
 import { holds } from './proof.ts'
@@ -22,6 +25,8 @@ const engines = {
 } as const
 export type EngineName = keyof typeof engines
 
+type StandIn = Pick<SecondUpstream, 'address' | 'ca'>
+
 /** A local host for Docker or Podman, and a lab whose hosts are containers there. */
 export interface DockerMachine {
   /** Of the lab in Docker. */
@@ -32,8 +37,15 @@ export interface DockerMachine {
   /** For programs that use the lab. `start` adds DOCKER_HOST or CONTAINER_HOST. */
   readonly env: Readonly<Record<string, string>>
   run(playbook: string, ...args: readonly string[]): Promise<PlaybookResult>
-  /** Starts the host, and the engine with the image `debian:12`. Needs the program `docker` or `podman` on this machine. */
-  start(): Promise<void>
+  /** Starts the host, and returns its subnet. */
+  boot(): Promise<string>
+  /**
+   * Starts the engine with the image `debian:12`. Needs the program `docker` or `podman` on this machine. With
+   * `upstream`, containers use its DNS and trust its CA.
+   */
+  start(upstream?: StandIn): Promise<void>
+  /** Runs a script as root on the host. */
+  sh(script: string): Promise<string>
   /** Removes the lab, if a failure has left it, and the host. */
   remove(): Promise<void>
 }
@@ -50,6 +62,7 @@ export async function dockerMachine(
     name: lab,
     stateFolder: join(folder, 'machine', 'andamio', 'machine'),
     hosts: { dock: size },
+    wrapKernel: kernel => maskFeatures(kernel, join(folder, 'kernel')),
   })
   const env: Record<string, string> = {
     XDG_STATE_HOME: join(folder, 'state'),
@@ -64,9 +77,15 @@ export async function dockerMachine(
     stateFolder: join(folder, 'state', 'andamio', lab),
     env,
     run,
-    async start() {
-      env[engines[engine].variable] = await startEngine(engine, host, folder)
+    async boot() {
+      await host.provider.preflight()
+      await convergePlan(host.provider.create(), 'shared-first')
+      return readRecord(labLayout(host.stateFolder).network)?.subnet ?? ''
     },
+    async start(upstream) {
+      env[engines[engine].variable] = await startEngine(engine, host, folder, upstream)
+    },
+    sh: async script => runOn((await host.provider.find()).get('dock'), sh`sudo -n sh -euc ${script}`, 600),
     async remove() {
       // Also ends the mirror's servers on this machine, which would be in the way of the next lab.
       if (existsSync(inventory)) await run('down', '--yes')
@@ -76,19 +95,44 @@ export async function dockerMachine(
   }
 }
 
+/** Makes the kernel as bare as a laptop's can be: no nfsd, no /proc/config.gz and no index of modules. */
+async function maskFeatures(kernel: string, folder: string): Promise<string> {
+  await mkdir(join(folder, 'modules', 'none'), { recursive: true })
+  const program = join(folder, 'linux')
+  await writeFile(
+    program,
+    sh`#!/bin/sh
+exec ${kernel} initcall_blacklist=init_nfsd,ikconfig_init "$@"`,
+    { mode: 0o755 },
+  )
+  return program
+}
+
 /** Returns the engine's address. The image is built here, because not every machine reaches Docker Hub. */
-async function startEngine(engine: EngineName, machine: ScratchLab, scratch: string): Promise<string> {
+async function startEngine(
+  engine: EngineName,
+  machine: ScratchLab,
+  scratch: string,
+  upstream?: StandIn,
+): Promise<string> {
   const { tool, variable, install } = engines[engine]
-  await machine.provider.preflight()
-  await convergePlan(machine.provider.create(), 'shared-first')
   const [found] = [...(await machine.provider.find()).values()]
   holds(found?.is === 'running', 'the local host is running')
-  await runOn(found, install(found.address), 1200)
+  if (upstream) await runOn(found, sh`echo nameserver ${upstream.address} | sudo -n tee /etc/resolv.conf`)
   const place = `tcp://${found.address}:2375`
   const [root, sources] = [join(scratch, 'debian.tar'), join(scratch, 'debian.sources')]
   await writeFile(sources, sourcesFor(await machineArchives(), 'bookworm'))
   const bootstrap = sh`unshare --mount mmdebstrap --quiet --variant=minbase bookworm ${root} ${sources}`
-  await runHere('building the image debian:12', bootstrap, { timeoutSeconds: 1200 })
+  await Promise.all([
+    runOn(found, install(found.address), 1200),
+    runHere('building the image debian:12', bootstrap, { timeoutSeconds: 1200 }),
+  ])
+  if (upstream) {
+    const certificates = 'usr/local/share/ca-certificates'
+    await mkdir(join(scratch, certificates), { recursive: true })
+    await writeFile(join(scratch, certificates, 'upstream.crt'), upstream.ca)
+    await runHere("adding the stand-in's CA", sh`tar -C ${scratch} -rf ${root} ./${certificates}`)
+  }
   const args = ['import', root, 'docker.io/library/debian:12']
   await askTool(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
   return place

@@ -26,6 +26,8 @@ export interface ScratchWish {
   readonly subnet?: string
   /** Debian release of the hosts; default: bookworm. */
   readonly release?: DebianRelease
+  /** Returns a program to boot in place of the kernel. */
+  readonly wrapKernel?: (kernel: string) => Promise<string>
 }
 
 export interface ScratchSize {
@@ -66,13 +68,14 @@ export async function scratchLab(wish: ScratchWish): Promise<ScratchLab> {
 }
 
 /** Returns kernel and images from the mirror; `SCRATCH_KERNEL` selects another kernel. */
-async function boots(emit: Emit, { hosts, release = 'bookworm' }: ScratchWish): Promise<Boots> {
+async function boots(emit: Emit, { hosts, release = 'bookworm', wrapKernel }: ScratchWish): Promise<Boots> {
   const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
   const images = new Map<string, HostImage>()
   // One after the other: each image is built once, and the next host finds it.
   for (const [name, { image: flavour = 'base' }] of Object.entries(hosts))
     images.set(name, { flavour, path: join(await buildStep(hostImages[release][flavour], options), 'image.ext4') })
-  return { images, kernel: process.env.SCRATCH_KERNEL ?? join(await buildStep(kernel, options), 'linux') }
+  const program = process.env.SCRATCH_KERNEL ?? join(await buildStep(kernel, options), 'linux')
+  return { images, kernel: (await wrapKernel?.(program)) ?? program }
 }
 
 export const scratchState = (name: string): string =>
