@@ -8,9 +8,11 @@ import { failureOf } from '../engine/play/stop.ts'
 import type { Emit } from '../engine/report/events.ts'
 import { withBuiltImage } from '../kube/images/build.ts'
 import { imageContext } from '../kube/images/context.ts'
+import type { BaseImage } from '../kube/images/dockerfile.ts'
 import { runTool } from '../kube/images/tool.ts'
+import { stepsForBase } from '../mirror/base-images.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
-import { stepsOfBase, workshopOf } from '../playbooks/lib/steps/mirror.ts'
+import { workshopOf } from '../playbooks/lib/steps/mirror.ts'
 import { needImageBuilder } from './e2e/image-builder.ts'
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { project } from './e2e/run-playbook.ts'
@@ -30,6 +32,9 @@ const emit: Emit = event => {
 // Everything is built, whatever earlier runs have built.
 const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit, signal })
 
+const stepsOfBases = async (bases: readonly BaseImage[]) =>
+  (await Promise.all(bases.map(({ reference }) => stepsForBase(cacheFolder(), reference)))).flat()
+
 interface Built {
   /** Unpacked file system. */
   readonly root: string
@@ -42,7 +47,7 @@ interface Built {
 /** Writes an image's folder, builds what it needs, and unpacks it. */
 async function built(name: string, files: Readonly<Record<string, string>>): Promise<Built> {
   const context = await contextWith(name, files)
-  const steps = (context.bases ?? []).flatMap(base => stepsOfBase(base, context.folder))
+  const steps = await stepsOfBases(context.bases)
   await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [...new Set(steps)])
   const [root, own] = [join(folder, `${name}-root`), join(folder, `${name}-own`)]
   let description = ''
@@ -259,8 +264,8 @@ ENTRYPOINT ["app"]
     const told = await failed('broken', 'FROM debian:12\n\nRUN true\nRUN echo why it failed; \\\n  exit 3\n')
     for (const part of ['/broken/Dockerfile:4"', 'why it failed', 'image-build-failed'])
       holds(told.includes(part), `the error has ${part}: ${told}`)
-    const unknown = await failed('unknown', 'FROM scratch\nFROM alpine:3.22\n')
-    for (const part of ['/unknown/Dockerfile:2"', 'base-image-unknown', 'python:3.13-slim', 'source: upstream'])
+    const unknown = await failed('unknown', 'FROM scratch\nFROM 127.0.0.1:9/alpine:3.22\n')
+    for (const part of ['/unknown/Dockerfile:2"', 'registry-unreachable', 'python:3.13-slim'])
       holds(unknown.includes(part), `the error has ${part}: ${unknown}`)
   })
 
@@ -271,7 +276,7 @@ ENTRYPOINT ["app"]
       const took = performance.now() - began
       figure(`reading the tag of ${name}`, took, { atMost: 200 }, 'ms')
       equal(tag, imageContext(name, 'linux/amd64', join(folder, name)).tag, 'its tag')
-      const steps = bases.flatMap(base => stepsOfBase(base, join(folder, name)))
+      const steps = await stepsOfBases(bases)
       equal(await stepsToBuild(cacheFolder(), steps), [], 'base images to build')
     }
   })

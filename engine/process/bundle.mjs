@@ -110,7 +110,9 @@ async function make({ entries }, cache, out) {
     metafile: true,
     logLevel: 'silent',
     // CommonJS packages need it to load Node's own modules.
-    banner: { js: `import{createRequire as _r}from'node:module';const require=_r(${JSON.stringify(here)});` },
+    banner: {
+      js: `import{createRequire as __requireFrom}from'node:module';const require=__requireFrom(${JSON.stringify(here)});`,
+    },
     external: ['cpu-features', '*.node'],
     plugins: [inPlace],
   })

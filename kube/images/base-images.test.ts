@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { madeImage, madeImages, needMadeImage, recipeOf } from './base-images.ts'
+import { madeImage, madeImages, mirrorAdvice, recipeOf } from './base-images.ts'
 
 const nameOf = (tag: string) => madeImage(`docker.io/library/${tag}`)?.name
 
@@ -36,17 +36,7 @@ test('a recipe contains those below it', () => {
   expect(recipeOf(python).slice(0, recipeOf(debian).length)).toEqual(recipeOf(debian))
 })
 
-test('an image that is not made is refused with its line and what to do', () => {
-  const alpine = { reference: 'docker.io/library/alpine:3.22', written: 'alpine:3.22', line: 4 }
-  expect(() => needMadeImage(alpine, '/notes/Dockerfile')).toThrow(
-    expect.objectContaining({
-      failure: {
-        code: 'base-image-unknown',
-        message: 'The mirror cannot make the base image alpine:3.22',
-        place: '/notes/Dockerfile:4',
-        cause: expect.stringContaining('debian:12'),
-        next: expect.stringContaining('source: upstream'),
-      },
-    }),
-  )
+test('says how to do without a registry', () => {
+  expect(mirrorAdvice('docker.io/library/alpine:3.22')).toContain('debian:12')
+  expect(mirrorAdvice('docker.io/library/node:24')).toContain('micromamba installed')
 })

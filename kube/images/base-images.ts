@@ -1,10 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/local/apt-sources.ts'
-import { nodePackage } from '../versions.ts'
-import type { BaseImage } from './dockerfile.ts'
+import { versions } from '../versions.ts'
 
 /**
  * A base image that the mirror makes for labs without internet. It behaves like the official image of the same name, as
@@ -19,28 +17,24 @@ export interface MadeImage {
   readonly tags: readonly string[]
   readonly release: DebianRelease
   /** Folder in `bases/` with its recipe. */
-  readonly kind: 'debian' | 'buildpack-deps' | 'python' | 'node' | 'golang'
+  readonly kind: 'debian' | 'buildpack-deps' | 'python' | 'node' | 'golang' | 'micromamba'
   /** The image that it is built on; only Debian itself has none. */
   readonly on?: MadeImage
   /** Values for `ARG` in its recipe. */
   readonly args: Readonly<Record<string, string>>
 }
 
-/** npm, which base images with Node contain, at the version that Node's own releases bring. */
-export const npmPackage = {
-  name: 'npm',
-  version: '11.19.1',
-  integrity: 'sha512-ztsxKxt/kkIaAs+2i0GU6I+DRmUdrNasxTZKJe9TCdSjKxlhah/4r/hl5ygMD6XAg1qZ9c2TNomR4qgOydp10g==',
-} as const
-
 /** Go in base images for Dockerfiles. */
 export const goToolchain = '1.26.8'
 
 type Recipe = Omit<MadeImage, 'name' | 'reference'>
 
+const repositoryOf = (kind: MadeImage['kind']): string =>
+  `docker.io/${kind === 'micromamba' ? 'mambaorg' : 'library'}/${kind}`
+
 const made = (recipe: Recipe): MadeImage => {
   const [tag = ''] = recipe.tags
-  return { ...recipe, name: `${recipe.kind}-${tag}`, reference: `docker.io/library/${recipe.kind}:${tag}` }
+  return { ...recipe, name: `${recipe.kind}-${tag}`, reference: `${repositoryOf(recipe.kind)}:${tag}` }
 }
 
 /** Python of each Debian release. */
@@ -71,8 +65,8 @@ function imagesOn(release: DebianRelease): readonly MadeImage[] {
   })
   const tools = made({ ...of, kind: 'buildpack-deps', tags: [release], on: debian })
   const python = pythons[release]
-  const node = [...allOf(nodePackage.version), 'lts']
-  const nodeArgs = { NODE_VERSION: nodePackage.version }
+  const node = [...allOf(versions.node.version), 'lts']
+  const nodeArgs = { NODE_VERSION: versions.node.version }
   const go = allOf(goToolchain).slice(1)
   return [
     debian,
@@ -94,6 +88,7 @@ function imagesOn(release: DebianRelease): readonly MadeImage[] {
       on: tools,
       args: { GOLANG_VERSION: goToolchain },
     }),
+    ...(isNewest ? [made({ ...of, kind: 'micromamba', tags: ['2'], on: debian })] : []),
   ]
 }
 
@@ -102,30 +97,19 @@ export const madeImages: readonly MadeImage[] = [...imagesOn('bookworm'), ...ima
 
 /** Image of this complete name, such as `docker.io/library/debian:12`; undefined if the mirror does not make it. */
 export const madeImage = (reference: string): MadeImage | undefined =>
-  madeImages.find(({ kind, tags }) => tags.some(tag => reference === `docker.io/library/${kind}:${tag}`))
+  madeImages.find(({ kind, tags }) => tags.some(tag => reference === `${repositoryOf(kind)}:${tag}`))
 
-/** Throws `base-image-unknown`. */
-export function needMadeImage({ reference, written, line }: BaseImage, file: string): MadeImage {
+/** Whether the mirror needs micromamba on this machine to make the image. */
+export const needsMicromamba = ({ kind }: MadeImage): boolean => kind === 'node' || kind === 'micromamba'
+
+/** How to do without the registry of a base image. */
+export function mirrorAdvice(reference: string): string {
   const image = madeImage(reference)
-  if (image === undefined) throw unknown(written, `${file}:${line}`)
-  return image
+  if (image)
+    return `With \`source: mirror\`${needsMicromamba(image) ? ' and micromamba installed' : ''}, this machine makes the image itself.`
+  const offered = madeImages.map(({ reference }) => reference.replace(/^docker\.io\/(?:library\/)?/, ''))
+  return `Without a registry, \`source: mirror\` makes ${offered.sort().join(', ')}.`
 }
-
-const unknown = (written: string, place: string): AndamioError =>
-  usageError({
-    code: 'base-image-unknown',
-    message: `The mirror cannot make the base image ${written}`,
-    place,
-    cause: `It makes ${offered()}.`,
-    next: 'Name one of these, or set `source: upstream` in the inventory (or --source upstream): base images then come from their own registries.',
-  })
-
-/** `debian:12, debian:13, ...`: the first tag of each. */
-const offered = (): string =>
-  madeImages
-    .map(({ kind, tags }) => `${kind}:${tags[0]}`)
-    .sort()
-    .join(', ')
 
 const folder = fileURLToPath(new URL('./bases', import.meta.url))
 export const recipeFolder = ({ kind }: MadeImage): string => join(folder, kind)
@@ -138,10 +122,9 @@ export function recipeOf(image: MadeImage): readonly string[] {
   const root = recipeFolder(image)
   const entries = readdirSync(root, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
   const files = entries.map(entry => join(entry.parentPath, entry.name)).sort()
-  const packages = image.kind === 'node' ? [nodePackage.integrity, npmPackage.integrity] : []
   return [
     ...(image.on ? recipeOf(image.on) : []),
-    ...[image.kind, image.release, JSON.stringify(image.args), ...packages],
+    ...[image.kind, image.release, JSON.stringify(image.args)],
     ...files.flatMap(file => [file.slice(root.length), readFileSync(file, 'utf8')]),
   ]
 }

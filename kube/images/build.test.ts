@@ -59,6 +59,7 @@ describe.each(['docker', 'podman'] as const)('%s', program => {
       tag: '1',
       platform: 'linux/amd64',
       context: bin,
+      dockerfile: join(bin, 'Dockerfile'),
       scratch: bin,
       into: join(bin, 'oci'),
     }
@@ -72,7 +73,15 @@ test('a failed build shows the output of its command', async () => {
   // Recorded from buildah 1.28.2, with a RUN that ends with 3. With --quiet the part on stdout is missing.
   const recorded = `case "$*" in (*--quiet*) ;; (*) printf 'STEP 3/3: RUN make it\\nwhy it failed\\n' ;; esac
 printf 'subprocess exited with status 3\\nError: building at STEP "RUN make it": exit status 3\\n' >&2; exit 3`
-  const order = { name: 'own', tag: '1', platform: 'linux/amd64', context: bin, scratch: bin, into: join(bin, 'oci') }
+  const order = {
+    name: 'own',
+    tag: '1',
+    platform: 'linux/amd64',
+    dockerfile: join(bin, 'Dockerfile'),
+    context: bin,
+    scratch: bin,
+    into: join(bin, 'oci'),
+  }
   for (const program of ['buildah', 'podman']) {
     writeFileSync(join(bin, program), `#!/bin/sh\n${recorded}\n`)
     chmodSync(join(bin, program), 0o755)

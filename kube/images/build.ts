@@ -1,10 +1,11 @@
-import { cp, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
+import { cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
+import { buildOptions, withProgress } from './buildah.ts'
 import { compressed } from './compress.ts'
-import { contextOf, type ImageContext } from './context.ts'
+import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
@@ -13,11 +14,8 @@ import { askTool, runTool } from './tool.ts'
 
 /** What the builds of a run have in common. */
 export interface Workshop {
-  /**
-   * Folder of a base image that the mirror has made. Without it, base images come from their own registries, and any
-   * builder will do.
-   */
-  readonly baseFolder?: (base: BaseImage, folder: string) => Promise<string>
+  /** Folder of a base image, if the mirror has made it. Without this function, any builder will do. */
+  readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
   readonly cache?: ImageCache
   readonly emit?: Emit
@@ -44,9 +42,9 @@ export async function withBuiltImage(
   ]
   try {
     await mkdir(scratch)
-    await prepareContext(context, prepared)
+    await prepareContext(context, prepared, workshop)
     const order = { ...context, context: prepared, scratch, into }
-    await (builder === buildah && context.bases?.length ? buildOnBases(order, workshop) : builder.build(order))
+    await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, workshop) : builder.build(order))
     const image = await compressed(await readImage(into, context.platform), folder)
     // Without room for a second copy, this lab still gets its image.
     await workshop.cache?.keep(context, image).catch(() => undefined)
@@ -58,37 +56,33 @@ export async function withBuiltImage(
 
 /** Only buildah takes base images from folders, without a change of this machine's own images. */
 const buildersFor = ({ bases }: ImageContext, { baseFolder }: Workshop): readonly Builder[] =>
-  bases?.length && baseFolder ? ownBuilder : builders
+  bases.length > 0 && baseFolder ? ownBuilder : builders
 
-async function buildOnBases(
-  { name, folder, bases = [], ...order }: ImageContext & BuildOrder,
-  { baseFolder, emit, signal }: Workshop,
-): Promise<void> {
-  const file = join(folder, 'Dockerfile')
-  const began = performance.now()
-  const tell = (fields: object) =>
-    emit?.({ type: 'progress', task: `image ${name}`, seconds: (performance.now() - began) / 1000, ...fields })
-  const folders =
-    baseFolder &&
-    (await Promise.all(bases.map(async base => [base.reference, await baseFolder(base, folder)] as const)))
-  try {
-    await buildDockerfile(
-      { ...order, file, text: await readFile(file, 'utf8'), ...(folders && { bases: new Map(folders) }) },
-      (program, args, options) => runTool(program, args, { ...patient, ...options, ...(signal && { signal }) }),
-      ({ detail, done, total }) => tell({ detail, done, total, unit: 'instructions' }),
-    )
-    tell({ detail: 'built', ended: 'ok' })
-  } catch (error) {
-    tell({ ended: 'failed' })
-    throw error
+async function buildOnBases(order: ImageContext & BuildOrder, { baseFolder, emit, signal }: Workshop): Promise<void> {
+  const bases = new Map<string, string>()
+  for (const base of order.bases) {
+    const folder = await baseFolder?.(base)
+    if (folder !== undefined) bases.set(base.reference, folder)
   }
+  const text = await readFile(order.dockerfile, 'utf8')
+  await withProgress(emit, order.name, onStep =>
+    buildDockerfile(
+      { ...order, file: order.dockerfile, text, bases },
+      (program, args, options) => runTool(program, args, { ...patient, ...options, ...(signal && { signal }) }),
+      onStep,
+    ),
+  )
 }
 
-/** Throws if this machine lacks something that these builds need. Reads only. */
+/** The builds that an image takes on this machine. */
+export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
+  context.program?.runtime ? [buildContext(context.program.runtime, context.platform), context] : [context]
+
+/** Throws if this machine lacks something that it needs to build those images that are not in the cache. Reads only. */
 export async function needToBuild(contexts: readonly ImageContext[], workshop: Workshop = {}): Promise<void> {
-  for (const candidates of new Set(contexts.map(context => buildersFor(context, workshop))))
-    await findBuilder(candidates)
-  for (const context of contexts) await contextOf(context.folder).program?.needs(context)
+  const builds = contexts.filter(context => !workshop.cache?.has(context)).flatMap(buildsFor)
+  for (const candidates of new Set(builds.map(context => buildersFor(context, workshop)))) await findBuilder(candidates)
+  for (const context of builds) await context.program?.needs?.(context)
 }
 
 /** Returns the first of docker, podman and buildah that works. Throws `no-image-builder` with the reason for each. */
@@ -109,7 +103,7 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
     next:
       candidates.length > 1
         ? 'Start Docker, or install buildah (apt-get install buildah), which needs no daemon.'
-        : 'Install it (apt-get install buildah), or set `source: upstream`: any builder can then pull base images.',
+        : 'Install it (apt-get install buildah), or set `source: upstream`: a host of the lab then builds the images.',
   })
 }
 
@@ -117,17 +111,32 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
  * Copies a build context to `into`, and builds its program there: the image can then be `FROM scratch`, and its build
  * needs neither other images nor the network.
  */
-async function prepareContext(context: ImageContext, into: string): Promise<void> {
-  const { files, program } = contextOf(context.folder, context.platform)
-  for (const file of files) await cp(join(context.folder, file), join(into, file))
+async function prepareContext(context: ImageContext, into: string, workshop: Workshop): Promise<void> {
+  const { program, platform } = context
+  await copyContext(context, into)
   await program?.build(context, into)
+  if (program?.runtime)
+    await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), workshop)
   // A layer contains file times: the same sources must give the same layer tomorrow.
   for (const entry of await readdir(into, { recursive: true })) await lutimes(join(into, entry), 1, 1)
 }
 
+export async function copyContext({ folder, files }: ImageContext, into: string): Promise<void> {
+  await mkdir(into, { recursive: true })
+  for (const file of files) {
+    const [from, to] = [join(folder, file), join(into, file)]
+    // A folder is listed if it is empty, or if all its files are ignored.
+    if ((await lstat(from)).isDirectory()) await mkdir(to, { recursive: true })
+    else await cp(from, to, { verbatimSymlinks: true })
+  }
+}
+
+async function unpack({ blobs: [_config, ...layers] }: Image, into: string): Promise<void> {
+  for (const layer of layers) if ('file' in layer) await runTool('tar', ['-xpzf', layer.file, '-C', into], patient)
+}
+
 /** Input and output of an image builder. */
-interface BuildOrder {
-  readonly name: string
+interface BuildOrder extends Omit<ImageBuild, 'folder'> {
   readonly tag: string
   readonly platform: string
   /** Prepared build context. */
@@ -148,6 +157,12 @@ interface Builder {
 const quick = { timeoutSeconds: 20 }
 const patient = { timeoutSeconds: 1800 }
 
+const optionsOf = (order: BuildOrder, image: string): readonly string[] => [
+  ...['--platform', order.platform, '--tag', image, '--file', order.dockerfile],
+  ...buildOptions(order),
+  order.context,
+]
+
 /** Builds in the daemon's store under a temporary tag, exports the image, and removes the tag. */
 const docker: Builder = {
   program: 'docker',
@@ -158,11 +173,12 @@ const docker: Builder = {
     const major = Number.parseInt(answer.stdout, 10)
     return major >= 25 ? undefined : `version ${answer.stdout.trim()} cannot save an OCI layout, 25 can`
   },
-  async build({ name, tag, platform, context, scratch, into }) {
+  async build(order) {
+    const { name, tag, scratch, into } = order
     const image = `andamio-build/${name}:${tag}`
     const archive = join(scratch, 'image.tar')
     const env = { BUILDX_NO_DEFAULT_ATTESTATIONS: '1' }
-    await runTool('docker', ['build', '--quiet', '--platform', platform, '--tag', image, context], { ...patient, env })
+    await runTool('docker', ['build', '--quiet', ...optionsOf(order, image)], { ...patient, env })
     await takeOut('docker', ['save', '--output', archive, image], image)
     await mkdir(into)
     await runTool('tar', ['-xf', archive, '-C', into], patient)
@@ -175,9 +191,10 @@ const podman: Builder = {
     const answer = await askTool('podman', ['info', '--format', '{{.Store.GraphDriverName}}'], quick)
     return answer.code === 0 ? undefined : lastLine(answer.stderr)
   },
-  async build({ name, tag, platform, context, into }) {
+  async build(order) {
+    const { name, tag, into } = order
     const image = `localhost/andamio-build/${name}:${tag}`
-    await runTool('podman', ['build', '--platform', platform, '--tag', image, context], patient)
+    await runTool('podman', ['build', ...optionsOf(order, image)], patient)
     await takeOut('podman', ['save', '--format', 'oci-dir', '--output', into, image], image)
   },
 }
@@ -189,13 +206,14 @@ const buildah: Builder = {
     const answer = await askTool('buildah', ['version'], quick)
     return answer.code === 0 ? undefined : lastLine(answer.stderr)
   },
-  async build({ name, tag, platform, context, scratch, into }) {
+  async build(order) {
+    const { name, tag, scratch, into } = order
     const image = `localhost/andamio-build/${name}:${tag}`
     const store = ['--root', join(scratch, 'store'), '--runroot', join(scratch, 'run'), '--storage-driver', 'vfs']
     const options = { ...patient, env: { BUILDAH_ISOLATION: 'chroot' } }
     // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
-    const bud = ['bud', '--layers', '--platform', platform, '--tag', image, context]
+    const bud = ['bud', '--layers', ...optionsOf(order, image)]
     await runTool('buildah', [...store, ...bud], options)
     await runTool('buildah', [...store, 'push', '--quiet', image, `oci:${into}`], options)
   },

@@ -2,7 +2,8 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { buildDockerfile, type RunBuilder, type Step } from './dockerfile-build.ts'
+import type { BuildStep } from './buildah.ts'
+import { buildDockerfile, type RunBuilder } from './dockerfile-build.ts'
 
 let folder: string
 beforeEach(async () => {
@@ -18,7 +19,7 @@ afterEach(async () => {
 /** Builds with a builder that prints these lines and fails; returns its arguments, and the error. */
 async function failedBuild(text: string, lines: readonly string[] = []) {
   const commands: string[] = []
-  const steps: Step[] = []
+  const steps: BuildStep[] = []
   const run: RunBuilder = async (program, args, { onLine }) => {
     commands.push([program, ...args].join(' '))
     if (!args.includes('bud')) return ''
@@ -61,7 +62,7 @@ test('an error has the line of the instruction and the end of its output, withou
     stderr: ['asked https://me:***@pip.example.org', 'E: Unable to locate package nothing'],
     next: expect.stringContaining('load packages'),
   })
-  expect(steps.at(-1)).toMatchObject({ done: 2, total: 4, detail: 'RUN apt-get install nothing' })
+  expect(steps.at(-1)).toMatchObject({ count: { done: 2, total: 4 }, detail: 'RUN apt-get install nothing' })
   expect(commands.join('\n')).not.toContain('open-sesame')
   const pulls = commands.filter(command => command.includes(' pull '))
   expect(pulls).toEqual([

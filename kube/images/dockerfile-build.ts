@@ -1,10 +1,10 @@
-import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
-import { firstLine } from '../../engine/connection/failures.ts'
-import { AndamioError } from '../../engine/errors.ts'
-import { madeImage } from './base-images.ts'
+import { rm, symlink } from 'node:fs/promises'
+import { join } from 'node:path'
+import { madeImage, mirrorAdvice } from './base-images.ts'
+import { outputOf, pullFailed } from './build-failures.ts'
+import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces, put } from './buildah.ts'
 import { finish, layersOf, leaveOut, refuseSecrets } from './built-layout.ts'
-import { type BaseImage, baseImages, type Instruction, invalidDockerfile, readDockerfile } from './dockerfile.ts'
+import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
 import { type PackageSources, packageSources, sourcesFolder } from './package-sources.ts'
 
 /** A build of a Dockerfile with base images. */
@@ -20,20 +20,10 @@ export interface DockerfileOrder {
   /** Folder to create: an OCI image layout. */
   readonly into: string
   /** Values for `ARG`. */
-  readonly args?: Readonly<Record<string, string>>
-  /**
-   * Folders of the base images (OCI image layouts) by their complete names. Without it, they are pulled from their
-   * registries.
-   */
+  readonly args?: Readonly<Record<string, string>> | undefined
+  readonly target?: string | undefined
+  /** Folders of base images (OCI image layouts) by their complete names. The others are pulled. */
   readonly bases?: ReadonlyMap<string, string>
-}
-
-/** The instruction that a build is at. */
-export interface Step {
-  readonly done: number
-  readonly total: number
-  /** `RUN apt-get update`. */
-  readonly detail: string
 }
 
 /** Runs a program to its end, and throws if it fails. `onLine` is called with each line of its output. */
@@ -54,7 +44,7 @@ export type RunBuilder = (
 export async function buildDockerfile(
   order: DockerfileOrder,
   run: RunBuilder,
-  onStep: (step: Step) => void = () => undefined,
+  onStep: (step: BuildStep) => void = () => undefined,
 ): Promise<void> {
   const { file, scratch, into, bases = new Map() } = order
   const sources = await packageSources()
@@ -62,10 +52,9 @@ export async function buildDockerfile(
   try {
     for (const [name, content] of Object.entries(sources.files)) await put(join(settings, name), content)
     const buildah = await buildahIn(scratch, run)
-    const instructions = readDockerfile(order.text, file)
-    const images = baseImages(instructions, file, order.platform, order.args)
+    const images = baseImages(readDockerfile(order.text, file), file, order.platform, order.args, order.target)
     await takeBases(buildah, images, order)
-    await build(buildah, order, { instructions, images, sources }, onStep)
+    await build(buildah, order, { images, sources }, onStep)
     const shared = await layersOf(bases)
     await leaveOut(into, shared)
     await buildah(['push', '--quiet', image, `oci:${into}`])
@@ -89,11 +78,12 @@ async function takeBases(
   images: readonly BaseImage[],
   { bases, scratch, platform, file }: DockerfileOrder,
 ): Promise<void> {
-  for (const { reference, written, line } of new Map(images.map(image => [image.reference, image])).values()) {
+  for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
     const folder = bases?.get(reference)
     if (folder === undefined) {
       await buildah(['pull', '--quiet', '--platform', platform, reference]).catch(error => {
-        throw notPulled(written, `${file}:${line}`, error)
+        const alternative = mirrorAdvice(reference)
+        throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
       })
       continue
     }
@@ -105,73 +95,36 @@ async function takeBases(
   }
 }
 
-const notPulled = (written: string, place: string, error: unknown): AndamioError =>
-  new AndamioError(
-    {
-      code: 'image-build-failed',
-      message: `The base image ${written} could not be pulled`,
-      place,
-      stderr: error instanceof AndamioError ? (error.failure.stderr ?? []) : [],
-      next: 'Check its name, and that this machine reaches the registry. Local hosts need no registry: with `source: mirror`, this machine makes common base images itself (docs/guides/images.md).',
-    },
-    undefined,
-    { cause: error },
-  )
-
 async function build(
   buildah: Buildah,
   order: DockerfileOrder,
-  parts: {
-    readonly instructions: readonly Instruction[]
-    readonly images: readonly BaseImage[]
-    readonly sources: PackageSources
-  },
-  onStep: (step: Step) => void,
+  { images, sources }: { readonly images: readonly BaseImage[]; readonly sources: PackageSources },
+  onStep: (step: BuildStep) => void,
 ): Promise<void> {
-  const { file, context, platform, scratch, args } = order
-  const { instructions, images, sources } = parts
-  const { text, stages } = await withVariables(order, instructions, Object.keys(sources.variables))
+  const { file, context, platform, scratch, args, target } = order
+  const { text, stages } = await adaptDockerfile(order, Object.keys(sources.variables))
   const dockerfile = join(scratch, 'Dockerfile')
   await put(dockerfile, text)
   const mounts = [`${join(scratch, 'settings')}:${sourcesFolder}:ro`, ...(await aptMount(sources, images, scratch))]
-  const given = Object.entries({ ...sources.variables, ...args })
   const options = [
     // One layer for all instructions: the others are shared with the base image, and nothing is built twice.
     ...['--layers=false', '--pull=never', '--platform', platform, '--tag', image, '--file', dockerfile],
-    ...given.flatMap(([name, value]) => ['--build-arg', `${name}=${value}`]),
+    ...['--ignorefile', '/dev/null'],
+    ...buildOptions({ target, args: { ...sources.variables, ...args } }),
     ...mounts.flatMap(mount => ['--volume', mount]),
   ]
-  const lines: string[] = []
-  let current: (Step & { readonly instruction: Instruction }) | undefined
-  const onLine = (line: string) => {
-    const [, stage = '1', step = '', total = ''] = /^(?:\[(\d+)\/\d+\] )?STEP (\d+)\/(\d+): /.exec(line) ?? []
-    const instruction = step === '' ? undefined : stages[Number(stage) - 1]?.[Number(step) - 1]
-    if (instruction) {
-      current = { instruction, done: Number(step) - 1, total: Number(total), detail: shortOf(instruction) }
-      lines.length = 0
-    } else if (step === '' && line.trim() !== '') lines.push(hidden(line, sources))
-    lines.splice(0, lines.length - lastLines)
-    if (current) onStep(current)
-  }
-  try {
-    await buildah(['bud', ...options, context], { onLine })
-  } catch (error) {
-    throw current ? failed(file, current.instruction, lines, error) : error
-  }
+  const log = followBuild(file, stages, onStep)
+  await buildah(['bud', ...options, context], { onLine: line => log.onLine(hidden(line, sources)) }).catch(() => {
+    throw log.failure('it uses the same sources as this machine, so check that the same command loads them here.')
+  })
 }
-
-const lastLines = 15
 
 type Buildah = (args: readonly string[], options?: Omit<Parameters<RunBuilder>[2], 'env'>) => Promise<string>
 
-/**
- * buildah with its store in `scratch`. As root it gets a mount namespace and a process namespace of its own, so that
- * nothing stays mounted or running if it is killed. The driver `vfs` copies the whole image for each container, and
- * works everywhere.
- */
+/** buildah with its store in `scratch`. The driver `vfs` copies the whole image for each container, and works everywhere. */
 async function buildahIn(scratch: string, run: RunBuilder): Promise<Buildah> {
   const isRoot = process.getuid?.() === 0
-  const apart = isRoot ? ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'] : []
+  const apart = isRoot ? inNamespaces : []
   const store = ['--root', join(scratch, 'store'), '--runroot', join(scratch, 'run')]
   const withDriver =
     (driver: string): Buildah =>
@@ -203,102 +156,5 @@ async function aptMount(
   return [`${join(scratch, 'debian.sources')}:/etc/apt/sources.list.d/debian.sources:ro`]
 }
 
-/**
- * The Dockerfile with variables for `RUN`: `ARG` gives them to the commands without putting them into the image.
- * Returns its instructions by stage, too, as buildah counts them; ours are undefined.
- */
-async function withVariables(
-  order: DockerfileOrder,
-  instructions: readonly Instruction[],
-  names: readonly string[],
-): Promise<{ readonly text: string; readonly stages: readonly (Instruction | undefined)[][] }> {
-  const lines = order.text.split('\n')
-  const stages: (Instruction | undefined)[][] = []
-  const written: string[] = []
-  let shell: readonly string[] = ['/bin/sh', '-c']
-  let from = 0
-  for (const instruction of instructions) {
-    const { name, last } = instruction
-    const own = lines.slice(from, last).join('\n')
-    from = last
-    if (name === 'FROM') {
-      shell = ['/bin/sh', '-c']
-      stages.push([instruction, undefined])
-      written.push(own, `ARG ${names.join(' ')}`)
-      continue
-    }
-    if (name === 'SHELL') shell = JSON.parse(instruction.text) as string[]
-    stages.at(-1)?.push(instruction)
-    written.push(instruction.heredocs.length > 0 ? await withoutHeredocs(instruction, shell, order) : own)
-  }
-  return { text: `${written.join('\n')}\n`, stages }
-}
-
-/**
- * The same instruction without heredocs, which buildah only knows since 1.33 (Debian 12 has 1.28): a script becomes the
- * argument of the shell, and the text of a `COPY` a file of the context.
- */
-async function withoutHeredocs(
-  { name, text, heredocs, line }: Instruction,
-  shell: readonly string[],
-  { context, file }: DockerfileOrder,
-): Promise<string> {
-  if (name === 'RUN') {
-    const [, flags = '', command = ''] = /^((?:--\S+\s+)*)([\s\S]*)$/.exec(text) ?? []
-    const [first] = heredocs
-    const isScript = /^<<-?["']?[\w.]+["']?$/.test(command)
-    const interpreter = isScript ? /^#!(.+)\n/.exec(first?.text ?? '')?.[1] : undefined
-    const bodies = heredocs.map(heredoc => `${heredoc.text}${heredoc.name}\n`).join('')
-    const script = interpreter
-      ? `${interpreter} /dev/stdin <<'${first?.name}'\n${bodies}`
-      : isScript
-        ? first?.text
-        : `${command.replaceAll('<<-', '<<')}\n${bodies}`
-    return `RUN ${flags}${JSON.stringify([...shell, script])}`
-  }
-  let copied = text
-  for (const heredoc of heredocs) {
-    if (!heredoc.quoted && /\$[\w{]/.test(heredoc.text)) throw unfilled(file, line, heredoc.name)
-    const path = join(`.heredocs-${line}`, heredoc.name)
-    await put(join(context, path), heredoc.text)
-    copied = copied.replace(/<<-?["']?[\w.]+["']?/, path)
-  }
-  return `${name} ${copied}`
-}
-
-const unfilled = (file: string, line: number, name: string): AndamioError =>
-  invalidDockerfile(
-    file,
-    line,
-    `the text after <<${name} has variables, which this builder does not replace; write <<'${name}' to copy it as it is`,
-  )
-
-async function put(path: string, content: string): Promise<void> {
-  await mkdir(dirname(path), { recursive: true })
-  await writeFile(path, content)
-}
-
 const hidden = (line: string, { secrets }: PackageSources): string =>
   secrets.reduce((text, secret) => text.replaceAll(secret, '***'), line)
-
-/** `RUN apt-get update && apt-get install...` */
-const shortOf = ({ name, text }: Instruction): string => firstLine(`${name} ${text.replace(/\s+/g, ' ')}`, 80)
-
-function failed(file: string, instruction: Instruction, lines: readonly string[], error: unknown): Error {
-  const { name, text, line } = instruction
-  const advice =
-    name === 'RUN' && /\b(?:apt|apt-get|pip|pip3|npm|npx|yarn|go|curl|wget|git)\b/.test(text)
-      ? ' If it could not load packages: it uses the same sources as this machine, so check that the same command loads them here.'
-      : ''
-  return new AndamioError(
-    {
-      code: 'image-build-failed',
-      message: `${shortOf(instruction)} failed`,
-      place: `${file}:${line}`,
-      stderr: lines,
-      next: `Correct this instruction and run up again.${advice}`,
-    },
-    undefined,
-    { cause: error },
-  )
-}

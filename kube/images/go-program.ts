@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { ImageProgram, ImageSource } from './program.ts'
 import { askTool, runTool, sums } from './tool.ts'
@@ -33,6 +34,15 @@ export const goProgram: ImageProgram = {
   leavesOut: path => path.endsWith('_test.go'),
   identity: folder => (isPackage(folder) ? sums(dirname(folder), goSources(dirname(folder))) : []),
   needs: needGo,
+  compilation: ({ name, folder }) => ({
+    name: `${name}-program`,
+    folder: isPackage(folder) ? dirname(folder) : folder,
+    dockerfile: fileURLToPath(new URL('./toolchains/go/Dockerfile', import.meta.url)),
+    args: {
+      PACKAGE: toolIn(folder) ?? (isPackage(folder) ? `./${basename(folder)}` : '.'),
+      PROGRAM: goProgram.result(folder),
+    },
+  }),
   async build(source, into) {
     await needGo(source)
     const [os = '', arch = ''] = source.platform.split('/')
@@ -77,13 +87,17 @@ function moduleName(folder: string): string {
   return module.split('/').at(-1) ?? module
 }
 
+/** Since 1.21, Go downloads the toolchain that a module needs. */
+const oldestGoMinor = 21
+
 async function needGo({ name }: ImageSource): Promise<void> {
-  const answer = await askTool('go', ['version'], { timeoutSeconds: 20 })
-  if (answer.code === 0) return
+  const { code, stdout, stderr } = await askTool('go', ['version'], { timeoutSeconds: 20 })
+  const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
+  if (code === 0 && !isTooOld) return
   throw new AndamioError({
     code: 'go-missing',
-    message: `The image ${name} contains a Go program, and Go is not installed here.`,
-    cause: answer.stderr.trim(),
-    next: 'Install Go 1.25 or newer (https://go.dev/dl) so that `go version` works, and run again.',
+    message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,
+    cause: (isTooOld ? stdout : stderr).trim(),
+    next: 'Install Go 1.26 or newer (https://go.dev/dl), or set `source: upstream`: a host of the lab then builds the images.',
   })
 }

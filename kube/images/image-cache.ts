@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { copyFile, mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { ImageContext } from './context.ts'
@@ -21,6 +22,10 @@ export class ImageCache {
 
   constructor(folder: string) {
     this.#folder = folder
+  }
+
+  has(image: Named): boolean {
+    return existsSync(this.#entry(image))
   }
 
   /** Undefined if the image is not here, or not whole, as after a power failure. */

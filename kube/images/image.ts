@@ -15,11 +15,15 @@ interface ImageState {
   readonly tag: string
 }
 
-/** An image of ours in its registry. Its tag is the hash of its sources, so an existing tag needs no check. */
+/**
+ * An image of ours in its registry. Its tag is the hash of its sources, so an existing tag needs no check. It is built
+ * on this machine, unless `buildInLab` has built and pushed it.
+ */
 export function image(
   context: ImageContext,
   place = labPlace,
   workshop?: Late<Workshop>,
+  buildInLab?: () => Promise<boolean> | undefined,
 ): Resource<ImageState, RegistryWriter> {
   const { name, tag } = context
   return {
@@ -34,7 +38,10 @@ export function image(
       },
     },
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
-    apply: on => withBuiltImage(context, built => push(on, context, built, place), workshop?.value),
+    async apply(on) {
+      if (await buildInLab?.()) return
+      await withBuiltImage(context, built => push(on, context, built, place), workshop?.value)
+    },
   }
 }
 

@@ -1,12 +1,13 @@
 import { mkdir } from 'node:fs/promises'
 import { basename, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { versions } from '../versions.ts'
 import { bundle, bundleParts } from './bundle.ts'
-import { gatherNode, needRuntime, runtimeIdentity } from './node-runtime.ts'
 import type { ImageProgram } from './program.ts'
 import { sums } from './tool.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
+const runtime = fileURLToPath(new URL('./toolchains/node', import.meta.url))
 
 /**
  * A TypeScript program on Node. The build context gets `<folder>.mjs`, the program bundled with its packages; `node`, a
@@ -18,12 +19,11 @@ export const nodeProgram: ImageProgram = {
   leavesOut: path => path.endsWith('.ts'),
   identity(folder) {
     const { files, pinned } = bundleParts(programIn(folder))
-    return [runtimeIdentity, ...pinned, ...sums(project, files)]
+    return [versions.node.version, ...sums(runtime, ['Dockerfile', 'gather.sh']), ...pinned, ...sums(project, files)]
   },
-  needs: needRuntime,
+  runtime: { name: 'node-runtime', folder: runtime, dockerfile: join(runtime, 'Dockerfile') },
   async build(source, into) {
     await bundle(programIn(source.folder), join(into, nodeProgram.result(source.folder)))
-    await gatherNode(source, join(into, 'node'))
     await mkdir(join(into, 'empty'))
   },
 }

@@ -1,3 +1,5 @@
+import type { ImageBuild } from './context.ts'
+
 /** An image's sources, and the platform of its nodes. */
 export interface ImageSource {
   /** Name of the image: `file-manager-server`. */
@@ -18,7 +20,11 @@ export interface ImageProgram {
   /** Everything besides the files of the build context that affects the program, each as one text. Reads only. */
   identity(folder: string): readonly string[]
   /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
-  needs(source: ImageSource): Promise<void>
+  needs?(source: ImageSource): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
   build(source: ImageSource, into: string): Promise<void>
+  /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
+  compilation?(source: ImageSource): ImageBuild
+  /** What the program runs on: a build like `compilation`, whose last stage holds the same files. */
+  readonly runtime?: ImageBuild
 }

@@ -50,16 +50,22 @@ export function checkAccount({ registry, account, user = '' }: OutsideRegistry):
   if (noUser.test(user)) throw refusal(registry, of('user'), 'a user name has no colon and no control characters')
 }
 
+/** Reads the account's login and the registry's CA. Throws `registry-access`. */
+export const outsideAccess = ({ registry, account, user, passwordFile, caFile }: OutsideRegistry) => ({
+  login: { user: user || account, password: readPassword(registry, passwordFile) },
+  ca: caFile === '' ? undefined : readFileSync(pathOf(registry, 'caFile', caFile), 'utf8'),
+})
+
 /** Uses the account's password for reading, too, because the repository may be private. */
 export function outsideRegistry(place: OutsideRegistry): ApiTarget<RegistryReader, RegistryWriter> {
-  const { registry, account, user, passwordFile, caFile } = place
+  const { registry } = place
   return {
     name: registry,
     async open(lab) {
       const { hostname: name, port } = new URL(`https://${served[registry] ?? registry}`)
-      const login = { user: user || account, password: readPassword(registry, passwordFile), whenAsked: true } as const
-      const ca = caFile === '' ? {} : { ca: readFileSync(pathOf(registry, 'caFile', caFile), 'utf8') }
-      const client = new RegistryClient({ address: name, name, port: Number(port || 443), login, ...ca }, lab.mayWrite)
+      const { login, ca } = outsideAccess(place)
+      const server = { address: name, name, port: Number(port || 443), ...(ca && { ca }) }
+      const client = new RegistryClient({ ...server, login: { ...login, whenAsked: true } }, lab.mayWrite)
       return present({
         reader: {
           digestOf: (repository, tag) =>

@@ -18,6 +18,7 @@ const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire })
 const clusterPlays = ({
   ownRoles,
   imageBuilder,
+  needUpstream,
   mirror,
   hosts,
   inOrder,
@@ -36,6 +37,7 @@ const clusterPlays = ({
 }) => [
   askToRetire(),
   askToSpend(),
+  needUpstream(),
   imageBuilder(),
   mirror(),
   hosts(),

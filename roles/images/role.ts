@@ -4,7 +4,10 @@ import type { Run } from '../../engine/play/run.ts'
 import { type Workshop, workshopFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
-import { ownFolder, systemsOf } from '../systems/system.ts'
+import { systemImages } from '../systems/images.ts'
+import { selectedApp, systemsOf } from '../systems/system.ts'
+import { type BuildInLab, builderFact } from './builder.ts'
+import { platformFact } from './platform.ts'
 
 export const images = defineRole({
   name: 'images',
@@ -12,8 +15,10 @@ export const images = defineRole({
   vars: {
     /** Folders of images/, in addition to those of the lab's systems. */
     names: ['probe'],
-    /** Platform of the nodes. */
+    /** If the inventory sets it, it replaces the platform of the nodes. */
     platform: 'linux/amd64',
+    /** With `source: upstream`: builds on this machine, as with the mirror, and not on a host. */
+    buildLocally: false,
     /** Registry to push to: `docker.io` or another that nodes can pull from; empty means the lab's own. */
     registry: '',
     /** Prefix of the image names there: a user, an organisation, `project/repository`. */
@@ -28,12 +33,16 @@ export const images = defineRole({
   resources: (vars, view) => {
     const place = imagePlace(vars)
     const workshop = view.lab.fact<Workshop>(workshopFact)
-    return contextsOf(vars, view).map(context => image(context, place, workshop))
+    const buildInLab = view.lab.fact<BuildInLab>(builderFact)
+    return allImages(view).map(context =>
+      image(context, place, workshop, () => buildInLab.value?.(context, vars, view.host)),
+    )
   },
 })
 
 /** Platform of all images: `linux/amd64`. */
-export const platformOf = (view: RoleView): string => view.varsOf(images).platform
+export const platformOf = (view: RoleView): string =>
+  view.lab.fact<string>(platformFact).value ?? view.varsOf(images).platform
 
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>
@@ -44,21 +53,18 @@ export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
   imagePlace(view.varsOf(images)) === labPlace ? allImages(view) : []
 
 /** Images to build, wherever they go. */
-export const allImages = (view: RoleView): readonly ImageContext[] => contextsOf(view.varsOf(images), view)
+export function allImages(view: RoleView): readonly ImageContext[] {
+  const platform = platformOf(view)
+  const app = selectedApp(view)
+  const contexts = [
+    ...(app === undefined ? view.varsOf(images).names : []).map(name => imageContext(name, platform)),
+    ...systemImages(systemsOf(view), platform, app).map(({ context }) => context),
+  ]
+  return [...new Map(contexts.map(context => [context.name, context])).values()]
+}
 
 /** Name by which the lab's pods pull the image of a folder in images/. */
 export function imageOf(run: Run, folder: string): string {
-  const { platform, ...place } = run.view(sharedTarget).varsOf(images)
-  return imageReference(imageContext(folder, platform), imagePlace(place))
-}
-
-function contextsOf(
-  { names, platform }: { readonly names: readonly string[]; readonly platform: string },
-  view: RoleView,
-): readonly ImageContext[] {
-  const ofSystems = systemsOf(view).flatMap(({ system, use: { images = [] } }) =>
-    images.map(name => [name, ownFolder(system, 'images', name)] as const),
-  )
-  const folders = new Map([...names.map(name => [name, undefined] as const), ...ofSystems])
-  return [...folders].map(([name, folder]) => imageContext(name, platform, folder))
+  const view = run.view(sharedTarget)
+  return referenceOf(view, imageContext(folder, platformOf(view)))
 }

@@ -4,15 +4,20 @@ import { setTimeout as limit } from 'node:timers'
 const forwardLimitMs = 5000
 
 /**
- * A DNS server that answers for the given names with IPv4 addresses, and forwards all other questions to `beyond`. UDP,
- * port 53.
+ * A DNS server that answers for the given names with IPv4 addresses, forwards queries for `beyond.names` to
+ * `beyond.server`, and knows no other name. UDP, port 53.
  */
-export async function serveDns(address: string, names: ReadonlyMap<string, string>, beyond: string): Promise<void> {
+export async function serveDns(
+  address: string,
+  names: ReadonlyMap<string, string>,
+  beyond: { readonly server: string; readonly names: readonly string[] },
+): Promise<void> {
   const socket = createSocket('udp4')
   socket.on('message', (question, asker) => {
     const { name, end } = questionOf(question)
     const known = names.get(name)
-    if (known !== undefined) return socket.send(answerTo(question, end, known), asker.port, asker.address)
+    if (known !== undefined || !beyond.names.includes(name))
+      return socket.send(answerTo(question, end, known), asker.port, asker.address)
     const forward = createSocket('udp4')
     const timer = limit(() => forward.close(), forwardLimitMs)
     forward.once('message', answer => {
@@ -20,7 +25,7 @@ export async function serveDns(address: string, names: ReadonlyMap<string, strin
       forward.close()
       socket.send(answer, asker.port, asker.address)
     })
-    forward.send(question, 53, beyond)
+    forward.send(question, 53, beyond.server)
   })
   await new Promise<void>((done, fail) => {
     socket.once('error', fail)
@@ -39,11 +44,11 @@ function questionOf(message: Buffer): { readonly name: string; readonly end: num
   return { name: labels.join('.').toLowerCase(), end: at + 5 }
 }
 
-/** Returns an answer with one A record, or without records for a question of another type. */
-function answerTo(question: Buffer, end: number, address: string): Buffer {
-  const isA = question.readUInt16BE(end - 4) === 1
+/** Returns an answer with one A record, or without records for a question of another type; NXDOMAIN without an address. */
+function answerTo(question: Buffer, end: number, address: string | undefined): Buffer {
+  const isA = address !== undefined && question.readUInt16BE(end - 4) === 1
   const head = Buffer.from(question.subarray(0, end))
-  head.writeUInt16BE(0x8180, 2) // a response, without error
+  head.writeUInt16BE(address === undefined ? 0x8183 : 0x8180, 2)
   head.writeUInt16BE(isA ? 1 : 0, 6)
   head.writeUInt32BE(0, 8)
   if (!isA) return head

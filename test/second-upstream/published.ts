@@ -64,7 +64,7 @@ export async function retag(store: string, folder: string, from: string, to: str
   const script = sh`
 mkdir -p ${join(folder, below)}
 cp -a ${join(store, below, 'repositories')} ${join(folder, below)}/
-ln -s ${join(store, below, 'blobs')} ${join(folder, below, 'blobs')}
+cp -Rs --remove-destination ${join(store, below, 'blobs')} ${join(folder, below)}/
 for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done`
   await runHere(`tagging images as ${to}`, script, { timeoutSeconds: 60 })
 }

@@ -15,6 +15,7 @@ import { aptPaths } from '../../mirror/apt.ts'
 import { mirrorArtifacts } from '../../mirror/artifacts.ts'
 import { httpStatus } from '../../mirror/serve/daemon.ts'
 import { project } from '../e2e/run-playbook.ts'
+import { addBaseImages, type StandIn } from './docker-hub.ts'
 import { packageHosts, registryHosts } from './names.ts'
 import { publishAs, published, retag } from './published.ts'
 
@@ -36,6 +37,8 @@ interface Place {
   readonly cacheFolder: string
   /** Returns two free addresses in the lab's network; the first one is already in use in the namespace. */
   readonly addresses: readonly [string, string]
+  /** Images of Docker Hub, besides those that the default lab is built on. */
+  readonly bases?: readonly StandIn[]
 }
 
 /** The newest version of Kubernetes that it has. */
@@ -46,7 +49,13 @@ export const newestKubernetes = '1.36.6'
  * (published.ts) with the mirror's programs, signed by other keys, under upstream's own names, with certificates of
  * another authority.
  */
-export async function startSecondUpstream({ lab, folder, cacheFolder, addresses }: Place): Promise<SecondUpstream> {
+export async function startSecondUpstream({
+  lab,
+  folder,
+  cacheFolder,
+  addresses,
+  bases,
+}: Place): Promise<SecondUpstream> {
   const [address, registryAddress] = addresses
   const { namespace } = labNames(lab)
   await mkdir(folder, { recursive: true })
@@ -65,6 +74,7 @@ export async function startSecondUpstream({ lab, folder, cacheFolder, addresses 
   const docker = await signWithNewKey(folder, aptPaths.docker, 'dists/bookworm', 'gpg')
   const images = join(folder, 'images')
   await retag(artifacts.registryRoot, images, versions.kubernetes.version, newestKubernetes)
+  await addBaseImages(images, cacheFolder, bases)
 
   await runHere(
     'adding an address for the registry',

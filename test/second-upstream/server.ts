@@ -7,8 +7,9 @@ import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { createServer } from 'node:https'
 import { join, normalize } from 'node:path'
+import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { serveDns } from './dns.ts'
-import { packageHosts, registryHosts } from './names.ts'
+import { forwardedHosts, packageHosts, registryHosts } from './names.ts'
 
 const [folder = '', address = '', registryAddress = '', beyond = ''] = process.argv.slice(2)
 const [cert, key] = await Promise.all(['server.crt', 'server.key'].map(name => readFile(join(folder, name))))
@@ -30,7 +31,7 @@ await serveDns(
     ...packageHosts.map(name => [name, address] as const),
     ...registryHosts.map(name => [name, registryAddress] as const),
   ]),
-  beyond,
+  { server: beyond, names: [...forwardedHosts, ...(await machineArchives()).map(({ uri }) => new URL(uri).hostname)] },
 )
 await new Promise<void>((done, fail) => {
   server.once('error', fail)

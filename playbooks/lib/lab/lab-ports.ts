@@ -46,6 +46,7 @@ export const labPorts = (lab: LabHosts, known: readonly AnySystem[] = systems): 
   open(labRegistry.group, nodes, 'tcp', labRegistry.pullPort, 'registry, to pull'),
   open(labRegistry.group, 'operators', 'tcp', labRegistry.pullPort, 'registry, to look what it has'),
   open(labRegistry.group, 'operators', 'tcp', labRegistry.pushPort, 'registry, to push'),
+  open(labRegistry.group, { group: 'all' }, 'tcp', labRegistry.pushPort, 'registry, to push from the builder'),
 ]
 
 function portsOfSystems(lab: LabHosts, known: readonly AnySystem[]): readonly [what: string, port: number][] {

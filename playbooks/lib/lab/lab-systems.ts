@@ -10,6 +10,7 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { resources } from '../../../engine/resources/catalogue.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
+import { findPlatform } from '../../../roles/images/platform.ts'
 import {
   type AnySystem,
   type CheckedLab,
@@ -87,6 +88,7 @@ export async function withLab<T>(
   keep: boolean,
   work: (labFor: (system: AnySystem) => CheckedLab) => Promise<T>,
 ): Promise<T> {
+  await findPlatform(run)
   const ends: (() => Promise<void>)[] = []
   const view = run.view(sharedTarget)
   try {

@@ -34,10 +34,10 @@ import * as vocabulary from './vocabulary.ts'
 import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
 
 /** Groups that the lab's roles use. */
-const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry']
+const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
-const labFacts = ['source', 'registry', 'nodes that leave', workshopFact]
+const labFacts = ['source', 'registry', 'platform', 'builder', 'selected app', 'nodes that leave', workshopFact]
 
 /** Versions go together: an inventory cannot move one of them alone. */
 const setElsewhere = {

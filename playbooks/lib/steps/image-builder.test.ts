@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { Run } from '../../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
@@ -9,14 +9,21 @@ import { machineChecks } from '../../checks/doctor/machine.ts'
 import { imageBuilder } from './image-builder.ts'
 
 const program = onlyPrograms()
-beforeEach(() => program('go', 'exit 0'))
+beforeEach(async () => {
+  // Cached images need no builder.
+  vi.stubEnv('XDG_CACHE_HOME', '/nowhere')
+  await program('go', 'exit 0')
+  return () => vi.unstubAllEnvs()
+})
 
-function runOf(changed: { check?: boolean; found?: Found; provider?: LabHosts['provider'] } = {}): Run {
+function runOf(
+  changed: { check?: boolean; found?: Found; provider?: LabHosts['provider']; source?: LabHosts['source'] } = {},
+): Run {
   const lab = labOf(['nfs'], { [labRegistry.group]: ['nfs'] })
   const found: Record<string, Found> = { nfs: changed.found ?? { is: 'absent' } }
   const run = new Run({
     options: { playbook: 'up', check: changed.check ?? false, forks: 5, yes: false },
-    lab: { ...lab, provider: changed.provider ?? 'static' },
+    lab: { ...lab, provider: changed.provider ?? 'static', source: changed.source ?? 'mirror' },
     ...{ provider: strictProvider(found), stateFolder: '/nowhere' },
     ...{ emit: () => undefined, signal: new AbortController().signal },
     connect: () => Promise.reject(new Error('no host is connected to')),
@@ -38,6 +45,19 @@ it('refuses a lab whose programs cannot be compiled', async () => {
   await expect(imageBuilder().perform(runOf({ provider: 'local' }))).rejects.toMatchObject({
     failure: { code: 'go-missing' },
   })
+})
+
+it('refuses a Go that cannot download a newer toolchain', async () => {
+  await program('buildah', 'exit 0')
+  await program('go', 'echo go version go1.18.1 linux/amd64')
+  await expect(imageBuilder().perform(runOf())).rejects.toThrow('Go is too old')
+})
+
+it('needs neither Go nor a builder with `source: upstream`', async () => {
+  await program('go', 'exit 1')
+  const run = runOf({ source: 'upstream' })
+  await imageBuilder().perform(run)
+  expect(run.view('nfs').lab.fact('builder').value).toBeDefined()
 })
 
 it('check mode reports it at the end, unless up would install what is missing', async () => {

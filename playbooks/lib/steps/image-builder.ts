@@ -1,5 +1,5 @@
 import { AndamioError } from '../../../engine/errors.ts'
-import { endsAtOnce, refuseForeseen } from '../../../engine/play/hosts.ts'
+import { endsAtOnce, refuseForeseen, sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
@@ -8,15 +8,17 @@ import type { Emit, Failure } from '../../../engine/report/events.ts'
 import { needToBuild } from '../../../kube/images/build.ts'
 import type { ImageContext } from '../../../kube/images/context.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
-import { imagesForLab } from '../../../roles/images/role.ts'
+import { builderFact, builderGroup, buildInLab } from '../../../roles/images/builder.ts'
+import { findPlatform } from '../../../roles/images/platform.ts'
+import { imagesForLab, images as imagesRole } from '../../../roles/images/role.ts'
 import { workshopOf } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
 const builder = 'buildah'
 
 /**
- * Makes sure that the lab's images can be built on this machine before anything else is created: otherwise a run would
- * fail only after the whole cluster is up. On a machine of local hosts it installs what is missing.
+ * Decides where and for which platform images are built. If this machine builds them, it makes sure that it can before
+ * anything is created, and on a machine of local hosts it installs what is missing.
  */
 export function imageBuilder(): Step {
   return {
@@ -24,6 +26,8 @@ export function imageBuilder(): Step {
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
+      await findPlatform(run)
+      if (buildsInLab(run)) return run.tell(builderFact, buildInLab(run))
       const images = imagesToBuild(run)
       const against = await whyNotBuilt(run, images)
       if (against === undefined) return
@@ -40,6 +44,9 @@ export function imageBuilder(): Step {
   }
 }
 
+const buildsInLab = (run: Run): boolean =>
+  run.lab.source === 'upstream' && !run.view(sharedTarget).varsOf(imagesRole).buildLocally
+
 /** Needs root. */
 export const installBuilder = (emit: Emit): Promise<void> => installHere([builder], emit)
 
@@ -48,6 +55,8 @@ export async function seeImageBuilder(run: Run): Promise<string> {
   const host = registryHost(run)
   const images = host === undefined ? [] : imagesForLab(run.view(host))
   if (images.length === 0) return 'not needed: no images are built'
+  if (buildsInLab(run))
+    return `not needed here: ${run.lab.groups.get(builderGroup)?.join(' or ') || 'the host with the most memory to spare'} builds them`
   const against = await whyNotBuilt(run, images)
   if (against === undefined) return 'the builder is installed'
   if (!canInstall(run, against)) throw new AndamioError(against)

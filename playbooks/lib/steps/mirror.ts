@@ -11,12 +11,10 @@ import type { Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../../engine/resource/resource.ts'
-import { needMadeImage } from '../../../kube/images/base-images.ts'
-import { type Workshop, workshopFact } from '../../../kube/images/build.ts'
-import type { BaseImage } from '../../../kube/images/dockerfile.ts'
+import { buildsFor, type Workshop, workshopFact } from '../../../kube/images/build.ts'
 import { ImageCache } from '../../../kube/images/image-cache.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
-import { stepsFor } from '../../../mirror/base-images.ts'
+import { stepsForBase } from '../../../mirror/base-images.ts'
 import { buildMirror, expectedSeconds, expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
 import { hostImageOf, hostImages } from '../../../mirror/host-image.ts'
@@ -36,7 +34,7 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.tell(workshopFact, workshopOf(run))
-      const steps = mirrorStepsFor(run)
+      const steps = await mirrorStepsFor(run)
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (!run.options.check && missing.length > 0) await refuseInVain(run)
@@ -99,18 +97,15 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
 }
 
 /** Those of the inventory, and the base images that the Dockerfiles of the lab's systems name. */
-export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
+export async function mirrorStepsFor(run: Run): Promise<readonly MirrorStep[]> {
   const steps = mirrorStepsOf(run.lab)
   if (run.lab.source === 'upstream') return steps
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   const images = host === undefined ? [] : allImages(run.view(host))
-  const bases = images.flatMap(({ folder, bases = [] }) => bases.flatMap(base => stepsOfBase(base, folder)))
-  return [...new Set([...steps, ...bases])]
+  const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
+  const ofBases = await Promise.all(bases.map(({ reference }) => stepsForBase(cacheFolder(), reference)))
+  return [...new Set([...steps, ...ofBases.flat()])]
 }
-
-/** The steps for a base image that the Dockerfile in this folder names. */
-export const stepsOfBase = (base: BaseImage, folder: string): readonly MirrorStep[] =>
-  stepsFor(needMadeImage(base, join(folder, 'Dockerfile')))
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */
 export const workshopOf = ({
@@ -122,7 +117,10 @@ export const workshopOf = ({
   signal,
   cache: new ImageCache(join(cacheFolder(), 'images', lab.source)),
   ...(lab.source === 'mirror' && {
-    baseFolder: (base, folder) => folderOf(cacheFolder(), stepsOfBase(base, folder).at(-1) as MirrorStep),
+    async baseFolder({ reference }) {
+      const step = (await stepsForBase(cacheFolder(), reference)).at(-1)
+      return step && folderOf(cacheFolder(), step)
+    },
   }),
 })
 

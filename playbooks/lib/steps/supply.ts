@@ -1,6 +1,6 @@
 import { existingAuthority, openAuthority } from '../../../engine/pki/authority.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { refuseForeseen, sharedTarget } from '../../../engine/play/hosts.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
@@ -20,8 +20,32 @@ import {
   startMirror,
   stopMirror,
 } from '../../../mirror/serve.ts'
+import { findPlatform } from '../../../roles/images/platform.ts'
 
 const title = 'Supply packages and images'
+
+/** Ends the run before a host is created, and costs money, if this machine cannot reach upstream. */
+export function needUpstream(): Step {
+  return {
+    title: 'Check that upstream is reachable',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const createsHosts = run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')
+      if (run.lab.source !== 'upstream' || run.options.check || !createsHosts) return
+      await refuseForeseen(run)
+      await tellUpstream(run)
+    },
+  }
+}
+
+async function tellUpstream(run: Run): Promise<void> {
+  if (run.view(sharedTarget).lab.fact('source').value !== undefined) return
+  const canBuildMirror = process.platform === 'linux' && process.arch === 'x64'
+  // Hosts of other providers do not reach a mirror on this machine.
+  const mirror = canBuildMirror && ['local', 'docker'].includes(run.lab.provider)
+  run.tell('source', await upstreamSource(run.signal, originsFrom(run.lab.vars.upstream), { mirror }))
+}
 
 /** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
 export function supply(): Step {
@@ -31,13 +55,14 @@ export function supply(): Step {
     groups: [],
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const { source, vars } = run.lab
-      // Hosts of other providers do not reach a mirror on this machine.
-      const ways = { mirror: ['local', 'docker'].includes(run.lab.provider) }
-      if (source === 'upstream') {
-        const origins = originsFrom(vars.upstream)
-        run.tell('source', await upstreamSource(run.signal, origins, ways))
-        await tellVersions(run, origins)
+      if (run.lab.source === 'upstream') {
+        // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
+        for (const { name } of run.lab.hosts) run.tell(`packages of ${name}`, undefined)
+        run.tell('upstream offer', undefined)
+        await tellUpstream(run)
+        await tellVersions(run, originsFrom(run.lab.vars.upstream))
+        // The architecture of a virtual machine is only certain once it runs.
+        await findPlatform(run)
       } else await serve(run)
       await tellRegistry(run)
     },

@@ -1,0 +1,190 @@
+// What builds with buildah have in common, on this machine and on a host.
+import { mkdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { firstLine } from '../../engine/connection/failures.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { sha256 } from '../../engine/resources/content.ts'
+import type { ImageBuild } from './context.ts'
+import { type Instruction, invalidDockerfile, readDockerfile } from './dockerfile.ts'
+
+/** Runs a command in its own namespaces, so that nothing stays mounted or running if it is killed. Needs root. */
+export const inNamespaces = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+
+/** Options that docker, podman and buildah all understand. */
+export const buildOptions = ({
+  target,
+  args = {},
+}: {
+  readonly target?: string | undefined
+  readonly args?: ImageBuild['args']
+}): readonly string[] => [
+  ...(target === undefined ? [] : ['--target', target]),
+  ...Object.entries(args).flatMap(([name, value]) => ['--build-arg', `${name}=${value}`]),
+]
+
+interface Source {
+  /** The Dockerfile's path, for errors. */
+  readonly file: string
+  readonly text: string
+  /** Copy of the build context; files may be added to it. */
+  readonly context: string
+  /** For builds with a layer cache: changes with every file of the context. */
+  readonly cacheKey?: string | undefined
+}
+
+/** Instructions by stage, as buildah counts them; undefined for those that we have added. */
+type Stages = readonly (readonly (Instruction | undefined)[])[]
+
+/**
+ * Rewrites a Dockerfile for the oldest buildah of the supported distributions. `variables` are declared in every stage:
+ * `ARG` gives them to `RUN` without putting them into the image.
+ */
+export async function adaptDockerfile(
+  source: Source,
+  variables: readonly string[] = [],
+): Promise<{ readonly text: string; readonly stages: Stages }> {
+  const lines = source.text.replace(/^\ufeff/, '').split(/\r?\n/)
+  const stages: (Instruction | undefined)[][] = []
+  const written: string[] = []
+  let shell: readonly string[] = []
+  let from = 0
+  const add = (text: string, instruction?: Instruction) => {
+    written.push(text)
+    stages.at(-1)?.push(instruction)
+  }
+  for (const instruction of readDockerfile(source.text, source.file)) {
+    const { name, last, heredocs } = instruction
+    if (name === 'FROM') {
+      shell = ['/bin/sh', '-c']
+      stages.push([])
+    }
+    if (name === 'SHELL') shell = JSON.parse(instruction.text) as string[]
+    const text =
+      heredocs.length > 0 ? await withoutHeredocs(instruction, shell, source) : lines.slice(from, last).join('\n')
+    from = last
+    const overlooked = source.cacheKey && overlookedByCache(instruction, source.cacheKey)
+    if (overlooked) add(`LABEL andamio.cache=${sha256(overlooked)}`)
+    add(withoutNewOptions(name, text), instruction)
+    if (name === 'FROM' && variables.length > 0) add(`ARG ${variables.join(' ')}`)
+  }
+  return { text: `${written.join('\n')}\n`, stages }
+}
+
+/** What affects the result of an instruction, and is missing from the key of buildah's layer cache. */
+function overlookedByCache({ name, text }: Instruction, contextKey: string): string | undefined {
+  if (name === 'RUN') return /--mount=(?!\S*type=(?:cache|tmpfs))/.test(text) ? contextKey : undefined
+  return text.match(/--ch(?:mod|own)=\S+/g)?.join()
+}
+
+/** `--link` only affects BuildKit's cache, and Kubernetes ignores the health check of an image. */
+function withoutNewOptions(name: string, text: string): string {
+  if (name === 'COPY' || name === 'ADD') return text.replace(/[ \t]--link(?:=\w+)?(?=\s)/g, '')
+  return name === 'HEALTHCHECK' ? text.replace(/[ \t]--start-interval=\S+/g, '') : text
+}
+
+/**
+ * The same instruction without heredocs, which buildah only knows since 1.33 (Debian 12 has 1.28): a script becomes the
+ * argument of the shell, and the text of a `COPY` a file of the context.
+ */
+async function withoutHeredocs(
+  { name, text, heredocs, line }: Instruction,
+  shell: readonly string[],
+  { context, file }: Source,
+): Promise<string> {
+  if (name === 'RUN') {
+    const [, flags = '', command = ''] = /^((?:--\S+\s+)*)([\s\S]*)$/.exec(text) ?? []
+    const [first] = heredocs
+    const isScript = /^<<-?["']?[\w.]+["']?$/.test(command)
+    const interpreter = isScript ? /^#!(.+)\n/.exec(first?.text ?? '')?.[1] : undefined
+    const bodies = heredocs.map(heredoc => `${heredoc.text}${heredoc.name}\n`).join('')
+    const script = interpreter
+      ? `${interpreter} /dev/stdin <<'${first?.name}'\n${bodies}`
+      : isScript
+        ? first?.text
+        : `${command.replaceAll('<<-', '<<')}\n${bodies}`
+    return `RUN ${flags}${JSON.stringify([...shell, script])}`
+  }
+  let copied = text
+  for (const heredoc of heredocs) {
+    if (!heredoc.quoted && /\$[\w{]/.test(heredoc.text)) throw unfilled(file, line, heredoc.name)
+    const path = join(`.heredocs-${line}`, heredoc.name)
+    await put(join(context, path), heredoc.text)
+    copied = copied.replace(/<<-?["']?[\w.]+["']?/, path)
+  }
+  return `${name} ${copied}`
+}
+
+const unfilled = (file: string, line: number, name: string): AndamioError =>
+  invalidDockerfile(
+    file,
+    line,
+    `the text after <<${name} has variables, which this builder does not replace; write <<'${name}' to copy it as it is`,
+  )
+
+export async function put(path: string, content: string): Promise<void> {
+  await mkdir(dirname(path), { recursive: true })
+  await writeFile(path, content)
+}
+
+/** What a build is doing. */
+export interface BuildStep {
+  /** `RUN apt-get update`. */
+  readonly detail: string
+  /** Instructions of the current stage. */
+  readonly count?: { readonly done: number; readonly total: number; readonly unit: 'instructions' }
+}
+
+/** Runs the build of an image, and reports its steps and its end. */
+export async function withProgress(
+  emit: Emit | undefined,
+  image: string,
+  build: (onStep: (step: BuildStep) => void) => Promise<void>,
+): Promise<void> {
+  const began = performance.now()
+  const report = (fields: object) =>
+    emit?.({ type: 'progress', task: `image ${image}`, seconds: (performance.now() - began) / 1000, ...fields })
+  try {
+    await build(({ detail, count }) => report({ detail, ...count }))
+    report({ detail: 'built', ended: 'ok' })
+  } catch (error) {
+    report({ ended: 'failed' })
+    throw error
+  }
+}
+
+const keptLines = 15
+
+/** Follows the output of `buildah bud`, to show progress and to name the instruction that failed. */
+export function followBuild(file: string, stages: Stages, onStep: (step: BuildStep) => void) {
+  const lines: string[] = []
+  let current: (BuildStep & { readonly instruction: Instruction }) | undefined
+  return {
+    onLine(line: string): void {
+      const [, stage = '1', step = '', total = ''] = /^(?:\[(\d+)\/\d+\] )?STEP (\d+)\/(\d+): /.exec(line) ?? []
+      const instruction = step === '' ? undefined : stages[Number(stage) - 1]?.[Number(step) - 1]
+      if (instruction) {
+        const detail = firstLine(
+          `${instruction.name} ${instruction.text.replace(/--mount=\S+/g, '')}`.replace(/\s+/g, ' '),
+          80,
+        )
+        current = { instruction, detail, count: { done: Number(step) - 1, total: Number(total), unit: 'instructions' } }
+        lines.length = 0
+      } else if (step === '' && line.trim() !== '') lines.push(line)
+      lines.splice(0, lines.length - keptLines)
+      if (current) onStep(current)
+    },
+    /** Returns `image-build-failed`. `packageAdvice` is added if the instruction downloads packages. */
+    failure(packageAdvice: string): AndamioError {
+      const { name, text = '', line } = current?.instruction ?? {}
+      const downloads = name === 'RUN' && /\b(?:apk|apt|apt-get|pip|pip3|npm|npx|yarn|go|curl|wget|git)\b/.test(text)
+      return new AndamioError({
+        code: 'image-build-failed',
+        message: `${current?.detail ?? 'buildah'} failed`,
+        place: line === undefined ? file : `${file}:${line}`,
+        stderr: lines,
+        next: `Fix the error above and run up again.${downloads ? ` If it could not load packages: ${packageAdvice}` : ''}`,
+      })
+    },
+  }
+}

@@ -1,0 +1,260 @@
+// Builds an image with buildah on a host of the lab, and pushes it from there.
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { create as createTar } from 'tar'
+import { AndamioError } from '../../engine/errors.ts'
+import type { HostWriter } from '../../engine/resource/host.ts'
+import { installPackages } from '../../engine/resources/apt-packages.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
+import { copyContext } from './build.ts'
+import { hasCode, needsLogin, outputOf, pullFailed, registryOf } from './build-failures.ts'
+import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces } from './buildah.ts'
+import { buildContext, type ImageContext } from './context.ts'
+import type { BaseImage } from './dockerfile.ts'
+
+export interface BuilderHost {
+  readonly on: HostWriter
+  /** Memory limit of a build. */
+  readonly memoryMiB: number
+  readonly onStep: (step: BuildStep) => void
+}
+
+/** Where an image is pushed to, as the builder reaches it. */
+export interface Destination {
+  /** `10.0.0.5:5001/probe:0123456789abcdef`. */
+  readonly reference: string
+  readonly login: RegistryLogin
+  /** PEM; undefined for a public CA. */
+  readonly ca: string | undefined
+  /** Advice for a failed push. */
+  readonly hint: string
+}
+
+/** Base images, layers and cache mounts. It may be deleted at any time between two builds. */
+const home = '/var/lib/andamio/builder'
+/** Sources of the current build. */
+const work = `${home}/work`
+/** In memory: buildah's locks, and the login during a pull or push. */
+const runtime = '/run/andamio-builder'
+
+const timeoutSeconds = 3600
+
+/**
+ * Throws `image-build-failed`, `builder-out-of-memory`, `builder-disk-full`, `push-failed`, or the
+ * errors of `pullFailed`.
+ */
+export async function buildOnHost(builder: BuilderHost, image: ImageContext, to: Destination): Promise<void> {
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
+  try {
+    const builds = await prepareBuilds(image, folder, builder)
+    await prepareHost(builder)
+    await uploadFolder(builder, folder)
+    for (const build of builds) {
+      for (const base of build.context.bases) await pull(builder, base, build.context, to)
+      await runBuild(builder, build)
+    }
+    await push(builder, image, to)
+  } catch (error) {
+    throw await explainShortage(builder, image, error)
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+}
+
+/** One call of `buildah bud`. Its context is in the folder `name`, beside `name.Dockerfile`. */
+interface Build {
+  readonly name: string
+  readonly context: ImageContext
+  readonly options: readonly string[]
+  readonly log: ReturnType<typeof followBuild>
+}
+
+const localName = ({ name }: ImageContext): string => `localhost/andamio/${name}`
+
+/** A Go compiler's need for the largest packages of the Kubernetes client. */
+const compilerMiB = 700
+
+/** Writes the sources to `folder`. The last build is the image; those before it add their files to its context. */
+async function prepareBuilds(image: ImageContext, folder: string, builder: BuilderHost): Promise<readonly Build[]> {
+  const prepare = async (name: string, context: ImageContext, options: readonly string[]): Promise<Build> => {
+    const file = context.dockerfile
+    const source = { file, text: await readFile(file, 'utf8'), context: join(folder, name), cacheKey: context.tag }
+    await copyContext(context, source.context)
+    const { text, stages } = await adaptDockerfile(source)
+    await writeFile(join(folder, `${name}.Dockerfile`), text)
+    return { name, context, options, log: followBuild(file, stages, builder.onStep) }
+  }
+  const { program, platform } = image
+  const output = ['--target', 'build', '--volume', `${work}/image:/out`]
+  const builds = [await prepare('image', image, ['--layers'])]
+  if (program?.runtime) builds.unshift(await prepare('runtime', buildContext(program.runtime, platform), output))
+  if (program?.compilation) {
+    const compilers = Math.max(1, Math.min(builder.on.facts.cpus, Math.floor(builder.memoryMiB / compilerMiB)))
+    const options = [...output, '--build-arg', `GOMAXPROCS=${compilers}`]
+    builds.unshift(await prepare('program', buildContext(program.compilation(image), platform), options))
+  } else await program?.build(image, join(folder, 'image'))
+  return builds
+}
+
+/** Empties the cache before the kubelet would evict pods for lack of disk space, which it does at 85 %. */
+const freeDisk = sh`
+rm -rf ${work}
+mkdir -p ${home}
+set -- $(df --output=avail,pcent -BG ${home} | tail -n 1 | tr -d 'G%')
+if [ "$1" -le 10 ] && [ "$2" -ge 80 ]; then rm -rf ${home} ${runtime}; fi`
+
+async function prepareHost({ on, onStep }: BuilderHost): Promise<void> {
+  const script = sh`${raw(freeDisk)}
+install -d -m 0700 ${home} ${runtime}
+mkdir -p ${work} ${home}/tmp
+command -v buildah || :`
+  if ((await on.run(script, { what: 'prepare the builder' })) !== '') return
+  onStep({ detail: 'installing buildah' })
+  // Some versions do not start without a network backend, even though builds use the host's network.
+  await installPackages(on, ['buildah', 'netavark', 'ca-certificates'])
+}
+
+/** Bounds the memory that a large build context takes on this machine. */
+const chunkBytes = 2 * 1024 * 1024
+
+async function uploadFolder({ on, onStep }: BuilderHost, folder: string): Promise<void> {
+  const append = sh`cd ${work}; cat >>sources.tar.gz`
+  const what = 'upload of the build context'
+  let parts: Buffer[] = []
+  let [sent, pending] = [0, 0]
+  for await (const part of createTar({ cwd: folder, gzip: { level: 1 }, maxReadSize: 256 * 1024 }, ['.'])) {
+    parts.push(part)
+    pending += part.length
+    if (pending < chunkBytes) continue
+    on.signal.throwIfAborted()
+    await on.run(append, { what, stdin: Buffer.concat(parts), timeoutSeconds: 600 })
+    sent += pending
+    pending = 0
+    parts = []
+    onStep({ detail: `uploading the build context, ${Math.round(sent / 1e6)} MB` })
+  }
+  const unpack = `${append}; tar -xzmf sources.tar.gz --no-same-owner; rm sources.tar.gz`
+  await on.run(unpack, { what, stdin: Buffer.concat(parts), timeoutSeconds: 600 })
+}
+
+/** With chroot isolation, buildah needs no container runtime and leaves the node's network alone. */
+const buildah = [
+  ...inNamespaces,
+  ...['env', `TMPDIR=${home}/tmp`, 'BUILDAH_ISOLATION=chroot'],
+  ...['buildah', '--root', `${home}/store`, '--runroot', `${runtime}/store`, '--storage-driver', 'overlay'],
+  '--log-level=error',
+]
+
+type Access = Pick<Destination, 'reference'> & Partial<Pick<Destination, 'login' | 'ca'>>
+
+/** Runs `buildah pull` or `push`. The login arrives through stdin, and is gone before any `RUN` starts. */
+function transfer(
+  on: HostWriter,
+  { reference, login, ca }: Access,
+  args: readonly string[],
+  then = '',
+): Promise<string> {
+  on.signal.throwIfAborted()
+  const [verb = '', ...rest] = args
+  const auth = login && Buffer.from(`${login.user}:${login.password.reveal()}`).toString('base64')
+  const secrets = `${runtime}/registry`
+  const options = [...(login ? ['--authfile', `${secrets}/auth.json`] : []), ...(ca ? ['--cert-dir', secrets] : [])]
+  const script = sh`
+trap ${sh`rm -rf ${secrets}`} EXIT
+mkdir -p ${secrets}
+cat > ${secrets}/auth.json
+printf %s ${ca ?? ''} > ${secrets}/ca.crt
+${buildah} ${verb} --quiet ${options} ${rest}
+${raw(then)}`
+  const stdin = JSON.stringify({ auths: { [registryOf(reference)]: { auth } } })
+  return on.run(script, { what: `buildah ${verb} ${reference}`, stdin, timeoutSeconds })
+}
+
+/** Pulls by the complete name, because buildah completes short names unlike Docker. Sends a login only if it must. */
+async function pull(
+  { on, onStep }: BuilderHost,
+  base: BaseImage,
+  context: ImageContext,
+  to: Destination,
+): Promise<void> {
+  const { reference } = base
+  const registry = registryOf(reference)
+  const attempt = (access: Omit<Access, 'reference'>) =>
+    transfer(on, { ...access, reference }, ['pull', '--policy', 'missing', '--platform', context.platform, reference])
+  onStep({ detail: `pulling ${base.written}` })
+  try {
+    await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
+      const login = needsLogin(outputOf(error)) && (await findLogin(registry))
+      if (!login) throw error
+      await attempt({ login })
+    })
+  } catch (error) {
+    if (!hasCode(error, 'command-failed')) throw error
+    const alternative = 'docs/guides/builder.md shows how to use a registry mirror, or to build on this machine.'
+    throw pullFailed({ ...context, base, machine: on.host, alternative }, outputOf(error))
+  }
+}
+
+const outOfMemory = 'The kernel has killed a process for lack of memory.'
+
+/** The build yields the CPU to the cluster, and is the first to be killed if the host runs out of memory. */
+async function runBuild({ on, memoryMiB }: BuilderHost, { name, context, options, log }: Build): Promise<void> {
+  on.signal.throwIfAborted()
+  // The OCI format has no SHELL instruction. Ignored files have not been uploaded.
+  const script = sh`
+cd ${work}
+kills() { grep '^oom_kill ' /proc/vmstat || :; }
+before=$(kills)
+systemd-run --quiet --scope --collect -p MemoryMax=${memoryMiB}M -p CPUWeight=50 -- choom -n 1000 -- \
+  ${buildah} bud --format docker --ignorefile /dev/null --pull=never --network host \
+  --platform ${context.platform} ${options} ${buildOptions(context)} \
+  --tag ${localName(context)} --file ${name}.Dockerfile ${name} >&2 </dev/null 9>&- && exit
+[ "$(kills)" = "$before" ] || echo ${outOfMemory} >&2
+${buildah} rm --all >/dev/null 2>&1
+exit 1`
+  await on.run(script, { what: `build of ${context.name}`, timeoutSeconds, onStderrLine: log.onLine }).catch(error => {
+    if (!hasCode(error, 'command-failed')) throw error
+    throw log.failure(`it ran on ${on.host}, without the package settings of this machine (docs/guides/builder.md).`)
+  })
+}
+
+async function push({ on, onStep }: BuilderHost, image: ImageContext, to: Destination): Promise<void> {
+  onStep({ detail: 'pushing' })
+  await transfer(on, to, ['push', localName(image), `docker://${to.reference}`], freeDisk).catch(error => {
+    if (!hasCode(error, 'command-failed')) throw error
+    throw new AndamioError({
+      code: 'push-failed',
+      message: `${on.host} could not push the image ${to.reference}`,
+      place: on.host,
+      stderr: outputOf(error),
+      next: `${on.host} must reach ${registryOf(to.reference)}. ${to.hint}`,
+    })
+  })
+}
+
+/** Returns the error, or a better one if the builder ran out of memory or disk space. A full disk is freed at once. */
+async function explainShortage({ on, memoryMiB }: BuilderHost, image: ImageContext, error: unknown): Promise<unknown> {
+  if (!(error instanceof AndamioError)) return error
+  const output = outputOf(error).join('\n')
+  const next = (field: string) =>
+    `Give ${on.host} more ${field}, or put a larger host into the group builder, and run up again. Finished images are kept.`
+  if (output.includes(outOfMemory))
+    return new AndamioError({
+      ...error.failure,
+      code: 'builder-out-of-memory',
+      message: `The build of ${image.name} ran out of memory on ${on.host}`,
+      cause: `${error.failure.message}; the host can spare ${memoryMiB} MiB`,
+      next: next('memory'),
+    })
+  if (!/no space left on device|enough free space/i.test(output)) return error
+  await on.run(sh`rm -rf ${home}/* ${runtime}`, { what: 'empty the build cache', timeoutSeconds })
+  return new AndamioError({
+    ...error.failure,
+    code: 'builder-disk-full',
+    message: `The build of ${image.name} ran out of disk space on ${on.host}`,
+    cause: `${error.failure.message}; the build cache in ${home} has now been emptied`,
+    next: next('disk space'),
+  })
+}

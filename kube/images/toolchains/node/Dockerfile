@@ -1,0 +1,8 @@
+# The smallest root file system in which Node runs. The files in /out are added to the build context of the image.
+FROM node:24-trixie-slim AS build
+COPY gather.sh /
+RUN sh /gather.sh /out/node
+
+# For builders that cannot mount a folder at /out.
+FROM scratch
+COPY --from=build /out /

@@ -1,0 +1,116 @@
+// Chooses the host that builds the lab's images, and builds there.
+import { AndamioError } from '../../engine/errors.ts'
+import type { InventoryHost } from '../../engine/inventory/lab.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { inBytes } from '../../engine/provider/lab/layout.ts'
+import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
+import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { needToBuild } from '../../kube/images/build.ts'
+import { hasCode } from '../../kube/images/build-failures.ts'
+import { withProgress } from '../../kube/images/buildah.ts'
+import type { ImageContext } from '../../kube/images/context.ts'
+import type { Destination } from '../../kube/images/host-build.ts'
+import { imagePlace, imageReference } from '../../kube/images/image.ts'
+import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
+import { type OutsideRegistry, outsideAccess } from '../../kube/registry/outside.ts'
+import { platformFor } from './platform.ts'
+
+export const builderGroup = 'builder'
+
+/** Name of the fact with the `BuildInLab` of this run; it has no value if images are built on this machine. */
+export const builderFact = 'builder'
+
+/** Builds and pushes an image for the play on `target`. Returns false if this machine must build it instead. */
+export type BuildInLab = (image: ImageContext, registry: OutsideRegistry, target: string) => Promise<boolean>
+
+/** Where the hosts cannot build, for example because they do not reach Docker Hub, this machine does so if it can. */
+export const buildInLab =
+  (run: Run): BuildInLab =>
+  async (image, registry, target) => {
+    try {
+      await build(run, image, await destinationOf(run, image, registry), target)
+      return true
+    } catch (error) {
+      if (!hasCode(error, 'builder-unfit', 'registry-unreachable')) throw error
+      await needToBuild([image]).catch(() => Promise.reject(error))
+      const text = `Building ${image.name} on this machine instead. ${error.failure.message}: ${error.failure.cause}.`
+      run.emit({ type: 'notice', level: 'warning', text })
+      return false
+    }
+  }
+
+async function build(run: Run, image: ImageContext, to: Destination, target: string): Promise<void> {
+  const { buildOnHost } = await import('../../kube/images/host-build.ts')
+  const { host, memoryMiB } = chooseBuilder(await candidatesOf(run), image.platform)
+  const on = await writerOn(run, host)
+  const work = () =>
+    withProgress(run.emit, `${image.name} on ${host}`, onStep => buildOnHost({ on, memoryMiB, onStep }, image, to))
+  // Builds take turns with the host's plays, so that none slows kubeadm down. A play on that host has the turn already.
+  await (host === target ? work() : run.inTurn(host, work))
+}
+
+export interface Candidate extends Pick<InventoryHost, 'name' | 'groups' | 'size'> {
+  readonly facts: Pick<HostFacts, 'arch' | 'memoryBytes' | 'os'>
+}
+
+function candidatesOf(run: Run): Promise<readonly Candidate[]> {
+  const names = run.hostsIn(run.lab.groups.get(builderGroup)?.length ? builderGroup : 'all')
+  const hosts = run.lab.hosts.filter(({ name }) => names.includes(name) && run.found.get(name)?.is === 'running')
+  return Promise.all(hosts.map(async host => ({ ...host, facts: await (await run.session(host.name)).facts })))
+}
+
+/** The first releases whose buildah has cache mounts. */
+const oldestRelease: Readonly<Record<string, number>> = { debian: 12, ubuntu: 24.04 }
+
+/** Enough to compile Go's standard library. */
+const leastMiB = 512
+
+/** The host with the most memory to spare, and the memory limit of its builds. Throws `builder-unfit`. */
+export function chooseBuilder(candidates: readonly Candidate[], platform: string): { host: string; memoryMiB: number } {
+  const [best] = candidates
+    .filter(({ facts: { arch } }) => platform.startsWith(platformFor(arch)))
+    .filter(({ facts: { os } }) => !(Number.parseFloat(os.version) < (oldestRelease[os.id] ?? 0)))
+    .sort((one, other) => spareMiB(other) - spareMiB(one))
+  if (best) return { host: best.name, memoryMiB: Math.max(leastMiB, spareMiB(best)) }
+  const found = candidates.map(({ name, facts }) => `${name} has ${facts.os.name} on ${facts.arch}`)
+  throw new AndamioError({
+    code: 'builder-unfit',
+    message: `No host can build images for ${platform}`,
+    cause: found.join('; ') || `no running host of the group ${builderGroup} takes part in this run`,
+    next: `Put a host of that architecture, with Debian 12, Ubuntu 24.04 or newer, into the group ${builderGroup}, and include it in --limit.`,
+  })
+}
+
+/** Rounded, and independent of the load: every run chooses the same host, which has the build cache. */
+function spareMiB({ groups, size, facts }: Candidate): number {
+  // A container reports the memory of the whole machine.
+  const bytes = Math.min(facts.memoryBytes, typeof size.memory === 'string' ? inBytes(size.memory) : Infinity)
+  const reserved = groups.includes(controlPlaneGroup) ? 1280 : groups.includes('workers') ? 512 : 256
+  return Math.round(bytes / 2 ** 20 / 128) * 128 - reserved
+}
+
+async function writerOn(run: Run, host: string): Promise<HostWriter> {
+  const { connection, facts } = await run.session(host)
+  return new HostWriterOverSsh({
+    connection,
+    facts: await facts,
+    emit: run.emit,
+    signal: run.signal,
+    ...(run.lease && { permission: run.lease }),
+    begins: what => run.underWay?.order(host, what),
+    writerOf: target => Promise.reject(new Error(`a build does not write to ${target.name}`)),
+  })
+}
+
+async function destinationOf(run: Run, image: ImageContext, registry: OutsideRegistry): Promise<Destination> {
+  const place = imagePlace(registry)
+  const { hint } = place
+  if (registry.registry !== '') return { reference: imageReference(image, place), hint, ...outsideAccess(registry) }
+  const [host = ''] = run.lab.groups.get(labRegistry.group) ?? []
+  const access = await registryAccess(run.stateFolder)
+  if (!access) throw new Error("the lab's registry has no certificate yet")
+  const prefix = `${run.view(host).lab.addressOf(host).now()}:${labRegistry.pushPort}`
+  const login = { user: labRegistry.user, password: access.password }
+  return { reference: imageReference(image, { prefix }), login, ca: access.ca, hint }
+}

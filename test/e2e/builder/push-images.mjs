@@ -1,0 +1,15 @@
+// The part of `up` that builds images, without a cluster.
+import { playbook } from '../../../playbooks/lib/playbook.mjs'
+
+await playbook(
+  'push-images',
+  { summary: "Builds the lab's images." },
+  ({ imageBuilder, mirror, hosts, supply, play, registry, roles }) => [
+    imageBuilder(),
+    mirror(),
+    hosts(),
+    supply(),
+    play('Run the registry', { on: 'registry', roles: [roles.registry] }),
+    play('Push images', { on: registry, roles: [roles.images] }),
+  ],
+)
