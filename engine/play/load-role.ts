@@ -29,7 +29,7 @@ export async function loadRole(
       `from ${folder}, it is no file, no folder with ${mainFiles.join(' or ')}, and no installed package`,
       'Correct the path, or install the package.',
     )
-  if (/\.m?ts$/.test(file)) enableTypeScript()
+  if (/\.m?ts$/.test(file)) await enableTypeScript()
   const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
     if (error instanceof AndamioError) throw error
     const line = error instanceof SyntaxError ? syntaxErrorLine(file) : playbookFailure(error)?.place
@@ -61,20 +61,28 @@ function findPackage(name: string, folder: string): string | undefined {
   try {
     file = createRequire(join(folder, 'package.json')).resolve(name)
   } catch {
-    // A package may export for `import` only, which Node resolves only from the importing module.
-    const args = ['--input-type=module', '--eval', `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`]
-    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
-    file = stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
+    // A package may export for `import` only.
+    file = resolveImport(name, folder)
   }
   if (file !== undefined) rolePackages.add(dirname(file))
   return file
 }
 
+/** Node resolves an import only for the importing module, so a process in that folder is asked. */
+function resolveImport(name: string, folder: string): string | undefined {
+  const args = ['--input-type=module', '--eval', `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`]
+  const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
+  return stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
+}
+
 let hasTypeScript = false
 
-function enableTypeScript(): void {
+async function enableTypeScript(): Promise<void> {
+  if (hasTypeScript) return
   // Resolved at run time, because tsx loads its own files and so cannot be a part of the bundle.
-  if (!hasTypeScript) createRequire(import.meta.url)('tsx/esm/api').register()
+  const api = resolveImport('tsx/esm/api', dirname(fileURLToPath(import.meta.url)))
+  const { register } = await import(pathToFileURL(api ?? 'tsx').href)
+  register()
   hasTypeScript = true
 }
 

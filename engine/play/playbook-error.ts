@@ -51,7 +51,7 @@ export const rolePackages = new Set<string>()
  * Node's. The line that started the program and awaits its end does not count.
  */
 function placeInPlaybook(stack: string, isOurs = isLibrary): string | undefined {
-  const frames = [...stack.matchAll(/^\s+at (async )?.*?((?:file:\/\/)?\/[^()\n]*):(\d+):(\d+)\)?$/gm)].map(
+  const frames = [...stack.matchAll(/^\s+at (async )?(?:.*? \()?((?:file:\/\/)?\/[^()\n]*):(\d+):(\d+)\)?$/gm)].map(
     ([, waits, file = '', line, column]) => {
       const path = file.startsWith('file:') ? fileURLToPath(file.replace(/[?#].*$/, '')) : file
       return { path, line, column, waits: waits !== undefined, isOurs: isOurs(path) }

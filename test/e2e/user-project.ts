@@ -1,0 +1,49 @@
+/** A user's project outside the checkout, with andamio installed from its archive. */
+import { execFile } from 'node:child_process'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { holds } from './proof.ts'
+import { project } from './run-playbook.ts'
+
+export async function createUserProject() {
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-project-'))
+  const env = {
+    ...process.env,
+    PATH: `${folder}/node_modules/.bin:${process.env.PATH}`,
+    XDG_STATE_HOME: join(folder, 'state'),
+    XDG_CONFIG_HOME: join(folder, 'config'),
+    NO_COLOR: '1',
+  }
+  /** Runs a command line in the project, which must end with `exit` and print each of `expected`. Returns its output. */
+  const run = async (line: string, exit = 0, ...expected: readonly string[]): Promise<string> => {
+    const [code, output] = await new Promise<[unknown, string]>(resolve => {
+      execFile('sh', ['-c', line], { cwd: folder, env, maxBuffer: 1e8 }, (error, stdout, stderr) =>
+        resolve([error ? error.code : 0, stderr + stdout]),
+      )
+    })
+    if (process.argv.includes('--verbose')) process.stdout.write(`$ ${line}\n${output}`)
+    holds(code === exit, `${line} exits with ${exit}, not ${code}:\n${output}`)
+    for (const text of expected) holds(output.replace(/\s+/g, ' ').includes(text), `${line} prints ${text}:\n${output}`)
+    return output
+  }
+  const write = async (path: string, content: string): Promise<void> => {
+    await mkdir(dirname(join(folder, path)), { recursive: true })
+    await writeFile(join(folder, path), content, { mode: 0o600 })
+  }
+  await write('package.json', JSON.stringify({ private: true, type: 'module' }))
+  await run(`npm pack --silent ${project} && npm install --prefer-offline --no-audit --ignore-scripts ./andamio-*.tgz`)
+  return { folder, run, write, remove: () => rm(folder, { recursive: true }) }
+}
+
+/** The source of a role with `body` in line 4. */
+export const roleSource = (
+  name: string,
+  body: string,
+  prelude = '',
+): string => `import { ageSecrets, defineRole, resources } from "andamio"
+const { command, file, reboot, text } = resources; ${prelude}
+export default defineRole({ name: '${name}', summary: '', vars: { tls: { port: 443 } }, resources(vars, { lab, facts }) {
+${body}
+} })
+`
