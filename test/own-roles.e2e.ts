@@ -112,6 +112,7 @@ async function secrets(): Promise<void> {
 }
 
 async function mistakes(): Promise<void> {
+  await web1.sh('echo previous >/etc/kept')
   for (const [content, exit, message] of [
     ["btoa('user:' + secret('db'))", 70, 'a secret was converted'],
     ["'to ' + lab.addressOf('web2')", 70, 'a late value'],
@@ -121,10 +122,10 @@ async function mistakes(): Promise<void> {
     ["'' ''", 64, 'Unexpected string'],
     ["'', validate: 'false'", 70, 'command-failed'],
   ] as const) {
-    await useRole(`return [file({ path: '/etc/typed', content: ${content} })]`)
+    await useRole(`return [file({ path: '/etc/kept', content: ${content} })]`)
     await run(up, exit, message, 'mine.mjs:4')
   }
-  equal(await web1.sh('cat /etc/typed'), 'debian', 'the previous file')
+  equal(await web1.sh('cat /etc/kept'), 'previous', 'the previous file')
 }
 
 /** web2 keeps its rule NOPASSWD, so its sudo must not be sent the password. */

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isMap, isScalar, parseDocument } from 'yaml'
 import { AndamioError, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
@@ -21,7 +22,7 @@ export async function ageSecrets(path: URL | string): Promise<(name: string) => 
     if (error instanceof AndamioError) throw error
     throw unreadable(error.message, `Check that the file is encrypted for the key in $ANDAMIO_AGE_KEY or ${keyFile()}.`)
   })
-  const values = await parseValues(text)
+  const values = parseValues(text)
   if (!values)
     throw unreadable(
       'it is not a YAML map of names to texts',
@@ -54,8 +55,7 @@ async function decrypt(file: string): Promise<string> {
 }
 
 /** Every value stays text, so that 0123 keeps its zero. The parser's messages are dropped: they quote the secrets. */
-async function parseValues(text: string): Promise<ReadonlyMap<string, string> | undefined> {
-  const { isMap, isScalar, parseDocument } = await import('yaml')
+function parseValues(text: string): ReadonlyMap<string, string> | undefined {
   const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe' })
   if (errors.length + warnings.length > 0 || !isMap(contents) || !contents.items.every(({ value }) => isScalar(value)))
     return undefined
