@@ -3,6 +3,7 @@ import { lastLines } from '../connection/failures.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import type { Asked } from './ask.ts'
+import { runBatch } from './batch.ts'
 import { type BundleEntry, bundleOf, lookAhead } from './bundle.ts'
 import type { HostWriter } from './host.ts'
 import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
@@ -182,6 +183,11 @@ const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file'
 const isRescuable = (error: unknown): error is AndamioError =>
   error instanceof AndamioError && error.exit === exitCode.failed && error.failure.code !== 'plan-outdated'
 
+function takeWhile<T>(items: readonly T[], holds: (item: T) => boolean): readonly T[] {
+  const end = items.findIndex(item => !holds(item))
+  return end < 0 ? items : items.slice(0, end)
+}
+
 /** One pass over a list, with what is known about each resource so far. */
 class ListRun {
   readonly #target: ListTarget
@@ -200,6 +206,8 @@ class ListRun {
   /** Keys of the resources that a `freshAfter` names. */
   readonly #watched = new Set<string>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
+  /** Outcomes of the last batch, which are reported in the order of the list. */
+  #batch: ReadonlyMap<AnyResource, Promise<Verdict>> = new Map()
   #hasApplied = false
 
   constructor(target: ListTarget, listener: ListListener) {
@@ -259,7 +267,9 @@ class ListRun {
     const { check } = this.#target
     if (attempt?.isFallback && this.#attempts.get(attempt.block) === 'may fail')
       return { outcome: 'unknown', changes: [], why: 'it is applied only if its attempt fails' }
-    if (!attempt || attempt.isFallback) return this.#convergeOne(resource, index)
+    if (resource.batch !== undefined && !check && !this.#batch.has(resource) && this.#needsChange(resource))
+      await this.#convergeBatch(resource, index)
+    if (!attempt || attempt.isFallback) return this.#batch.get(resource) ?? this.#convergeOne(resource, index)
     try {
       const verdict = await this.#convergeOne(resource, index)
       if (check && verdict.outcome !== 'ok') this.#attempts.set(attempt.block, 'may fail')
@@ -295,6 +305,29 @@ class ListRun {
     })
     const cause = target.check && resource.site && verdict.outcome === 'ok' && this.#unpredictableCause(resource)
     return cause ? { outcome: 'unknown', changes: [], why: `${cause.kind} ${cause.id} may change it` } : verdict
+  }
+
+  /** Converges the rest of a batch, up to a resource that is refused or unknown, with one probe before and one after. */
+  async #convergeBatch(first: AnyResource, index: number): Promise<void> {
+    const members = takeWhile(this.#list.slice(index), ({ batch }) => batch === first.batch)
+    await this.#refresh(members.filter(member => this.#stale.has(member) && this.#needsChange(member)))
+    for (const [offset, member] of members.entries()) await this.#currentAnswer(member, index + offset)
+    const accepted = takeWhile(members, member => {
+      const is = this.#answerOf(member)
+      return is.is !== 'unknown' && !member.refuse?.(is, nothing)
+    })
+    const changing = accepted.filter(member => this.#needsChange(member))
+    const convergeMember = (member: AnyResource, probeAll: () => Promise<void>) =>
+      converge(member, {
+        check: false,
+        will: this.#will,
+        start: () => this.#start.get(member) as Answer<Json>,
+        now: async () => this.#answerOf(member),
+        again: () => probeAll().then(() => this.#answerOf(member)),
+        alteredBy: other => this.#alteredBy.get(keyOf(other)),
+        writerFor: () => this.#target.writerFor(member, []),
+      })
+    this.#batch = await runBatch(changing, convergeMember, () => this.#probeAfterApply(index, [first, ...changing]))
   }
 
   /** A dependency whose outcome is unknown, or a command that declares that it alters the resource. */

@@ -49,6 +49,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true
+  /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
+  readonly batch?: string
   /**
    * Effects of `apply` that `diff` does not show, such as the text of a command: two roles may declare the same
    * resource only if all of this is equal.

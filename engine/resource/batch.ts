@@ -1,0 +1,30 @@
+/** A step that all members of a batch share. Resolves when it is done. */
+type Shared = () => Promise<void>
+
+/**
+ * Runs `work` for all members at the same time, and returns when all have ended. Each may wait once for `shared`, which
+ * runs once, when the others wait for it too or have ended.
+ */
+export async function runBatch<M, R>(
+  members: readonly M[],
+  work: (member: M, shared: Shared) => Promise<R>,
+  shared: () => Promise<unknown>,
+): Promise<ReadonlyMap<M, Promise<R>>> {
+  const results = new Map<M, Promise<R>>()
+  let done: Promise<unknown> | undefined
+  const arrivals: readonly Promise<unknown>[] = members.map(
+    member =>
+      new Promise(arrive => {
+        async function join(): Promise<void> {
+          arrive(member)
+          done ??= Promise.all(arrivals).then(shared)
+          await done
+        }
+        const result = Promise.resolve().then(() => work(member, join))
+        result.then(arrive, arrive)
+        results.set(member, result)
+      }),
+  )
+  await Promise.allSettled(results.values())
+  return results
+}
