@@ -346,6 +346,7 @@ function reachOf(run: Run): Reach {
     mayWrite: async () => {
       await run.lease?.permit()
     },
+    notify: (level, text) => run.emit({ type: 'notice', level, text }),
     waiting: (host, what, limitSeconds, detail) =>
       run.emit({ type: 'wait', host, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) }),
     signal: run.signal,

@@ -122,6 +122,8 @@ export interface Reach {
   mayWrite(): Promise<void>
   /** Reports what `target` is waiting for, the time limit, and the current state. */
   waiting(target: string, what: string, limitSeconds: number, detail?: string): void
+  /** Prints a text that stays in the output, unlike the state of a wait. */
+  notify?(level: 'info' | 'warning', text: string): void
   /** Aborted when the run is interrupted: waits end. */
   readonly signal: AbortSignal
 }

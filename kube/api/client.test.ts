@@ -111,10 +111,10 @@ describe('the connection', () => {
   })
 
   test('a request without an answer times out', async () => {
-    server.script.push({ request: getNode, instead: () => undefined })
-    await expect(wire.send({ method: 'GET', path: '/api/v1/nodes/cp', timeoutSeconds: 0.2 })).rejects.toThrow(
-      'no answer within 0.2 s',
-    )
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    server.script.push({ request: getNode, instead: () => vi.advanceTimersByTime(200) })
+    const answer = wire.send({ method: 'GET', path: '/api/v1/nodes/cp', timeoutSeconds: 0.2 })
+    await expect(answer.finally(() => vi.useRealTimers())).rejects.toThrow('no answer within 0.2 s')
   })
 
   test('repeats a read whose answer was truncated', async () => {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import pLimit from 'p-limit'
 import pRetry from 'p-retry'
 import { AndamioError } from '../../engine/errors.ts'
 import { ApiRefusal, type ApiStatus, ApiUnreachable, isCertificateError, isSchemaError } from './errors.ts'
@@ -19,6 +20,9 @@ interface Call {
   readonly plain?: boolean
 }
 
+/** More would only queue in the API server, where their timeouts run. Reads are cheap and not limited. */
+const concurrentWrites = 16
+
 /** JSON requests to the API with retries. Maps kinds to paths, and failures to errors with advice. */
 export class ApiClient {
   /** Returns a new connection if the cluster's credentials have changed. */
@@ -26,6 +30,7 @@ export class ApiClient {
   /** Rejects if this run may no longer write, or cannot know whether it may; the write then fails with that error. */
   readonly #mayWrite: () => Promise<void>
   readonly #kinds = new Map<string, Promise<readonly ServedKind[]>>()
+  readonly #limit = pLimit(concurrentWrites)
   #wire: Wire
   #earlierRoundTrips = 0
   #renewing: Promise<void> | undefined
@@ -82,8 +87,9 @@ export class ApiClient {
       check(response)
       return response
     }
+    const attempt = call.method === 'GET' ? exchange : () => this.#limit(exchange)
     try {
-      const response = await (call.plain ? exchange() : withPatience(exchange, patience))
+      const response = await (call.plain ? attempt() : withPatience(attempt, patience))
       return response.status === 401 && (await this.#renewed(wire)) ? this.send(call, check) : response
     } catch (error) {
       if (error instanceof NotPermitted) throw error.reason
@@ -121,7 +127,7 @@ export class ApiClient {
       code: 'unknown-kind',
       message: `The cluster serves no ${kind.kind} in ${kind.apiVersion}`,
       cause: 'Its CustomResourceDefinition does not exist, or not yet.',
-      next: 'Put the definition into a file that is applied before this one, or correct the apiVersion.',
+      next: 'Add the CRD, or the operator that installs it, to the manifests or as another app; or correct the apiVersion.',
     })
   }
 
@@ -129,6 +135,7 @@ export class ApiClient {
     const cached = afresh ? undefined : this.#kinds.get(kind.apiVersion)
     const kinds = cached ?? this.#discover(kind.apiVersion)
     this.#kinds.set(kind.apiVersion, kinds)
+    kinds.catch(() => this.#kinds.delete(kind.apiVersion))
     return (await kinds).find(served => served.kind === kind.kind)
   }
 

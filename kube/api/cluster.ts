@@ -39,6 +39,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
           (...told) => lab.waiting(target, ...told),
           lab.signal,
           script => lab.readOn(lab.hostsOf(controlPlaneGroup)[0] ?? '', script),
+          lab.notify,
         ),
       roundTrips: () => client.roundTrips,
       close: async () => client.close(),

@@ -5,7 +5,7 @@ import type { AnyObject } from './objects.ts'
 export interface ApiStatus {
   readonly reason?: string
   readonly message?: string
-  readonly details?: { readonly retryAfterSeconds?: number }
+  readonly details?: { readonly retryAfterSeconds?: number; readonly causes?: readonly { readonly field?: string }[] }
 }
 
 /** Server-side apply answers 500, not 422, to a field that the schema does not know. A retry would not help. */
@@ -17,6 +17,8 @@ export class ApiRefusal extends AndamioError {
   readonly status: number
   /** `NotFound`, `Conflict`, `AlreadyExists`, `Invalid` ... */
   readonly reason: string
+  /** The fields that make an object invalid: `spec.selector`. */
+  readonly fields: readonly string[]
 
   constructor(request: string, status: number, body: ApiStatus) {
     super({
@@ -27,6 +29,7 @@ export class ApiRefusal extends AndamioError {
     })
     this.status = isSchemaError(status, body.message ?? '') ? 422 : status
     this.reason = body.reason ?? ''
+    this.fields = (body.details?.causes ?? []).map(({ field = '' }) => field)
   }
 }
 
@@ -85,7 +88,7 @@ export function isHeldByAnother(wanted: AnyObject, services: readonly AnyObject[
   return others.some(other => nodePortsOf(other).some(port => ports.has(port)))
 }
 
-function nodePortsOf({ spec }: AnyObject): readonly number[] {
-  const { ports = [] } = (spec ?? {}) as { readonly ports?: readonly { readonly nodePort?: number }[] }
-  return ports.flatMap(({ nodePort }) => nodePort ?? [])
+export function nodePortsOf({ spec }: AnyObject): readonly number[] {
+  const { ports } = (spec ?? {}) as { readonly ports?: readonly { readonly nodePort?: number }[] }
+  return Array.isArray(ports) ? ports.flatMap(port => port?.nodePort || []) : []
 }

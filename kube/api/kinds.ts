@@ -1,4 +1,4 @@
-import type { KindRef } from './objects.ts'
+import { groupOf, type KindRef } from './objects.ts'
 
 /** How the API serves a kind. */
 export interface ServedKind extends KindRef {
@@ -49,6 +49,23 @@ export const builtIn: readonly ServedKind[] = [
   ...known('scheduling.k8s.io/v1', false, { PriorityClass: 'priorityclasses' }),
   ...known('storage.k8s.io/v1', false, { CSIDriver: 'csidrivers', StorageClass: 'storageclasses' }),
 ]
+
+/** The other kinds of the core group that manifests have. Discovery under `/apis` does not list this group. */
+export const rareCoreKinds: readonly ServedKind[] = known('v1', true, {
+  Endpoints: 'endpoints',
+  PodTemplate: 'podtemplates',
+  ReplicationController: 'replicationcontrollers',
+})
+
+const builtInGroups: ReadonlySet<string> = new Set([
+  ...builtIn.map(groupOf),
+  ...['certificates', 'coordination', 'discovery', 'flowcontrol.apiserver', 'resource'].map(name => `${name}.k8s.io`),
+])
+
+export const isCustom = (kind: KindRef): boolean => !builtInGroups.has(groupOf(kind))
+
+/** The name of a built-in kind. A custom resource may be called Service or Job, too: its name here is `custom`. */
+export const kindOf = (kind: KindRef): string => (isCustom(kind) ? 'custom' : kind.kind)
 
 const keyOf = ({ apiVersion, kind }: KindRef): string => `${apiVersion} ${kind}`
 const builtInByKey: ReadonlyMap<string, ServedKind> = new Map(builtIn.map(kind => [keyOf(kind), kind]))

@@ -13,7 +13,25 @@ export interface ObjectMeta {
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
   readonly deletionTimestamp?: string
-  readonly ownerReferences?: readonly { readonly kind: string; readonly name: string; readonly controller?: boolean }[]
+  readonly ownerReferences?: readonly {
+    readonly kind: string
+    readonly name: string
+    readonly uid?: string
+    readonly controller?: boolean
+  }[]
+  readonly managedFields?: readonly ManagedFields[]
+}
+
+/** A tree of fields: `f:NAME` for a field, `k:{"name":"web"}` and `v:"value"` for list items, `.` for the node itself. */
+export type FieldSet = { readonly [step: string]: FieldSet }
+
+/** The fields that one field manager owns. */
+export type ManagedFields = {
+  readonly manager: string
+  readonly operation: 'Apply' | 'Update'
+  readonly apiVersion: string
+  readonly subresource?: string
+  readonly fieldsV1?: FieldSet
 }
 
 export interface KubeObject {
@@ -90,6 +108,13 @@ export const refOf = ({ apiVersion, kind, metadata }: KubeObject): ObjectRef => 
   name: metadata.name,
   ...(metadata.namespace === undefined ? {} : { namespace: metadata.namespace }),
 })
+
+/** Empty for the core group. */
+export const groupOf = ({ apiVersion }: Pick<KindRef, 'apiVersion'>): string =>
+  apiVersion.slice(0, Math.max(0, apiVersion.indexOf('/')))
+
+/** An object's identity. It leaves out the version, because all versions of a group show the same objects. */
+export const keyOf = (ref: ObjectRef): string => [groupOf(ref), ref.kind, ref.namespace ?? '', ref.name].join('/')
 
 /** `Deployment default/web`; without the API group. */
 export const showRef = ({ kind, name, namespace }: Pick<ObjectRef, 'kind' | 'name' | 'namespace'>): string =>

@@ -1,5 +1,6 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ApiClient } from './client.ts'
-import { ApiRefusal, isNotFound } from './errors.ts'
+import { ApiRefusal, isAlreadyThere, isNotFound, isUnknownKind } from './errors.ts'
 import { builtIn, pathOf, type ServedKind } from './kinds.ts'
 import type { AnyObject, KindRef, KubeObject, ObjectRef } from './objects.ts'
 
@@ -7,7 +8,7 @@ import type { AnyObject, KindRef, KubeObject, ObjectRef } from './objects.ts'
 export const fieldManager = 'andamio'
 
 export interface Where {
-  readonly namespace?: string
+  readonly namespace?: string | undefined
   readonly labelSelector?: string
   readonly fieldSelector?: string
 }
@@ -22,9 +23,19 @@ export interface Readiness {
 const metadataOnly = 'application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json'
 const aggregatedDiscovery = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList'
 
+/** From this number of objects on, listing their collection is cheaper than getting each. */
+const listFrom = 8
+
+/** Reads of one kind in one namespace that have not been sent yet. */
+interface PendingReads {
+  readonly names: Set<string>
+  readonly found: Promise<ReadonlyMap<string, AnyObject>>
+}
+
 /** Read access to the cluster. It includes dry runs, because the API stores nothing of them. */
 export class ClusterReader {
   protected readonly client: ApiClient
+  readonly #pending = new Map<string, PendingReads>()
 
   constructor(client: ApiClient) {
     this.client = client
@@ -42,6 +53,35 @@ export class ClusterReader {
       return await this.client.call<T>({ method: 'GET', path: pathOf(kind, ref) })
     } catch (error) {
       if (isNotFound(error)) return undefined
+      throw error
+    }
+  }
+
+  /** Like `get`, but calls that are made together share requests, and a kind that is not served has no objects. */
+  async find(ref: ObjectRef): Promise<AnyObject | undefined> {
+    const collection = [ref.apiVersion, ref.kind, ref.namespace].join(' ')
+    let reads = this.#pending.get(collection)
+    if (!reads) {
+      const names = new Set<string>()
+      const found = nextTurn().then(() => {
+        this.#pending.delete(collection)
+        return this.#findAll(ref, [...names])
+      })
+      reads = { names, found }
+      this.#pending.set(collection, reads)
+    }
+    reads.names.add(ref.name)
+    return (await reads.found).get(ref.name)
+  }
+
+  async #findAll(sample: ObjectRef, names: readonly string[]): Promise<ReadonlyMap<string, AnyObject>> {
+    try {
+      const objects = await (names.length < listFrom
+        ? Promise.all(names.map(name => this.get({ ...sample, name })))
+        : this.list(sample, { namespace: sample.namespace }))
+      return new Map(objects.flatMap(object => (object ? [[object.metadata.name, object]] : [])))
+    } catch (error) {
+      if (isUnknownKind(error) || isNotFound(error)) return new Map()
       throw error
     }
   }
@@ -82,6 +122,18 @@ export class ClusterReader {
     } catch (error) {
       if (isNotFound(error)) return undefined
       throw error
+    }
+  }
+
+  /** Throws the API's refusal if the object could not be created, even after deleting the one that has its name. */
+  async dryRunCreate(object: AnyObject): Promise<void> {
+    const path = pathOf(await this.client.servedKind(object), { namespace: object.metadata.namespace })
+    const query = { fieldManager, fieldValidation: 'Strict', dryRun: 'All' }
+    try {
+      await this.client.call({ method: 'POST', path, query, body: object })
+    } catch (error) {
+      // The name is checked last, after validation and admission.
+      if (!isAlreadyThere(error)) throw error
     }
   }
 

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
@@ -10,6 +11,9 @@ import type { AnyObject, ObjectRef } from './objects.ts'
 import { ClusterReader, fieldManager } from './reader.ts'
 
 export type Waiting = (what: string, limitSeconds: number, detail?: string) => void
+
+/** Prints a text that stays in the output. */
+type Notify = (level: 'info' | 'warning', text: string) => void
 
 type ReadOnHost = (script: string) => Promise<Answer<string>>
 const noHost: ReadOnHost = async () => absent
@@ -24,11 +28,20 @@ export type Met = true | string
 export class ClusterWriter extends ClusterReader {
   /** Reports what is being waited for, its time limit, and its current state. */
   readonly waiting: Waiting
+  readonly notify: Notify
   readonly #signal: AbortSignal
   readonly #readOnHost: ReadOnHost
 
-  constructor(client: ApiClient, waiting: Waiting, signal: AbortSignal, readOnHost: ReadOnHost = noHost) {
+  constructor(
+    client: ApiClient,
+    waiting: Waiting,
+    signal: AbortSignal,
+    readOnHost: ReadOnHost = noHost,
+    notify: Notify = () => undefined,
+  ) {
     super(client)
+    setMaxListeners(0, signal) // one for each wait under way
+    this.notify = notify
     this.waiting = waiting
     this.#signal = signal
     this.#readOnHost = readOnHost
@@ -130,13 +143,13 @@ export class ClusterWriter extends ClusterReader {
   }
 
   /**
-   * Repeats `ask` until it returns true, after 0.25 s growing to 2 s, and reports whenever the missing part changes;
+   * Repeats `ask` until it returns true, after 0.1 s growing to 2 s, and reports whenever the missing part changes;
    * trouble with the control plane, on which everything depends, comes first. Throws `wait-timeout` with the last
    * report. An API that does not answer, or cannot serve yet, is waited for too.
    */
   async until(what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<void> {
     const end = performance.now() + limitSeconds * 1000
-    let pause = 250
+    let pause = 100
     let told: string | undefined
     let seen = ''
     const controlPlane = lookingOn(this)
@@ -155,7 +168,7 @@ export class ClusterWriter extends ClusterReader {
       told = missing
       if (performance.now() + pause > end) throw timedOut(what, limitSeconds, missing)
       await sleep(pause, undefined, { signal: this.#signal })
-      pause = Math.min(pause * 1.5, 2000)
+      pause = Math.min(pause * 1.25, 2000)
     }
   }
 }
