@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { stringify } from 'yaml'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { manifestFiles, manifestsRoot } from '../../kube/manifest/folders.ts'
+import { manifestsRoot, readFolder } from '../../kube/manifest/folders.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import type { RegistryIdentity } from '../../kube/registry/identity.ts'
 import type { Source } from '../../kube/source.ts'
@@ -92,11 +92,9 @@ const initYaml = (): string =>
     .join('---\n')
 
 function manifests(folder: string, data: object): string {
-  const files = manifestFiles(manifestsRoot, [folder], { ...data })
-  return files
-    .flatMap(file => file.outline())
-    .map(object => stringify(object))
-    .join('---\n')
+  const { documents, mistakes } = readFolder(folder, { ...data })
+  if (mistakes?.[0]) throw new Error(mistakes[0].message)
+  return documents.map(({ object }) => stringify(object)).join('---\n')
 }
 
 function nodeFiles({ source, registry }: Given, storage: string): Record<string, string> {

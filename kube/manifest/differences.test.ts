@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { secretDigest } from '../../engine/shell/secret.ts'
 import type { AnyObject } from '../api/objects.ts'
-import { differences, textOf } from './manifest.ts'
+import { differences, textOf } from './differences.ts'
 
 const object = (fields: object): AnyObject =>
   ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'x' }, ...fields }) as AnyObject

@@ -2,24 +2,38 @@ import { expect, test } from 'vitest'
 import type { Change, Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { readTexts } from '../../engine/resource/show-texts.ts'
+import { ApiRefusal } from '../api/errors.ts'
 import type { AnyObject } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { Catalog, type Declared } from './catalog.ts'
 import { manifest } from './manifest.ts'
-import { owned } from './prune.ts'
+import { ownerLabel } from './ownership.ts'
+import { crd, note, withMetadata } from './testing/objects.ts'
 
-const owner = 'lab.probe'
+const owned = (object: AnyObject) =>
+  withMetadata(object, { namespace: 'default', labels: { [ownerLabel]: 'lab.probe' } })
+
+/** The resource of the first object. */
+function resourceOf(objects: readonly AnyObject[], render?: () => AnyObject | Late<unknown>) {
+  const documents = objects.map(object => ({
+    object,
+    file: 'probe/20-it.yaml',
+    place: 'it:1',
+    ...(render && { render }),
+  }))
+  const catalog = new Catalog('lab', [{ name: 'probe', documents }])
+  return manifest(catalog.objects[0] as Declared, catalog)
+}
 
 /** Returns the changes that a run with `--diff` reports for an object that is `live` and would become `next`. */
 async function changesOf(
   live: AnyObject | undefined,
   next: AnyObject,
-  wish: () => AnyObject | Late<unknown> = () => next,
+  render: () => AnyObject | Late<unknown> = () => next,
 ): Promise<readonly Change[]> {
-  const { apiVersion, kind, metadata } = next
-  const ref = { apiVersion, kind, name: metadata.name }
-  const resource = manifest({ ref, owner, file: 'probe/20-it.yaml', wish })
-  const reader: Pick<ClusterReader, 'get' | 'dryRun'> = {
-    get: async () => live as never,
+  const resource = resourceOf([next], render)
+  const reader: Pick<ClusterReader, 'find' | 'dryRun'> = {
+    find: async () => live,
     dryRun: async object => ({ ...object, metadata: { ...object.metadata, ...versionOf(live) } }),
   }
   if (resource.probe.of !== 'api') expect.fail()
@@ -39,7 +53,7 @@ const object = (kind: string, fields: { readonly [field: string]: Json }): AnyOb
   ...fields,
 })
 const liveObject = (made: AnyObject): AnyObject => {
-  const { metadata, ...rest } = owned(made, owner)
+  const { metadata, ...rest } = owned(made)
   return { ...rest, metadata: { ...metadata, uid: '1', resourceVersion: '7' }, status: { seen: true } } as AnyObject
 }
 
@@ -69,13 +83,10 @@ test('explains once why an object with unknown values has no diff', async () => 
   expect(created).toMatchObject({ attribute: 'object', noText: 'address of nfs is known after create' })
   const [changed] = await changesOf(liveObject(next), next, () => late)
   expect(changed).toEqual({ attribute: 'object', before: 'applied', after: { late: 'address of nfs' } })
-  const known = await changesOf(undefined, next, () => new Late<AnyObject>('address of nfs', () => next))
-  expect(known[0]?.text).toContain('+  server: 10.0.0.1\n')
 })
 
 test("shows a Secret's data as hashes, also in kubectl's copy", async () => {
-  const secret = (password: string) =>
-    object('Secret', { type: 'Opaque', data: { password }, stringData: { password } })
+  const secret = (password: string) => object('Secret', { type: 'Opaque', data: { password } })
   const noted = liveObject(secret('b2xkIHBhc3M='))
   const live = {
     ...noted,
@@ -92,7 +103,7 @@ test("shows a Secret's data as hashes, also in kubectl's copy", async () => {
 })
 
 test('ignores changes that a controller makes between the two reads', async () => {
-  const wanted = owned(object('ConfigMap', { data: { a: '1' } }), owner)
+  const wanted = owned(object('ConfigMap', { data: { a: '1' } }))
   const at = (resourceVersion: string, annotations?: Record<string, string>): AnyObject => ({
     ...wanted,
     metadata: { ...wanted.metadata, ...(annotations && { annotations }), resourceVersion },
@@ -102,10 +113,21 @@ test('ignores changes that a controller makes between the two reads', async () =
     [at('7'), numbered],
     [numbered, numbered],
   ]
-  const reader = { get: async () => live.shift() as never, dryRun: async () => next.shift() }
-  const ref = { apiVersion: 'v1', kind: 'ConfigMap', name: 'it' }
-  const { probe } = manifest({ ref, owner, file: 'probe/20-it.yaml', wish: () => wanted })
+  const reader = { find: async () => live.shift() as never, dryRun: async () => next.shift() }
+  const { probe } = resourceOf([wanted])
   if (probe.of !== 'api') expect.fail()
   expect(await probe.read(reader)).toMatchObject({ is: 'present', state: { differs: [] } })
   expect([live, next]).toEqual([[], []])
+})
+
+test('a refused custom resource is planned only if its own CRD is about to change', async () => {
+  const resource = resourceOf([note('a.test', 'one'), crd('a.test'), crd('b.test')])
+  const dryRun = () => Promise.reject(new ApiRefusal('PATCH', 422, { message: 'field not declared' }))
+  if (resource.probe.of !== 'api') expect.fail()
+  const is = await resource.probe.read({ find: async () => undefined, dryRun })
+  if (is.is === 'unknown') expect.fail(is.why)
+  const refuse = (group: string) =>
+    resource.refuse?.(is, { change: ({ id }) => id === `CustomResourceDefinition notes.${group}` })
+  expect(refuse('a.test')).toBeUndefined()
+  expect(refuse('b.test')).toMatchObject({ code: 'manifest-refused', place: 'it:1' })
 })

@@ -1,221 +1,288 @@
-import { stringify } from 'yaml'
-import type { Failure, Json } from '../../engine/report/events.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
-import { type Answer, absent, present, type Ref, type Resource } from '../../engine/resource/resource.ts'
-import { secretDigest } from '../../engine/shell/secret.ts'
+import { type Answer, absent, present, type Resource, type WillChange } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { ApiRefusal, isUnknownKind, namesTakenPort } from '../api/errors.ts'
-import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
+import {
+  ApiRefusal,
+  isNotFound,
+  isPortTaken,
+  isUnknownKind,
+  namesTakenPort,
+  nodePortsOf,
+  reasonToWait,
+} from '../api/errors.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import type { ClusterWriter } from '../api/writer.ts'
-import { labelOf, ofSameLab, owned, ownerLabel } from './prune.ts'
+import type { ClusterWriter, Met } from '../api/writer.ts'
+import type { Catalog, Declared } from './catalog.ts'
+import { type Desired, readDesired } from './desired.ts'
+import { type Difference, differences, textOf } from './differences.ts'
+import { withField } from './normalize.ts'
+import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, setPath } from './ownership.ts'
+import { deleteAll } from './prune.ts'
+import { isMapping } from './read/reading.ts'
+import { managesCrds } from './references.ts'
+import { isAwaited, statusOf } from './status.ts'
+import {
+  findPortHolders,
+  findStaleFields,
+  findStalePullPolicies,
+  isReplaceable,
+  mapNodePorts,
+  needsReplacing,
+  releaseNodePorts,
+} from './update.ts'
 
-/** An object's current state, with the result of a server-side apply. */
-export type Applied = {
-  /** Value of the owner label; null if it has none. */
-  readonly owner: string | null
-  /** Changes that the apply would make, from the API server's dry run. */
+/** How an object differs from its manifest. */
+type Comparison = {
   readonly differs: readonly Difference[]
   /** The whole object before and after, if they differ. */
-  readonly texts: { readonly before: string; readonly after: string } | null
-  /** Why the API server would refuse it; null if it would not. */
-  readonly refused: string | null
-  /** Name of a value that is not known yet; null if all are. */
-  readonly late: string | null
+  readonly texts?: { readonly before: string; readonly after: string }
+  /** It has to be deleted and created again. */
+  readonly replace?: true
+  /** Why it cannot be applied. */
+  readonly refusal?: Readonly<Record<'code' | 'message' | 'cause' | 'next', string>>
 }
 
-interface Manifest {
-  readonly ref: ObjectRef
-  /** Value of the label that marks the object as ours. */
-  readonly owner: string
-  /** `probe/20-volume.yaml` */
-  readonly file: string
-  /** The wanted object, or late. */
-  wish(): AnyObject | Late<unknown>
-  /** Manifests that may define its kind: if one of them changes, an object that is refused now may be accepted then. */
-  readonly definitions?: readonly Ref[]
-}
+const unchanged: Comparison = { differs: [] }
+
+/** Some controllers write to an object so often that a read and a dry run never see the same version. */
+const mostReads = 5
+
+/** Seconds for a new CRD, webhook or namespace to start working. */
+const settleSeconds = 60
 
 /**
- * One object of a manifest, by server-side apply. The diff comes from the API server's dry run, which takes defaults,
- * merges and removed fields into account. An object without our label belongs to someone else, and is refused.
+ * One object, by server-side apply. The diff comes from the API server's dry run, which takes defaults, merges and
+ * removed fields into account. An object without our label belongs to someone else, and is refused.
  */
-export function manifest({ ref, owner, file, wish, definitions = [] }: Manifest): Resource<Applied, ClusterWriter> {
-  async function read(reader: ClusterReader): Promise<Answer<Applied>> {
-    const wanted = wish()
-    if (wanted instanceof Late) {
-      const live = await reader.get(ref)
-      return live
-        ? present({ owner: labelOf(live) ?? null, differs: [], texts: null, refused: null, late: wanted.what })
-        : absent
-    }
-    const [live, next] = await ofOneMoment(reader, ref, owned(wanted, owner))
-    if (!live && !(next instanceof ApiRefusal)) return absent
-    const refused = next instanceof ApiRefusal ? (next.failure.cause ?? next.message) : null
-    const differs = live && next && !(next instanceof ApiRefusal) ? differences(live, next) : []
-    const texts = live && differs.length > 0 ? { before: textOf(live), after: textOf(next as AnyObject) } : null
-    return present({ owner: live ? (labelOf(live) ?? null) : owner, differs, texts, refused, late: null })
+export function manifest(declared: Declared, catalog: Catalog): Resource<Comparison, ClusterWriter> {
+  const { id, file, place, ref } = declared
+  const creation = { attribute: 'object', before: null, after: file }
+  /** From the last probe. Not part of its answer, because answers are recorded and these may hold secrets. */
+  let seen: Awaited<ReturnType<typeof readDesired>> | undefined
+  let isValidated = false
+  let wasWritten = false
+
+  async function read(reader: ClusterReader, reads = 1): Promise<Answer<Comparison>> {
+    seen = await readDesired(reader, catalog, declared)
+    const [live, desired] = seen
+    if (!live) return desired instanceof Late || isValidated ? absent : validate(reader, desired.object)
+    if (!belongsTo(catalog.lab, live) && !isProvided(ref))
+      return present(declared.implicit ? unchanged : notOurs(declared, live))
+    if (desired instanceof Late)
+      return present({ differs: [{ attribute: 'object', before: 'applied', after: { late: desired.what } }] })
+
+    const next = isApplied(live, desired.object) ? live : await tryApply(reader, catalog.lab, desired.object)
+    // A controller's change between the read and the dry run would count as ours.
+    const isOutdated = !(next instanceof Error) && next.metadata.resourceVersion !== live.metadata.resourceVersion
+    if (isOutdated && reads < mostReads) return read(reader, reads + 1)
+    const comparison = await compare(reader, live, desired.object, next, file)
+    const hasFailed = ['Job', 'Pod'].includes(kindOf(ref)) && isAwaited(live) && statusOf(live).failed
+    const runsAgain = hasFailed && !wasWritten && !comparison.refusal && !comparison.replace
+    return present(runsAgain ? replacing(comparison, 'failed') : comparison)
   }
+
+  async function validate(reader: ClusterReader, object: AnyObject): Promise<Answer<Comparison>> {
+    const result = await tryApply(reader, catalog.lab, object)
+    const isPending = isUnknownKind(result) ? catalog.crdOf(ref) !== undefined : lacksDefaultAccount(result)
+    if (result instanceof Error && !isPending) return present({ differs: [creation], refusal: refusalOf(ref, result) })
+    isValidated = true
+    return absent
+  }
+
+  /** In check mode, the dry run has not seen the earlier changes. A new operator may install a CRD. */
+  function mayBeAccepted({ code, cause }: Failure, will: WillChange): boolean {
+    if (code === 'unknown-kind')
+      return catalog.objects.some(({ object, id }) => managesCrds(object) && will.change({ kind: 'manifest', id }))
+    const needs = cause?.startsWith('403') ? catalog.needsOf(declared) : [catalog.crdOf(ref)]
+    return (
+      code === 'manifest-refused' && needs.some(needed => needed && will.change({ kind: 'manifest', id: needed.id }))
+    )
+  }
+
   return {
     kind: 'manifest',
-    id: showRef(ref),
-    probe: { of: 'api', target: cluster, read: reader => read(reader).catch(notServedYet) },
-    diff(is) {
-      if (is.is === 'absent') return [{ attribute: 'object', before: null, after: file }]
-      if (!ofSameLab(is.state.owner, owner)) return [{ attribute: 'owner', before: is.state.owner, after: owner }]
-      if (is.state.refused !== null) return [{ attribute: 'object', before: 'not taken', after: file }]
-      if (is.state.late !== null) return [{ attribute: 'object', before: 'applied', after: { late: is.state.late } }]
-      return is.state.differs
-    },
+    id,
+    probe: { of: 'api', target: cluster, read: (reader: ClusterReader) => read(reader) },
+    diff: is => (is.is === 'absent' ? [creation] : is.state.differs),
     refuse(is, will) {
-      if (is.is === 'absent') return undefined
-      if (!ofSameLab(is.state.owner, owner)) return notOurs(ref, owner, is.state.owner, file)
-      if (is.state.refused === null || definitions.some(definition => will.change(definition))) return undefined
-      return refusal(ref, file, is.state.refused)
+      const refusal = is.is === 'present' ? is.state.refusal : undefined
+      return refusal && !mayBeAccepted(refusal, will) ? { ...refusal, place } : undefined
     },
     texts(is) {
       if (is.is === 'present') {
         const [first] = is.state.differs
         return first && is.state.texts ? [{ attribute: first.attribute, name: file, ...is.state.texts }] : []
       }
-      const wanted = wish()
-      const shown = (object: AnyObject): string => textOf(owned(object, owner))
-      const after = wanted instanceof Late ? wanted.map(object => shown(object as AnyObject)) : shown(wanted)
+      const object = declared.desired()
+      const after = object instanceof Late ? object.map(() => textOf(declared.desired() as AnyObject)) : textOf(object)
       return [{ attribute: 'object', name: file, before: null, after }]
     },
-    async apply(on) {
-      const wanted = wish()
-      if (wanted instanceof Late) throw new Error(`${wanted.what} was asked for before it is known`)
-      await on.apply(owned(wanted, owner))
+    async apply(on, is) {
+      const [live, desired] = seen ?? (await readDesired(on, catalog, declared))
+      if (desired instanceof Late) throw new Error(`${desired.what} was asked for before it is known`)
+      wasWritten = true
+      if (live && is.is === 'present' && is.state.replace) await deleteAll(on, [live])
+      else if (live) await adoptStaleFields(on, live, desired.object)
+      await makeRoom(on, catalog, desired)
+      await write(on, desired.object, place)
     },
   }
 }
 
-/** Number of attempts: some controllers write to an object so often that two reads never agree. */
-const mostReads = 5
-
-/**
- * Reads an object and the result of an apply for the same version of it: otherwise, a controller's change between the
- * two reads would count as a change by the apply, such as the revision of a new Deployment.
- */
-async function ofOneMoment(
-  reader: ClusterReader,
-  ref: ObjectRef,
-  wanted: AnyObject,
-): Promise<readonly [AnyObject | undefined, AnyObject | ApiRefusal | undefined]> {
-  for (let reads = 1; ; reads++) {
-    const [live, next] = await Promise.all([reader.get(ref), tried(reader.dryRun(wanted))])
-    if (next === undefined || next instanceof ApiRefusal || reads === mostReads) return [live, next]
-    if (live?.metadata.resourceVersion === next.metadata.resourceVersion) return [live, next]
-  }
-}
-
-/** A refused dry run is a result: the object is invalid, or would change an immutable field. */
-async function tried<T>(answer: Promise<T>): Promise<T | ApiRefusal> {
+/** The result of an apply, or the API's refusal. NodePorts of the lab's other Services count as free: they give way. */
+async function tryApply(reader: ClusterReader, lab: string, object: AnyObject): Promise<AnyObject | AndamioError> {
   try {
-    return await answer
+    return (await reader.dryRun(object)) ?? object
   } catch (error) {
-    if (error instanceof ApiRefusal && (error.status === 400 || error.status === 422)) return error
-    throw error
+    if (!isRefusal(error)) throw error
+    if (!namesTakenPort(error.failure.cause ?? '') || nodePortsOf(object).length === 0) return error
+    const holders = await findPortHolders(reader, object)
+    if (!holders.every(holder => belongsTo(lab, holder))) return error
+    const next = await tryApply(
+      reader,
+      lab,
+      mapNodePorts(object, () => undefined),
+    )
+    return next instanceof Error ? next : overlay(next, { spec: object.spec })
   }
 }
 
-function notServedYet(error: unknown): Answer<Applied> {
-  if (isUnknownKind(error)) return absent
-  throw error
-}
+const isRefusal = (error: unknown): error is AndamioError =>
+  isUnknownKind(error) || (error instanceof ApiRefusal && [400, 403, 413, 422].includes(error.status))
 
-const notOurs = (ref: ObjectRef, owner: string, found: string | null, file: string): Failure => ({
-  code: 'manifest-not-ours',
-  message: `${showRef(ref)} exists already and is not managed by this lab`,
-  place: `manifests/${file}`,
-  cause: found === null ? 'It does not have our label.' : `It belongs to ${found}.`,
-  next: `Rename it in the manifest, or transfer it with: kubectl label --overwrite ${ref.kind} ${ref.name}${ref.namespace ? ` -n ${ref.namespace}` : ''} ${ownerLabel}=${owner}`,
-})
+/** The controller manager gives a new namespace its ServiceAccount a moment later. */
+const lacksDefaultAccount = (error: unknown): boolean =>
+  error instanceof ApiRefusal && /serviceaccount "default" not found/.test(error.failure.cause ?? '')
 
-const refusal = (ref: ObjectRef, file: string, cause: string): Failure => ({
-  code: 'manifest-refused',
-  message: `The cluster refuses ${showRef(ref)}`,
-  place: `manifests/${file}`,
-  cause,
-  next: namesTakenPort(cause)
-    ? 'Choose another NodePort, or delete the Service that has this one: `kubectl get services -A` shows it.'
-    : 'Correct the manifest. To change an immutable field, delete the object first if that is safe.',
-})
-
-/** An object as YAML for diffs, without the API server's own fields, and with hashes in place of a Secret's data. */
-export function textOf(object: AnyObject): string {
-  const walk = (value: Json, path: string): Json => {
-    if (value === null || typeof value !== 'object') return shownValue(object.kind, path, value)
-    if (Array.isArray(value)) return value.map((item: Json) => walk(item, `${path}[]`))
-    const kept = Object.entries(value).map(
-      ([name, part]) => [name, path === '' ? name : `${path}.${name}`, part] as const,
-    )
-    return Object.fromEntries(
-      kept.flatMap(([name, at, part]) => (isBookkeeping(at) ? [] : [[name, walk(part as Json, at)]])),
-    )
+async function compare(
+  reader: ClusterReader,
+  live: AnyObject,
+  desired: AnyObject,
+  next: AnyObject | AndamioError,
+  file: string,
+): Promise<Comparison> {
+  if (next === live) return unchanged
+  const stale = findStaleFields(live, desired)
+  const describe = (result: AnyObject): Comparison => {
+    const after = stale.reduce((object, path) => withField(object, path, undefined), result)
+    const differs = differences(live, after)
+    return differs.length === 0 ? unchanged : { differs, texts: { before: textOf(live), after: textOf(after) } }
   }
-  return stringify(walk(object as unknown as Json, ''), { lineWidth: 0, sortMapEntries: true })
-}
+  if (!(next instanceof Error)) {
+    const comparison = describe(next)
+    return needsReplacing(live, desired, comparison.differs) ? replacing(comparison, 'applied') : comparison
+  }
 
-/** Value of a leaf that is a single object and would be replaced; null if there is none. */
-type Difference = { readonly attribute: string; readonly before: Json; readonly after: Json }
-
-/** Fields that the API server maintains, and that differ between any two reads. */
-const bookkeeping = new Set([
-  'status',
-  'metadata.managedFields',
-  'metadata.resourceVersion',
-  'metadata.generation',
-  'metadata.uid',
-  'metadata.creationTimestamp',
-])
-
-/** Every leaf that an apply would change, as `spec.template.spec.containers[web].image`. Secrets are keyed digests. */
-export function differences(live: AnyObject, next: AnyObject): readonly Difference[] {
-  const [before, after] = [leaves(live), leaves(next)]
-  const shown = (attribute: string, value: Json): Json => shownValue(live.kind, attribute, value)
-  return [...new Set([...before.keys(), ...after.keys()])].flatMap(attribute => {
-    const [old, young] = [before.get(attribute) ?? null, after.get(attribute) ?? null]
-    if (JSON.stringify(old) === JSON.stringify(young)) return []
-    return [{ attribute, before: shown(attribute, old), after: shown(attribute, young) }]
+  const refused = (error: AndamioError, next?: string): Comparison => ({
+    differs: [{ attribute: 'object', before: 'not taken', after: file }],
+    refusal: { ...refusalOf(refOf(live), error), ...(next && { next }) },
   })
-}
-
-/** Whether the API server maintains the field at this path. */
-const isBookkeeping = (path: string): boolean => bookkeeping.has(path)
-
-/** Value of a leaf in reports: data of a Secret as a keyed digest, also in kubectl's copy of it. */
-const shownValue = (kind: string, path: string, value: Json): Json =>
-  kind === 'Secret' && value !== null && /^(data|stringData)\.|last-applied-configuration$/.test(path)
-    ? secretDigest(JSON.stringify(value))
-    : value
-
-function leaves(object: AnyObject): ReadonlyMap<string, Json> {
-  const found = new Map<string, Json>()
-  const walk = (value: Json, path: string): void => {
-    if (isBookkeeping(path)) return
-    const parts = partsOf(value)
-    if (!parts || parts.length === 0) found.set(path, value)
-    else
-      for (const [name, part] of parts)
-        walk(part, name.startsWith('[') || path === '' ? path + name : `${path}.${name}`)
+  // Only the API's own validation justifies a replacement, not an admission policy or a port that is taken.
+  if (
+    !(next instanceof ApiRefusal) ||
+    next.reason !== 'Invalid' ||
+    /denied request|already allocated/.test(next.failure.cause ?? '')
+  )
+    return refused(next)
+  try {
+    await reader.dryRunCreate(mapNodePorts(desired, port => (nodePortsOf(live).includes(port) ? undefined : port)))
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    if (!isPortTaken(error)) return refused(error)
   }
-  walk(object as unknown as Json, '')
-  return found
+  // The object is valid, so the change is what the API refuses.
+  const comparison = describe(overlay(live, desired))
+  if (next.fields.length > 0 && next.fields.every(field => stale.some(path => path.join('.') === field)))
+    return comparison
+  if (isReplaceable(live)) return replacing(comparison, 'applied')
+  return refused(
+    next,
+    `It may hold data, so it is not replaced. Undo the change, or delete it with its data: kubectl delete ${kubectlName(refOf(live))}`,
+  )
 }
 
-/** Fields of a mapping or items of a list; undefined for a leaf. Items are named by their `name` if they have one. */
-function partsOf(value: Json): readonly (readonly [string, Json])[] | undefined {
-  if (value === null || typeof value !== 'object') return undefined
-  if (!Array.isArray(value)) return Object.entries(value)
-  const names = (value as readonly Json[]).map(nameOf)
-  const named = names.every(name => name !== undefined) && new Set(names).size === names.length
-  return (value as readonly Json[]).map((item, index) => [`[${named ? names[index] : index}]`, item] as const)
+const replacing = (comparison: Comparison, before: string): Comparison => ({
+  ...comparison,
+  differs: [{ attribute: 'object', before, after: 'replaced' }, ...comparison.differs],
+  replace: true,
+})
+
+/** Approximates an apply for the diff, where the API has refused the dry run. */
+function overlay<T>(live: T, desired: unknown): T {
+  if (Array.isArray(live) && Array.isArray(desired))
+    return desired.map((item, index) => overlay(live[index], item)) as T
+  if (!isMapping(live) || !isMapping(desired)) return desired as T
+  return {
+    ...live,
+    ...Object.fromEntries(Object.entries(desired).map(([key, value]) => [key, overlay(live[key], value)])),
+  }
 }
 
-function nameOf(item: Json): string | undefined {
-  if (item === null || typeof item !== 'object' || Array.isArray(item)) return undefined
-  const { name } = item as { readonly name?: Json }
-  return typeof name === 'string' ? name : undefined
+async function adoptStaleFields(on: ClusterWriter, live: AnyObject, desired: AnyObject): Promise<void> {
+  const paths = [
+    ...findStaleFields(live, desired).map(path => setPath(...path)),
+    ...findStalePullPolicies(live, desired),
+  ]
+  if (paths.length > 0) await on.patch(refOf(live), { metadata: { managedFields: adoptFields(live, paths) } })
+}
+
+async function makeRoom(on: ClusterWriter, catalog: Catalog, { object, formerAutoscalers }: Desired): Promise<void> {
+  await deleteAll(on, formerAutoscalers)
+  if (kindOf(object) !== 'Service' || nodePortsOf(object).length === 0) return
+  const reserved = catalog.ofKind('Service').flatMap(service => nodePortsOf(service.object))
+  for (const holder of await findPortHolders(on, object))
+    if (belongsTo(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
+}
+
+/** Applies the object. What it needs may be so new that the API does not accept it at the first attempt. */
+async function write(on: ClusterWriter, object: AnyObject, place: string): Promise<void> {
+  async function attempt(): Promise<Met> {
+    try {
+      await on.apply(object)
+      return true
+    } catch (error) {
+      if (lacksDefaultAccount(error)) return 'its namespace has no default ServiceAccount yet'
+      const lacksNamespace =
+        isNotFound(error) && /namespaces ".*" not found/.test((error as ApiRefusal).failure.cause ?? '')
+      if (isUnknownKind(error) || (isNotFound(error) && !lacksNamespace))
+        return `its CRD does not serve ${object.apiVersion}`
+      if (isRefusal(error) || lacksNamespace)
+        throw new AndamioError({ ...refusalOf(refOf(object), error as AndamioError), place })
+      return reasonToWait(error)
+    }
+  }
+  if ((await attempt()) !== true) await on.until(`the API to accept ${showRef(refOf(object))}`, settleSeconds, attempt)
+}
+
+const kubectlName = ({ kind, name, namespace }: ObjectRef): string =>
+  `${kind} ${name}${namespace ? ` -n ${namespace}` : ''}`
+
+function notOurs({ ref, object }: Declared, live: AnyObject): Comparison {
+  const [found = null, owner = null] = [labelOf(live), labelOf(object)]
+  return {
+    differs: [{ attribute: 'owner', before: found, after: owner }],
+    refusal: {
+      code: 'manifest-not-ours',
+      message: `${showRef(ref)} exists already and is not managed by this lab`,
+      cause: found === null ? 'It does not have our label.' : `It belongs to ${found}.`,
+      next: `Rename it in the manifest, or transfer it with: kubectl label --overwrite ${kubectlName(ref)} ${ownerLabel}=${owner}`,
+    },
+  }
+}
+
+function refusalOf(ref: ObjectRef, error: AndamioError): NonNullable<Comparison['refusal']> {
+  const { code, message, cause = message, next = '' } = error.failure
+  if (isUnknownKind(error)) return { code, message, cause, next }
+  return {
+    code: 'manifest-refused',
+    message: `The cluster refuses ${showRef(ref)}`,
+    cause,
+    next: namesTakenPort(cause)
+      ? 'Choose another NodePort, or delete the Service that has this one: `kubectl get services -A` shows it.'
+      : 'Correct the manifest and run the command again.',
+  }
 }

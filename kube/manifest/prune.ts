@@ -1,104 +1,105 @@
+import { shortened } from '../../engine/report/text.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { builtIn, builtInKind, type ServedKind } from '../api/kinds.ts'
-import { type AnyObject, type KubeObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import type { Catalog } from './catalog.ts'
+import { claimKind, findLeftovers, type Leftovers, type PruneOptions } from './leftovers.ts'
+import { apiExtensions } from './order.ts'
+import { labelOf, ownerLabel } from './ownership.ts'
+import { isClaimOf, podTemplatePath, stringsAt } from './references.ts'
 
-interface Prune {
-  readonly lab: string
-  /** Folders that others apply, e.g. the flannel role; objects with their label are kept. */
-  readonly elsewhere: readonly string[]
-  /** All objects that our files name now. */
-  readonly keep: readonly ObjectRef[]
-  /** Also delete objects with data: volumes, claims, namespaces, definitions of kinds. */
-  readonly data: boolean
+const goneLimitSeconds = 300
+
+/** The reverse of installing. Custom resources and their CRDs go first, because their finalizers need a controller. */
+const waves: readonly (readonly string[])[] = [
+  ['custom'],
+  ['CustomResourceDefinition'],
+  apiExtensions,
+  ['workload'],
+  ['other'],
+  // Together, because a claim stays while any pod of its namespace uses it.
+  ['PersistentVolumeClaim', 'Namespace'],
+  ['PersistentVolume'],
+]
+
+function waveOf(object: AnyObject): readonly string[] | undefined {
+  const find = (name: string) => waves.find(wave => wave.includes(name))
+  return find(kindOf(object)) ?? find(podTemplatePath(object) ? 'workload' : 'other')
 }
 
-/** An object with our label that no file names any more. */
-type Leftover = {
-  readonly apiVersion: string
-  readonly kind: string
-  readonly name: string
-  readonly namespace?: string
-  readonly uid: string
-}
-
-/** Kinds whose deletion may delete data: deleted last, in this order, and only on request. */
-const holdingData = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace', 'CustomResourceDefinition']
-const goneLimitSeconds = 120
-
-/** Custom resources go first: their finalizers need a controller, which may be about to go, too. */
-const waveOf = (object: ObjectRef): string =>
-  holdingData.includes(object.kind) ? object.kind : builtInKind(object) ? 'built in' : 'custom'
-
-/**
- * Deletes objects that we have applied and that are no longer in our files. They are found by their label only, so
- * there is no record that could be wrong. Reads names and labels of all kinds at once. Not used with `--limit`.
- */
-export function pruned({ lab, elsewhere, keep, data }: Prune): Resource<readonly Leftover[], ClusterWriter> {
-  // A custom resource without a namespace is in the default one, if its kind is namespaced.
-  const kept = new Set(keep.flatMap(ref => [keyOf(ref), keyOf({ namespace: 'default', ...ref })]))
-  const isOurs = (object: KubeObject): boolean => {
-    const [ownLab, folder] = labelOf(object)?.split('.') ?? []
-    // Controllers copy labels to the objects that they create; these are deleted with their owner.
-    const isMade = (object.metadata.ownerReferences ?? []).length > 0
-    return ownLab === lab && folder !== undefined && !elsewhere.includes(folder) && !isMade
-  }
-  async function leftovers(reader: ClusterReader): Promise<readonly Leftover[]> {
-    const list = (kinds: readonly ServedKind[]) =>
-      Promise.all(kinds.map(kind => reader.listMetadata(kind, { labelSelector: ownerLabel })))
-    const [known, others] = await Promise.all([list(builtIn), reader.otherKinds().then(list)])
-    return [...known, ...others]
-      .flat()
-      .filter(object => isOurs(object) && !kept.has(keyOf(refOf(object))))
-      .filter(object => data || !holdingData.includes(object.kind))
-      .map(object => ({ ...refOf(object), uid: object.metadata.uid ?? '' }))
-  }
+/** Deletes objects that we have applied and that are no longer in our files. */
+export function pruned(catalog: Catalog, options: PruneOptions): Resource<readonly string[], ClusterWriter> {
+  /** From the last probe, whose answer has only their names. */
+  let leftovers: Leftovers = { objects: [], reclaimed: [], provisioner: [] }
   return {
     kind: 'manifests-pruned',
-    id: lab,
-    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await leftovers(reader)) },
-    diff: is =>
-      (is.is === 'present' ? is.state : []).map(left => ({ attribute: showRef(left), before: 'applied', after: null })),
-    async apply(on, is) {
-      const left = is.is === 'present' ? is.state : []
-      for (const wave of ['custom', 'built in', ...holdingData]) {
-        const going = left.filter(object => waveOf(object) === wave)
-        await Promise.all(going.map(object => on.delete(object, object.uid)))
-        await gone(on, going)
-      }
+    id: catalog.lab,
+    probe: {
+      of: 'api',
+      target: cluster,
+      async read(reader: ClusterReader) {
+        leftovers = await findLeftovers(reader, catalog, options)
+        const { objects, reclaimed, provisioner } = leftovers
+        return present([...objects, ...reclaimed, ...provisioner].map(object => showRef(refOf(object))))
+      },
+    },
+    diff: is => (is.is === 'present' ? is.state : []).map(attribute => ({ attribute, before: 'applied', after: null })),
+    async apply(on) {
+      const { objects, reclaimed, provisioner } = leftovers
+      await deleteInWaves(on, objects)
+      await awaitGone(on, reclaimed)
+      await deleteInWaves(on, provisioner)
     },
   }
 }
 
-/** Compares group and name, not the version: a manifest may have a newer one than the API lists first. */
-const keyOf = ({ apiVersion, kind, namespace, name }: ObjectRef): string =>
-  [apiVersion.includes('/') ? apiVersion.split('/')[0] : '', kind, namespace ?? '', name].join('\0')
-
-async function gone(on: ClusterWriter, objects: readonly Leftover[]): Promise<void> {
-  await on.until('deleted objects to be gone', goneLimitSeconds, async () => {
-    const found = await Promise.all(objects.map(object => on.get(object)))
-    const staying = objects.filter((object, index) => found[index]?.metadata.uid === object.uid)
-    return staying.length === 0 || `${staying.map(showRef).join(', ')} (a finalizer may hold it)`
-  })
+async function deleteInWaves(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
+  for (const wave of waves)
+    await deleteAll(
+      on,
+      objects.filter(object => waveOf(object) === wave),
+    )
 }
 
-/** Label on every object that we apply: its lab and its folder of manifests. */
-export const ownerLabel = 'andamio.dev/owned-by'
+/** Deletes exactly these objects, and waits until they are gone. */
+export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
+  await Promise.all(
+    objects.map(async object => {
+      if (kindOf(object) === 'StatefulSet') await labelClaims(on, object)
+      await on.delete(refOf(object), object.metadata.uid)
+      if (kindOf(object) === 'PersistentVolume')
+        on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${locationOf(object)}`)
+    }),
+  )
+  await awaitGone(on, objects)
+}
 
-/** `lab.folder`, the top folder only: a label value must not contain slashes, and files may move within the folder. */
-export const ownerOf = (lab: string, folder: string): string => `${lab}.${folder.split('/')[0]}`
+/** The claims of a StatefulSet outlive it. With its label, a later `--prune-data` still finds them. */
+async function labelClaims(on: ClusterWriter, set: AnyObject): Promise<void> {
+  for (const claim of await on.list(claimKind, { namespace: set.metadata.namespace }))
+    if (isClaimOf(set, refOf(claim)) && labelOf(claim) === undefined)
+      await on.patch(refOf(claim), { metadata: { labels: { [ownerLabel]: labelOf(set) } } })
+}
 
-export const labelOf = (object: KubeObject): string | undefined => object.metadata.labels?.[ownerLabel]
+/** `worker1:/srv/raft`, `10.0.0.5:/export/shop`. */
+function locationOf({ spec }: AnyObject): string {
+  const hosts = stringsAt(spec, 'nfs.server', 'nodeAffinity.required.nodeSelectorTerms.matchExpressions.values')
+  const [path = 'its storage system'] = stringsAt(spec, 'nfs.path', 'local.path', 'hostPath.path', 'csi.volumeHandle')
+  return hosts.length > 0 ? `${hosts.join(',')}:${path}` : path
+}
 
-export const owned = (object: AnyObject, owner: string): AnyObject => ({
-  ...object,
-  metadata: { ...object.metadata, labels: { ...object.metadata.labels, [ownerLabel]: owner } },
-})
-
-/**
- * Whether both labels belong to the same lab: an object moves with its file to another folder, but not between labs.
- */
-export const ofSameLab = (found: string | null, owner: string): boolean =>
-  found !== null && found.split('.')[0] === owner.split('.')[0]
+async function awaitGone(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
+  if (objects.length === 0) return
+  await on.until('deleted objects to be gone', goneLimitSeconds, async () => {
+    const found = await Promise.all(objects.map(object => on.find(refOf(object))))
+    const staying = found.flatMap((live, index) => {
+      if (!live || live.metadata.uid !== objects[index]?.metadata.uid) return []
+      const finalizers = stringsAt(live, 'metadata.finalizers').join(', ')
+      return [`${showRef(refOf(live))}${finalizers && ` (finalizers: ${finalizers})`}`]
+    })
+    return staying.length === 0 || shortened(staying, 5).join(', ')
+  })
+}

@@ -3,6 +3,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: raft
+  annotations:
+    andamio.dev/restart: "false"
 data:
   peers: |
 <% it.raft.nodes.forEach((_, index) => { -%>

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { absent, present } from '../../engine/resource/resource.ts'
-import { manifestFiles, manifestsRoot } from '../../kube/manifest/folders.ts'
+import { readFolder } from '../../kube/manifest/folders.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
 import { names, onNothing, resourcesOf } from '../role-fixture.ts'
@@ -22,8 +22,8 @@ test('Flannel is applied in order, and only the control plane is waited for', ()
 })
 
 test('its files have the images of the versions file and the pod network of this cluster, and contain valid JSON', () => {
-  const objects = manifestFiles(manifestsRoot, ['flannel'], { images, podSubnet, apiAddress: '10.55.0.10' }).flatMap(
-    file => file.outline(),
+  const objects = readFolder('flannel', { images, podSubnet, apiAddress: '10.55.0.10' }).documents.map(
+    ({ object }) => object,
   )
   const text = JSON.stringify(objects)
   expect(text).toContain(images.flannel)
@@ -38,9 +38,11 @@ test('a change of Flannel waits for its new pods, unless a node is not ready', a
   const changed = resourcesOf(flannel, { host: 'cluster' }).find(({ id }) => id === 'DaemonSet kube-flannel/flannel')
   const answers: unknown[] = []
   const writerWith = (nodeIsReady: boolean, updated: number) => ({
+    find: async () => undefined,
     apply: async () => undefined,
     list: async () => [{ status: { conditions: [{ type: 'Ready', status: nodeIsReady ? 'True' : 'False' }] } }],
     get: async () => ({
+      apiVersion: 'apps/v1',
       kind: 'DaemonSet',
       metadata: { generation: 2 },
       status: { observedGeneration: 2, desiredNumberScheduled: 4, updatedNumberScheduled: updated, numberAvailable: 4 },

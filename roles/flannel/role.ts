@@ -4,8 +4,10 @@ import type { Absent, AnyResource, Present, Resource } from '../../engine/resour
 import { apiAddressOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type AnyObject, type Node, showRef } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
-import { manifestsOf } from '../../kube/manifest/folders.ts'
-import { standing } from '../../kube/manifest/ready.ts'
+import { Catalog } from '../../kube/manifest/catalog.ts'
+import { readFolder } from '../../kube/manifest/folders.ts'
+import { applied } from '../../kube/manifest/pipeline.ts'
+import { statusOf } from '../../kube/manifest/status.ts'
 import { nodesReady } from '../../kube/nodes/only-nodes.ts'
 import { flannelPods, podSubnet } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
@@ -21,7 +23,7 @@ export const flannel = defineRole({
     const data = { images, podSubnet, apiAddress: apiAddressOf(lab) }
     return [
       // Waits for the control plane only: the workers join after this.
-      ...manifestsOf({ lab: lab.name, folders: ['flannel'], data }).resources.map(withRollout),
+      ...applied(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
       ...controlPlanes.map(node => podsReady({ what: `flannel on ${node}`, ...flannelPods, node })),
       nodesReady(controlPlanes),
     ]
@@ -46,7 +48,7 @@ function withRollout(resource: AnyResource): AnyResource {
         const nodes = await on.list<Node>({ apiVersion: 'v1', kind: 'Node' })
         if (!nodes.every(node => readiness(node).ready)) return true
         const found = await on.get<AnyObject>(daemonSet)
-        const { ready, why } = found ? standing(found) : { ready: false, why: 'its DaemonSet is gone' }
+        const { ready, why } = found ? statusOf(found) : { ready: false, why: 'its DaemonSet is gone' }
         return ready || why
       })
     },

@@ -1,77 +1,133 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { imageContext } from '../../kube/images/context.ts'
-import { imagePlace, imageReference } from '../../kube/images/image.ts'
-import { manifestFiles, manifestsOf, manifestsRoot } from '../../kube/manifest/folders.ts'
+import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
+import { readFolder } from '../../kube/manifest/folders.ts'
+import { ownerOf } from '../../kube/manifest/ownership.ts'
+import { applied } from '../../kube/manifest/pipeline.ts'
 import { pruned } from '../../kube/manifest/prune.ts'
+import { mapNodePorts } from '../../kube/manifest/update.ts'
 import { type Credentials, credentialsFact } from '../credentials.ts'
-import { images } from '../images/role.ts'
+import { platformOf, referenceOf } from '../images/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
-import { type AnySystem, dataName, ownFolder, systemsOf, type Use } from '../systems/system.ts'
-
-/** Applied by the flannel role, because the nodes depend on it. */
-const elsewhere = ['flannel']
+import { imagesOfSystem } from '../systems/images.ts'
+import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use } from '../systems/system.ts'
 
 export const manifests = defineRole({
   name: 'manifests',
-  summary:
-    'Applies the files of folders under manifests/ in the order of their names, and removes what they no longer name.',
+  summary: 'Applies the manifests of systems and apps in order, and removes what they no longer name.',
   // The storage of pods and the registry of their images.
   needs: ['storage', 'registry'],
   vars: {
     /** In addition to those of the lab's systems. */
     folders: ['probe'] as readonly string[],
-    /** Seconds until the objects of one file must be ready. */
+    /** Seconds until the objects of an app, or of a numbered file, must be ready. */
     readySeconds: 600,
     /** Folder of the volumes on the storage host; defaults to the exported folder. */
     storagePath: nfsServer.vars.path,
-    /** Platform of the images that templates name. */
+    /** Has no effect: the role `images` decides. Inventories may still set it. */
     platform: 'linux/amd64',
   },
-  resources: ({ folders, readySeconds, storagePath, platform }, view) => {
-    const { lab, asked } = view
-    const place = imagePlace(view.varsOf(images))
-    const imageFolders = new Map(
-      systemsOf(view).flatMap(({ system, use }) =>
-        (use.images ?? []).map(name => [name, ownFolder(system, 'images', name)]),
-      ),
+  resources(vars, view): readonly AnyResource[] {
+    const only = selectedApp(view)
+    const systems = systemsOf(view)
+    const catalog = readCatalog(vars, view, system =>
+      only === undefined || system === only
+        ? imagesOfSystem(systems, system, platformOf(view), context => referenceOf(view, context))
+        : withoutImages,
     )
-    const image = once((path: string) => imageReference(imageContext(path, platform, imageFolders.get(path)), place))
-    const { resources, refs } = manifestsOf({
-      lab: lab.name,
-      folders: foldersIn(folders, view),
-      readyLimitSeconds: readySeconds,
-      data: { ...dataFor(storagePath, view), image },
-    })
+    const resources = applied(catalog, { readySeconds: vars.readySeconds, only })
     // With --limit, some of the objects to keep may be unknown.
-    if (asked.limited) return resources
-    return [...resources, pruned({ lab: lab.name, elsewhere, keep: refs, data: asked.pruneData })]
+    if (view.asked.limited) return resources
+
+    const owner = (folder: string): string => ownerOf(view.lab.name, folder)
+    const selected = catalog.bundles.filter(({ system }) => system === only).map(({ name }) => owner(name))
+    const pruning = pruned(catalog, {
+      // The role flannel applies its own folder, because the nodes depend on it.
+      includes: label => label !== owner('flannel') && (only === undefined || selected.includes(label)),
+      data: view.asked.pruneData,
+      storage: { owner: owner('volumes'), provisioner: 'andamio.dev/' },
+    })
+    return [...resources, pruning]
   },
 })
 
-/** All objects of the lab's manifests, without values that are not known yet, and without the names of its images. */
-export function manifestObjects(view: RoleView): readonly AnyObject[] {
-  const { folders, storagePath } = view.varsOf(manifests)
-  const data = { ...dataFor(storagePath, view), image: () => 'image' }
-  return manifestFiles(manifestsRoot, foldersIn(folders, view), data).flatMap(file => file.outline())
+type Images = ReturnType<typeof imagesOfSystem>
+
+/** Saves hashing the sources of images where their names do not matter. */
+const withoutImages: Images = { image: () => 'image', replace: object => object }
+
+/** The lab's objects with all mistakes and notes about them. Needs no host: unknown values and images are placeholders. */
+export const labObjects = (view: RoleView): Catalog => readCatalog(view.varsOf(manifests), view, () => withoutImages)
+
+export const manifestObjects = (view: RoleView): readonly AnyObject[] =>
+  labObjects(view).objects.map(({ object }) => object)
+
+function readCatalog(
+  { folders, storagePath }: { readonly folders: readonly string[]; readonly storagePath: string },
+  view: RoleView,
+  imagesOf: (system: string | undefined) => Images,
+): Catalog {
+  const systems = systemsOf(view)
+  const data = dataFor(storagePath, view)
+  const byName = new Map(systems.map(({ system }) => [system.name, system]))
+  const requiredBy = (name: string): readonly string[] =>
+    (byName.get(name)?.requires ?? []).flatMap(required => [required, ...requiredBy(required)])
+
+  const ofVariable = folders.map((name): Bundle => {
+    // `probe` is both a folder of the variable and a system.
+    const system = byName.get(name)?.name
+    return { ...readFolder(name, { ...data, image: imagesOf(system).image }), system }
+  })
+  const ofSystems = systems.flatMap(({ system, use: { manifests = [], documents, namespace } }) => {
+    const { name } = system
+    const { image, replace } = imagesOf(name)
+    const bundles = manifests.map(folder =>
+      readFolder(folder, { ...data, image }, ownFolder(system, 'manifests', folder)),
+    )
+    if (documents) bundles.push({ name, documents, isEmpty: documents.length === 0 })
+    return bundles.map(bundle => ({
+      ...mapObjects(bundle, replace),
+      system: name,
+      namespace,
+      requires: requiredBy(name),
+    }))
+  })
+  const portsOfApps = systems.flatMap(({ use }) => use.documents ?? []).flatMap(({ object }) => nodePortsOf(object))
+  return new Catalog(view.lab.name, moveProbe([...ofVariable, ...ofSystems], portsOfApps))
 }
 
-/** The files of a system wait for its own, for those of the systems that it requires, and for those of no system. */
-function foldersIn(folders: readonly string[], view: RoleView) {
-  const systems = systemsOf(view)
-  const byName = new Map(systems.map(({ system }) => [system.name, system]))
-  const needs = (name: string): readonly string[] => [name, ...(byName.get(name)?.requires ?? []).flatMap(needs)]
-  const all = [
-    // `probe` is both a folder of the variable and a system.
-    ...folders.map(name => ({ name, system: byName.get(name)?.name })),
-    ...systems.flatMap(({ system, use }) => foldersOf(system, use).map(folder => ({ ...folder, system: system.name }))),
-  ]
-  return all.map(({ system, ...folder }) => {
-    const others = system ? all.filter(other => other.system && !needs(system).includes(other.system)) : []
-    return { ...folder, ignores: others.map(({ name }) => name).filter(name => name !== folder.name) }
-  })
+const mapObjects = (bundle: Bundle, change: (object: AnyObject) => AnyObject): Bundle => ({
+  ...bundle,
+  documents: bundle.documents.map(({ object, render, ...document }) => ({
+    ...document,
+    object: change(object),
+    ...(render && {
+      render() {
+        const rendered = render()
+        return rendered instanceof Late ? rendered : change(rendered)
+      },
+    }),
+  })),
+})
+
+/** Many apps want the probe's NodePort, 30080. The probe then takes the next lower one that is free. */
+function moveProbe(bundles: readonly Bundle[], wanted: readonly number[]): readonly Bundle[] {
+  const taken = new Set(bundles.flatMap(({ documents }) => documents).flatMap(({ object }) => nodePortsOf(object)))
+  function choose(port: number): number {
+    if (!wanted.includes(port)) return port
+    let free = port
+    while (taken.has(free)) free--
+    taken.add(free)
+    return free
+  }
+  return bundles.map(bundle =>
+    bundle.system === 'probe' ? mapObjects(bundle, object => mapNodePorts(object, choose)) : bundle,
+  )
 }
 
 /** Values for templates. */
@@ -89,12 +145,6 @@ function dataFor(storagePath: string, view: RoleView): TemplateData {
 const pathOn = (storage: string, given: string, { lab }: RoleView): string =>
   given === nfsServer.vars.path ? lab.varsOf(storage, nfsServer).path : given
 
-const foldersOf = (system: AnySystem, { manifests = [] }: Use) =>
-  manifests.map(name => {
-    const path = ownFolder(system, 'manifests', name)
-    return { name, ...(path === undefined ? {} : { path }) }
-  })
-
 /** Values of a system for its templates. Credentials are base64, as in a Secret's `data`. */
 function dataOf({ name }: AnySystem, { data = {}, credentials }: Use, { lab }: RoleView): TemplateData {
   if (!credentials) return data
@@ -109,14 +159,4 @@ function dataOf({ name }: AnySystem, { data = {}, credentials }: Use, { lab }: R
   const certificate = credentials.certificate.length > 0 ? (['certificate', 'key'] as const) : []
   const parts = ([...certificate, 'ca', ...tokens] as const).map(key => [key, part(key)])
   return { ...data, credentials: Object.fromEntries(parts) }
-}
-
-/** Reads and hashes the sources once, even if several files name their image. */
-function once(make: (path: string) => string): (path: string) => string {
-  const made = new Map<string, string>()
-  return path => {
-    const known = made.get(path) ?? make(path)
-    made.set(path, known)
-    return known
-  }
 }

@@ -7,6 +7,9 @@ metadata:
   name: file-manager-<%= name %>
   labels:
     app: <%= name %>
+  # The programs read the files for each connection.
+  annotations:
+    andamio.dev/restart: "false"
 type: Opaque
 data:
   tls.crt: <%= it.fileManager.credentials.certificate %>

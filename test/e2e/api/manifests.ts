@@ -83,7 +83,7 @@ export async function manifests(): Promise<void> {
     equal(await waiting, ['manifest-ready app/30-web.yaml: Deployment app/web'], 'what changed')
   })
 
-  await prove('a change of an immutable field is refused, and the field is named', async () => {
+  await prove('a change of an immutable field is planned as a replacement', async () => {
     const moved = deployment('web:1')
     write('30-web.yaml', {
       ...moved,
@@ -93,7 +93,11 @@ export async function manifests(): Promise<void> {
         template: { ...moved.spec.template, metadata: { labels: { app: 'other' } } },
       },
     })
-    holds(/immutable/.test((await refusal(play(list(), true))).failure.cause ?? ''), 'the error says "immutable"')
+    equal(
+      (await play(list(), true)).slice(0, 2),
+      ['manifest Deployment app/web: object', 'manifest Deployment app/web: spec.selector.matchLabels.app'],
+      'the plan',
+    )
     write('30-web.yaml', deployment('web:2'))
     equal(
       await play(list(), true),

@@ -12,7 +12,9 @@ import type { Reach } from '../../../engine/resource/probe.ts'
 import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { ObjectRef } from '../../../kube/api/objects.ts'
-import { manifestsOf } from '../../../kube/manifest/folders.ts'
+import { Catalog } from '../../../kube/manifest/catalog.ts'
+import { readFolder } from '../../../kube/manifest/folders.ts'
+import { applied } from '../../../kube/manifest/pipeline.ts'
 import { pruned } from '../../../kube/manifest/prune.ts'
 import { kubernetesPrograms } from '../../../mirror/go-modules.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
@@ -58,8 +60,8 @@ export function write(name: string, ...objects: readonly object[]): void {
 
 const data = { address: new Late('address of nfs', () => address) }
 export const list = (keepData = true): readonly AnyResource[] => {
-  const { resources, refs } = manifestsOf({ lab: 'lab', folders: ['app'], data, readyLimitSeconds: 4, root })
-  return [...resources, pruned({ lab: 'lab', elsewhere: ['flannel'], keep: refs, data: !keepData })]
+  const catalog = new Catalog('lab', [readFolder('app', data, join(root, 'app'))])
+  return [...applied(catalog, { readySeconds: 4 }), pruned(catalog, { includes: () => true, data: !keepData })]
 }
 
 /** Converges as a play does, and returns `kind id: attribute` of every change. */

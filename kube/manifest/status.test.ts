@@ -1,10 +1,8 @@
-import { expect, onTestFinished, test } from 'vitest'
-import { ApiClient } from '../api/client.ts'
+import { expect, test } from 'vitest'
 import type { AnyObject } from '../api/objects.ts'
-import { ClusterReader, type Where } from '../api/reader.ts'
-import { ScriptedServer } from '../api/testing/scripted-server.ts'
-import { Wire } from '../api/wire.ts'
-import { manifestReady, podsOfWorkload, standing } from './ready.ts'
+import type { ClusterReader, Where } from '../api/reader.ts'
+import { podsOfWorkload } from './diagnosis.ts'
+import { statusOf } from './status.ts'
 
 const object = (kind: string, spec: object, status: object, metadata: object = {}): AnyObject =>
   ({
@@ -33,7 +31,7 @@ test.each<[string, AnyObject, string]>([
   [
     'one with old pods left',
     object('Deployment', { replicas: 3 }, { ...complete, replicas: 4 }),
-    '1 old pods are terminating',
+    '1 old pods are still running',
   ],
   [
     'one that is stuck',
@@ -72,9 +70,28 @@ test.each<[string, AnyObject, string]>([
     object('Lamp', {}, { conditions: [{ type: 'Ready', status: 'False', message: 'no bulb' }] }),
     'no bulb',
   ],
+  ['a suspended Job', object('Job', { suspend: true }, {}), ''],
+  ['a paused Deployment', object('Deployment', { paused: true }, {}), ''],
+  ['a ReplicaSet without pods', object('ReplicaSet', {}, { observedGeneration: 2 }), '0 of 1 available'],
+  [
+    'a StatefulSet with OnDelete',
+    object('StatefulSet', { replicas: 3, updateStrategy: { type: 'OnDelete' } }, { ...complete, updatedReplicas: 0 }),
+    '',
+  ],
+  [
+    'one with a partition',
+    object(
+      'StatefulSet',
+      { replicas: 3, updateStrategy: { rollingUpdate: { partition: 1 } } },
+      { ...complete, updatedReplicas: 1 },
+    ),
+    '1 of 2 updated',
+  ],
+  ['a custom resource called Job', { ...object('Job', {}, {}), apiVersion: 'batch.volcano.sh/v1alpha1' }, ''],
+  ['a stalled one', object('Lamp', {}, { conditions: [{ type: 'Stalled', status: 'True' }] }), 'Stalled'],
   ['one without conditions', object('Lamp', {}, {}), ''],
 ])('%s', (_, given, why) => {
-  expect(standing(given)).toEqual({ ready: why === '', why: expect.stringContaining(why) })
+  expect(statusOf(given)).toMatchObject({ ready: why === '', why: expect.stringContaining(why) })
 })
 
 test("finds a workload's pods by its selector, and none without one", async () => {
@@ -90,22 +107,4 @@ test("finds a workload's pods by its selector, and none without one", async () =
   expect(requests).toEqual([{ namespace: 'default', labelSelector: 'app=x,tier in (a,b),!old' }])
   expect([await select({ matchLabels: {} }), await select()]).toEqual([[], []])
   expect(requests).toHaveLength(1)
-})
-
-test('an object whose kind is not defined yet is known to be missing', async () => {
-  const server = await ScriptedServer.start()
-  const client = new ApiClient(new Wire(server.endpoint()))
-  onTestFinished(() => {
-    client.close()
-    return server.close()
-  })
-  const discovery = { request: 'GET /apis/metallb.io/v1beta1', status: 404 }
-  server.script.push(discovery, discovery)
-  const { probe } = manifestReady(
-    'pool.yaml',
-    [{ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool', name: 'lab' }],
-    1,
-  )
-  const answer = probe.of === 'api' && (await probe.read(new ClusterReader(client) as never))
-  expect(answer).toEqual({ is: 'present', state: { 'IPAddressPool lab': 'it is not there' } })
 })

@@ -1,0 +1,220 @@
+/** All objects that a lab declares, each with one identity. Needs no cluster, so mistakes are found before one exists. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Failure } from '../../engine/report/events.ts'
+import { Late } from '../../engine/resource/late.ts'
+import { nodePortsOf } from '../api/errors.ts'
+import { builtInKind, kindOf } from '../api/kinds.ts'
+import { type AnyObject, groupOf, type KindRef, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
+import { normalize, restartAnnotation, withField } from './normalize.ts'
+import { isProvided, ownerLabel, ownerOf } from './ownership.ts'
+import type { Note, ReadObject } from './read/reading.ts'
+import {
+  accountsOf,
+  claimsIn,
+  definedKindOf,
+  namespaceRef,
+  referencesOf,
+  scaleTargetOf,
+  stringsAt,
+  subjectsOf,
+} from './references.ts'
+
+export interface Document extends ReadObject {
+  /** For a template with values that were not known yet, whose `object` has placeholders: renders it again. */
+  readonly render?: () => AnyObject | Late<unknown>
+}
+
+/** The objects of an app, or of one folder of manifests. */
+export interface Bundle {
+  /** Of the app or the folder. */
+  readonly name: string
+  /** Undefined for a folder of no system, which waits for all others, as they wait for it. */
+  readonly system?: string | undefined
+  /** Systems that are installed first, directly required or not. */
+  readonly requires?: readonly string[]
+  /** Its files are all called `NN-name.yaml`, and are applied in that order. */
+  readonly numbered?: boolean
+  /** For objects that name none. */
+  readonly namespace?: string | undefined
+  readonly documents: readonly Document[]
+  /** Its files are missing, so the objects that it has in the cluster are not pruned. */
+  readonly isEmpty?: boolean
+  readonly mistakes?: readonly Failure[]
+  readonly notes?: readonly Note[]
+}
+
+/** One object of the lab. */
+export interface Declared extends ReadObject {
+  readonly bundle: Bundle
+  readonly ref: ObjectRef
+  /** Its name in plans and events. */
+  readonly id: string
+  /** A namespace that objects are in, and that no file declares. It may exist already, and belong to anyone. */
+  readonly implicit: boolean
+  /** False if its annotation asks for no restart of pods when a ConfigMap or Secret changes. */
+  readonly restarts: boolean
+  /** Like `object`, but without placeholders: late until all its values are known. */
+  desired(): AnyObject | Late<unknown>
+}
+
+/** Kinds of which several apps may bring equal copies. */
+const shareable = ['Namespace', 'CustomResourceDefinition']
+
+const groupKindOf = (kind: KindRef): string => `${groupOf(kind)}/${kind.kind}`
+
+export class Catalog {
+  readonly lab: string
+  readonly bundles: readonly Bundle[]
+  readonly objects: readonly Declared[]
+  readonly mistakes: Failure[]
+  readonly notes: Note[]
+  readonly #byKey = new Map<string, Declared>()
+  readonly #ids = new Set<string>()
+  /** By `group/Kind`. */
+  readonly #crds = new Map<string, AnyObject>()
+  /** By the key of a ServiceAccount. */
+  readonly #bindings: ReadonlyMap<string, readonly Declared[]>
+  /** By storage class. */
+  readonly #volumes: ReadonlyMap<string, readonly Declared[]>
+  readonly #autoscaled: ReadonlySet<string | undefined>
+
+  constructor(lab: string, bundles: readonly Bundle[]) {
+    this.lab = lab
+    this.bundles = bundles
+    this.mistakes = bundles.flatMap(({ mistakes = [] }) => mistakes)
+    this.notes = bundles.flatMap(({ notes = [] }) => notes)
+    for (const { object } of bundles.flatMap(({ documents }) => documents)) {
+      const defined = definedKindOf(object)
+      if (defined) this.#crds.set(defined, object)
+    }
+    for (const bundle of bundles) for (const document of bundle.documents) this.#add(bundle, document)
+    this.#addNamespaces()
+    this.objects = [...this.#byKey.values()]
+    this.#bindings = indexBy(this.objects, ({ object }) => subjectsOf(object).map(keyOf))
+    this.#volumes = indexBy(this.ofKind('PersistentVolume'), ({ object }) => [storageClassOf(object)])
+    this.#autoscaled = new Set(this.objects.map(({ object }) => scaleTargetOf(object)))
+    this.mistakes.push(...findPortClashes(this.ofKind('Service')))
+  }
+
+  find(ref: ObjectRef): Declared | undefined {
+    return this.#byKey.get(keyOf(ref))
+  }
+
+  ofKind(kind: string): readonly Declared[] {
+    return this.objects.filter(({ ref }) => kindOf(ref) === kind)
+  }
+
+  crdOf(kind: KindRef): Declared | undefined {
+    const crd = this.#crds.get(groupKindOf(kind))
+    return crd && this.find({ apiVersion: crd.apiVersion, kind: crd.kind, name: crd.metadata.name })
+  }
+
+  isAutoscaled(ref: ObjectRef): boolean {
+    return this.#autoscaled.has(showRef(ref))
+  }
+
+  /** The declared objects that must exist before this one can be applied and become ready. */
+  needsOf({ object, bundle }: Declared): readonly Declared[] {
+    const volumes = claimsIn(object).flatMap(claim => this.#volumes.get(storageClassOf(claim)) ?? [])
+    return [
+      this.crdOf(object),
+      ...referencesOf(object).map(ref => this.find(ref)),
+      ...accountsOf(object).flatMap(account => this.#bindings.get(keyOf(account))),
+      ...volumes.filter(volume => volume.bundle === bundle),
+    ].filter(needed => needed !== undefined)
+  }
+
+  /** Of a kind that only the cluster knows, this is assumed: the API ignores a namespace that is not needed. */
+  #isNamespaced(kind: KindRef): boolean {
+    return builtInKind(kind)?.namespaced ?? stringsAt(this.#crds.get(groupKindOf(kind)), 'spec.scope')[0] !== 'Cluster'
+  }
+
+  #add(bundle: Bundle, document: Document, implicit = false): void {
+    const { metadata } = document.object
+    const written = metadata.namespace || bundle.namespace
+    const namespace = this.#isNamespaced(document.object) ? (written ?? 'default') : undefined
+    const placement = { owner: ownerOf(this.lab, bundle.name), namespace }
+    const object = normalize(document, placement, message => this.notes.push({ place: document.place, message }))
+    const ref = refOf(object)
+    const earlier = this.find(ref)
+    const declared: Declared = {
+      ...document,
+      object,
+      bundle,
+      ref,
+      id: earlier?.id ?? this.#newId(ref, written !== undefined),
+      implicit,
+      restarts: metadata.annotations?.[restartAnnotation] !== 'false',
+      desired() {
+        const rendered = document.render?.()
+        if (rendered instanceof Late) return rendered
+        return rendered ? normalize({ ...document, object: rendered }, placement) : object
+      },
+    }
+    this.#byKey.set(keyOf(ref), earlier ? this.#chooseCopy(earlier, declared) : declared)
+  }
+
+  /** Saved plans have these names, so the API group appears only where two objects differ in nothing else. */
+  #newId(ref: ObjectRef, hasNamespace: boolean): string {
+    const short = showRef(hasNamespace || builtInKind(ref) ? ref : { kind: ref.kind, name: ref.name })
+    const id = this.#ids.has(short) ? showRef({ ...ref, kind: `${ref.kind}.${groupOf(ref) || 'core'}` }) : short
+    this.#ids.add(id)
+    return id
+  }
+
+  #chooseCopy(first: Declared, second: Declared): Declared {
+    const content = ({ object }: Declared) => withField(object, ['metadata', 'labels', ownerLabel], undefined)
+    const isEqual = isDeepStrictEqual(content(first), content(second))
+    const [one, other] = [first, second].map(({ bundle }) => bundle.system ?? bundle.name)
+    if (one === other) {
+      if (isEqual) return first
+      const message = `${second.id} differs from its copy at ${first.place}; the last one counts, as with kubectl`
+      this.notes.push({ place: second.place, message })
+      return second
+    }
+    const isSameFile = first.bundle.numbered && first.file === second.file
+    if (!isSameFile && !(isEqual && shareable.includes(kindOf(first.ref))))
+      this.mistakes.push({
+        code: 'manifest-conflict',
+        message: `${one} and ${other} both declare ${second.id}`,
+        place: second.place,
+        cause: `It is also at ${first.place}.`,
+        next: `Remove or rename one of the two${second.ref.namespace ? ', or give each app its own `namespace:`' : ''}.`,
+      })
+    return first
+  }
+
+  /** Many projects leave `kubectl create namespace` to their README. */
+  #addNamespaces(): void {
+    for (const { bundle, ref, file, place } of [...this.#byKey.values()]) {
+      const namespace = namespaceRef(ref.namespace ?? 'default')
+      if (bundle.numbered || isProvided(namespace) || this.find(namespace)) continue
+      const object = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace.name } }
+      this.#add(bundle, { object, file, place }, true)
+    }
+  }
+}
+
+const storageClassOf = (claimOrVolume: unknown): string => stringsAt(claimOrVolume, 'spec.storageClassName')[0] ?? ''
+
+/** Groups items in their order. An item may have any number of keys. */
+export function indexBy<T, K>(items: readonly T[], keysOf: (item: T) => readonly K[]): ReadonlyMap<K, readonly T[]> {
+  const index = new Map<K, T[]>()
+  for (const item of items)
+    for (const key of new Set(keysOf(item))) {
+      if (!index.has(key)) index.set(key, [])
+      index.get(key)?.push(item)
+    }
+  return index
+}
+
+const findPortClashes = (services: readonly Declared[]): readonly Failure[] =>
+  [...indexBy(services, ({ object }) => nodePortsOf(object))].flatMap(([port, [first, ...others]]) =>
+    others.map(other => ({
+      code: 'manifest-conflict',
+      message: `${first?.id} and ${other.id} both want NodePort ${port}`,
+      place: other.place,
+      cause: `The first is at ${first?.place}.`,
+      next: 'Change one of the ports, or remove `nodePort` so that the cluster chooses a free one.',
+    })),
+  )

@@ -1,0 +1,115 @@
+/** The parts of a desired object that depend on the cluster: generated values, autoscaled replicas, restarts. */
+import { Late } from '../../engine/resource/late.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, refOf, showRef } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { Catalog, Declared } from './catalog.ts'
+import { withField } from './normalize.ts'
+import { appliedKeys, belongsTo, isMadeByController, managersOf, setPath, wasApplied } from './ownership.ts'
+import { keepGenerated } from './read/generated.ts'
+import { fieldAt } from './read/reading.ts'
+import { configsOf, podTemplatePath, scaleTargetOf } from './references.ts'
+
+/**
+ * On a ConfigMap or Secret: how often we have changed its content. Unlike a hash, the number reveals nothing, and an
+ * object that has never changed needs none. It is written together with the content, so a killed run loses no restart.
+ */
+export const revisionAnnotation = 'andamio.dev/revision'
+
+/** On a pod template: the revisions of what its pods read, so that a new revision replaces them. */
+export const configAnnotation = 'andamio.dev/config-revisions'
+
+export interface Desired {
+  readonly object: AnyObject
+  /** Autoscalers that have left the files, and would undo the number of replicas before they are pruned. */
+  readonly formerAutoscalers: readonly AnyObject[]
+}
+
+/** Reads the object from the cluster, and returns it with what it should be. */
+export async function readDesired(
+  reader: ClusterReader,
+  catalog: Catalog,
+  declared: Declared,
+): Promise<readonly [live: AnyObject | undefined, desired: Desired | Late<unknown>]> {
+  const [live, revisions] = await Promise.all([reader.find(declared.ref), readRevisions(reader, catalog, declared)])
+  const content = contentOf(declared, live)
+  if (content instanceof Late) return [live, content]
+  if (revisions instanceof Late) return [live, revisions]
+  const path = [...(podTemplatePath(content) ?? []), 'metadata', 'annotations', configAnnotation]
+  const object = revisions === '' ? content : withField(content, path, revisions)
+  return [live, live ? await settleReplicas(reader, catalog, object, live) : { object, formerAutoscalers: [] }]
+}
+
+function contentOf(declared: Declared, live: AnyObject | undefined): AnyObject | Late<unknown> {
+  const written = declared.desired()
+  if (written instanceof Late || !live) return written
+  const object = keepGenerated(written, declared.generated, live)
+  if (!['ConfigMap', 'Secret'].includes(kindOf(object))) return object
+  const revision = (Number(live.metadata.annotations?.[revisionAnnotation]) || 0) + Number(changesContent(object, live))
+  return revision === 0 ? object : withField(object, ['metadata', 'annotations', revisionAnnotation], String(revision))
+}
+
+/** Keys that a controller has added do not count. */
+function changesContent(desired: AnyObject, live: AnyObject): boolean {
+  return ['data', 'binaryData'].some(field => {
+    const encoding = desired.kind === 'ConfigMap' && field === 'data' ? 'utf8' : 'base64'
+    const read = (object: AnyObject, key: string): string | undefined => {
+      const value = fieldAt(object, [field, key])
+      return value === undefined ? undefined : Buffer.from(String(value ?? ''), encoding).toString('latin1')
+    }
+    const keys = [...Object.keys(desired[field] ?? {}), ...appliedKeys(live, field), ...appliedKeys(live, 'stringData')]
+    return keys.some(key => read(desired, key) !== read(live, key))
+  })
+}
+
+/** `ConfigMap/settings=2,Secret/db=1`, the same before and after those are applied. A finished Job is not run again. */
+async function readRevisions(
+  reader: ClusterReader,
+  catalog: Catalog,
+  workload: Declared,
+): Promise<string | Late<unknown>> {
+  if (!workload.restarts || ['Job', 'CronJob'].includes(workload.ref.kind)) return ''
+  const configs = configsOf(workload.object)
+    .flatMap(ref => catalog.find(ref) ?? [])
+    .filter(({ restarts }) => restarts)
+  const contents = await Promise.all(configs.map(async config => contentOf(config, await reader.find(config.ref))))
+  const revisions: string[] = []
+  for (const content of contents) {
+    if (content instanceof Late) return content
+    const revision = content.metadata.annotations?.[revisionAnnotation]
+    if (revision) revisions.push(`${content.kind}/${content.metadata.name}=${revision}`)
+  }
+  return revisions.sort().join(',')
+}
+
+const replicas = ['spec', 'replicas']
+const autoscalerKind = { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' }
+
+/** An autoscaler keeps its number of replicas; when it goes, the file's number counts again. */
+async function settleReplicas(
+  reader: ClusterReader,
+  catalog: Catalog,
+  object: AnyObject,
+  live: AnyObject,
+): Promise<Desired> {
+  const [written, current] = [fieldAt(object, replicas), fieldAt(live, replicas)]
+  const ref = refOf(object)
+  // Giving up a field that nobody else owns would reset it to 1.
+  const unchanged = () => withField(object, replicas, wasApplied(live, setPath(...replicas)) ? current : undefined)
+  // Zero replicas switch an autoscaler off.
+  if (catalog.isAutoscaled(ref)) {
+    const scaled = written === 0 || current === 0 ? object : unchanged()
+    return { object: scaled, formerAutoscalers: [] }
+  }
+  const wasScaled = managersOf(live, setPath(...replicas)).some(({ manager }) => manager === 'kube-controller-manager')
+  if (current === undefined || (!wasScaled && (written ?? 1) === current)) return { object, formerAutoscalers: [] }
+
+  const all = await reader.list(autoscalerKind, { namespace: ref.namespace })
+  const autoscalers = all.filter(autoscaler => scaleTargetOf(autoscaler) === showRef(ref))
+  const isForeign = (autoscaler: AnyObject) => !belongsTo(catalog.lab, autoscaler) || isMadeByController(autoscaler)
+  if (autoscalers.some(isForeign) && written !== 0) return { object: unchanged(), formerAutoscalers: [] }
+  return {
+    object: wasScaled ? withField(object, replicas, written ?? 1) : object,
+    formerAutoscalers: autoscalers.filter(autoscaler => !isForeign(autoscaler) && !catalog.find(refOf(autoscaler))),
+  }
+}

@@ -1,0 +1,147 @@
+/** Why a workload's pods do not start, and whether waiting can help. */
+import { kindOf } from '../api/kinds.ts'
+import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import { podStanding } from '../nodes/readiness.ts'
+import { fieldAt } from './read/reading.ts'
+import { podTemplatePath, stringsAt } from './references.ts'
+import { isObserved } from './status.ts'
+
+interface Selector {
+  readonly matchLabels?: Readonly<Record<string, string>>
+  readonly matchExpressions?: readonly {
+    readonly key: string
+    readonly operator: 'In' | 'NotIn' | 'Exists' | 'DoesNotExist'
+    readonly values?: readonly string[]
+  }[]
+}
+
+function labelSelectorOf(workload: AnyObject): string {
+  const written = fieldAt(workload, ['spec', 'selector']) ?? {}
+  const selector = (workload.kind === 'ReplicationController' ? { matchLabels: written } : written) as Selector
+  return [
+    ...Object.entries(selector.matchLabels ?? {}).map(pair => pair.join('=')),
+    ...(selector.matchExpressions ?? []).map(({ key, operator, values = [] }) => {
+      const list = `(${values.join(',')})`
+      return { In: `${key} in ${list}`, NotIn: `${key} notin ${list}`, Exists: key, DoesNotExist: `!${key}` }[operator]
+    }),
+  ].join(',')
+}
+
+/** Pods that a Deployment or another workload selects; none for an object without a selector. */
+export async function podsOfWorkload(reader: ClusterReader, workload: AnyObject): Promise<readonly Pod[]> {
+  const where = { namespace: workload.metadata.namespace, labelSelector: labelSelectorOf(workload) }
+  // An empty selector would list all pods.
+  return where.namespace && where.labelSelector ? reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where) : []
+}
+
+export const isOwnedBy = ({ metadata }: KubeObject, owner: KubeObject): boolean =>
+  metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid) ?? false
+
+/** A workload's pods. The faults of outdated ones may be just what its new template corrects. */
+export async function readPods(
+  reader: ClusterReader,
+  workload: AnyObject,
+): Promise<Record<'current' | 'outdated', readonly Pod[]>> {
+  if (kindOf(workload) === 'Pod') return { current: [workload as unknown as Pod], outdated: [] }
+  if (!podTemplatePath(workload) || !isObserved(workload)) return { current: [], outdated: [] }
+  const [pods, owner] = await Promise.all([podsOfWorkload(reader, workload), findPodOwner(reader, workload)])
+  const isCurrent = (pod: Pod): boolean =>
+    owner !== undefined && isOwnedBy(pod, owner) && hasCurrentTemplate(pod, owner)
+  return { current: pods.filter(isCurrent), outdated: pods.filter(pod => !isCurrent(pod)) }
+}
+
+async function findPodOwner(reader: ClusterReader, workload: AnyObject): Promise<AnyObject | undefined> {
+  if (workload.kind !== 'Deployment') return workload
+  const where = { namespace: workload.metadata.namespace, labelSelector: labelSelectorOf(workload) }
+  const revisionOf = ({ metadata }: AnyObject) => metadata.annotations?.['deployment.kubernetes.io/revision']
+  const sets = await reader.list({ apiVersion: 'apps/v1', kind: 'ReplicaSet' }, where)
+  return sets.find(set => isOwnedBy(set, workload) && revisionOf(set) === revisionOf(workload))
+}
+
+function hasCurrentTemplate({ metadata: { labels = {} } }: Pod, owner: AnyObject): boolean {
+  const revision = fieldAt(owner, ['status', 'updateRevision'])
+  if (revision) return labels['controller-revision-hash'] === revision
+  const generation = owner.metadata.annotations?.['deprecated.daemonset.template.generation']
+  return generation === undefined || labels['pod-template-generation'] === generation
+}
+
+export interface Fault {
+  /** Matches `REASON: MESSAGE` of a pod. */
+  readonly pattern: RegExp
+  /** The wait ends when the fault has lasted this long. Without it, the fault is only shown. */
+  readonly seconds?: number
+  /** It may pass once something else has started, so its time counts only while nothing else is starting. */
+  readonly mayPass?: true
+  readonly next: string
+}
+
+const correctImage = "Correct the image's name, build it under the app's `images:`, or add an image pull Secret."
+
+/** The first that matches counts. */
+const faults: readonly Fault[] = [
+  { pattern: /^(InvalidImageName|ErrImageNeverPull):/, seconds: 0, next: correctImage },
+  {
+    pattern: /^(ErrImagePull|ImagePullBackOff):.*(not found|manifest unknown|access denied|no match for platform)/,
+    seconds: 20,
+    next: correctImage,
+  },
+  { pattern: /^(ErrImagePull|ImagePullBackOff):/, next: 'Check that the nodes can reach the registry.' },
+  {
+    pattern: /^CreateContainerConfigError:/,
+    seconds: 60,
+    mayPass: true,
+    next: 'Add the ConfigMap, Secret or key that the message names, or correct the container.',
+  },
+  {
+    pattern: /^(CrashLoopBackOff|Error|OOMKilled|StartError|RunContainerError):/,
+    seconds: 120,
+    mayPass: true,
+    next: "Correct what the container's log shows.",
+  },
+  {
+    pattern: /^Unschedulable:.*Insufficient/,
+    seconds: 60,
+    mayPass: true,
+    next: "Lower the pod's resource requests, or give the lab more or larger workers.",
+  },
+  {
+    pattern: /^Unschedulable:(?!.*(free ports|anti-affinity|unschedulable)).*didn't match Pod's node affinity/,
+    seconds: 20,
+    next: "Correct the pod's node selector or affinity, or label a node.",
+  },
+  { pattern: /^Unschedulable:/, next: 'Provide what the scheduler names.' },
+]
+
+export function faultOf(pod: Pod): Fault | undefined {
+  const { ready, reason, message = '' } = podStanding(pod)
+  return ready ? undefined : faults.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
+}
+
+const shownEvents = 3
+const shownLogLines = 10
+
+/** The last warnings about an object. */
+export async function readWarnings(reader: ClusterReader, { metadata }: KubeObject): Promise<readonly string[]> {
+  const where = { namespace: metadata.namespace, fieldSelector: `involvedObject.uid=${metadata.uid},type=Warning` }
+  const events = await reader.list({ apiVersion: 'v1', kind: 'Event' }, where)
+  const timeOf = (event: AnyObject): string => stringsAt(event, 'lastTimestamp', 'eventTime')[0] ?? ''
+  const sorted = events.toSorted((one, other) => timeOf(one).localeCompare(timeOf(other)))
+  return [...new Set(sorted.map(({ reason, message }) => `event ${reason}: ${message}`))].slice(-shownEvents)
+}
+
+/** A pod's last warnings, and the end of the log of its failing container. */
+export async function readEvidence(reader: ClusterReader, pod: Pod): Promise<readonly string[]> {
+  const { namespace = '', name } = pod.metadata
+  const { initContainerStatuses = [], containerStatuses = [] } = pod.status
+  const failing = [...initContainerStatuses, ...containerStatuses].find(
+    ({ ready, state, restartCount }) =>
+      !ready && (state?.terminated ? state.terminated.exitCode !== 0 : restartCount > 0),
+  )
+  const [warnings, log] = await Promise.all([
+    readWarnings(reader, pod),
+    // The log only explains a fault that is known already, so its node need not answer.
+    failing ? reader.logs(namespace, name, failing.name, shownLogLines).catch(() => '') : '',
+  ])
+  return [...warnings, ...log.split('\n').flatMap(line => (line.trim() ? [`log ${failing?.name}: ${line}`] : []))]
+}

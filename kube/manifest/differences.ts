@@ -1,0 +1,88 @@
+import { stringify } from 'yaml'
+import type { Json } from '../../engine/report/events.ts'
+import { secretDigest } from '../../engine/shell/secret.ts'
+import type { AnyObject } from '../api/objects.ts'
+import { revisionAnnotation } from './desired.ts'
+import { withField } from './normalize.ts'
+
+/** An object as YAML for diffs, without the API server's own fields, and with hashes in place of a Secret's data. */
+export function textOf(object: AnyObject): string {
+  const walk = (value: Json, path: string): Json => {
+    if (value === null || typeof value !== 'object') return shownValue(object.kind, path, value)
+    if (Array.isArray(value)) return value.map((item: Json) => walk(item, `${path}[]`))
+    const kept = Object.entries(value).map(
+      ([name, part]) => [name, path === '' ? name : `${path}.${name}`, part] as const,
+    )
+    return Object.fromEntries(
+      kept.flatMap(([name, at, part]) => (isBookkeeping(at) ? [] : [[name, walk(part as Json, at)]])),
+    )
+  }
+  return stringify(walk(withoutRevision(object), ''), { lineWidth: 0, sortMapEntries: true })
+}
+
+/** A leaf of an object that changes; null stands for a missing one. */
+export type Difference = { readonly attribute: string; readonly before: Json; readonly after: Json }
+
+/** Fields that the API server maintains, and that differ between any two reads. */
+const bookkeeping = new Set([
+  'status',
+  'metadata.managedFields',
+  'metadata.resourceVersion',
+  'metadata.generation',
+  'metadata.uid',
+  'metadata.creationTimestamp',
+])
+
+/** Every leaf that an apply would change, as `spec.template.spec.containers[web].image`. Secrets are keyed digests. */
+export function differences(live: AnyObject, next: AnyObject): readonly Difference[] {
+  const [before, after] = [leaves(live), leaves(next)]
+  const shown = (attribute: string, value: Json): Json => shownValue(live.kind, attribute, value)
+  return [...new Set([...before.keys(), ...after.keys()])].flatMap(attribute => {
+    const [old, young] = [before.get(attribute) ?? null, after.get(attribute) ?? null]
+    if (JSON.stringify(old) === JSON.stringify(young)) return []
+    return [{ attribute, before: shown(attribute, old), after: shown(attribute, young) }]
+  })
+}
+
+/** The revision only counts the changes that are shown anyway. */
+function withoutRevision(object: AnyObject): Json {
+  const { [revisionAnnotation]: _, ...others } = object.metadata.annotations ?? {}
+  return withField(object as Json, ['metadata', 'annotations'], Object.keys(others).length > 0 ? others : undefined)
+}
+
+const isBookkeeping = (path: string): boolean => bookkeeping.has(path)
+
+/** Value of a leaf in reports: data of a Secret as a keyed digest, also in kubectl's copy of it. */
+const shownValue = (kind: string, path: string, value: Json): Json =>
+  kind === 'Secret' && value !== null && /^(data|stringData)\.|last-applied-configuration$/.test(path)
+    ? secretDigest(JSON.stringify(value))
+    : value
+
+function leaves(object: AnyObject): ReadonlyMap<string, Json> {
+  const found = new Map<string, Json>()
+  const walk = (value: Json, path: string): void => {
+    if (isBookkeeping(path)) return
+    const parts = partsOf(value)
+    if (!parts || parts.length === 0) found.set(path, value)
+    else
+      for (const [name, part] of parts)
+        walk(part, name.startsWith('[') || path === '' ? path + name : `${path}.${name}`)
+  }
+  walk(withoutRevision(object), '')
+  return found
+}
+
+/** Fields of a mapping or items of a list; undefined for a leaf. Items are named by their `name` if they have one. */
+function partsOf(value: Json): readonly (readonly [string, Json])[] | undefined {
+  if (value === null || typeof value !== 'object') return undefined
+  if (!Array.isArray(value)) return Object.entries(value)
+  const names = (value as readonly Json[]).map(nameOf)
+  const named = names.every(name => name !== undefined) && new Set(names).size === names.length
+  return (value as readonly Json[]).map((item, index) => [`[${named ? names[index] : index}]`, item] as const)
+}
+
+function nameOf(item: Json): string | undefined {
+  if (item === null || typeof item !== 'object' || Array.isArray(item)) return undefined
+  const { name } = item as { readonly name?: Json }
+  return typeof name === 'string' ? name : undefined
+}

@@ -1,0 +1,151 @@
+/** Finds what may be pruned. Objects are found by their label only, so there is no record that could be wrong. */
+import { isNotFound } from '../api/errors.ts'
+import { builtIn, kindOf, rareCoreKinds, type ServedKind } from '../api/kinds.ts'
+import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { Catalog } from './catalog.ts'
+import {
+  belongsTo,
+  holdsData,
+  isMadeByController,
+  isProvided,
+  labelOf,
+  ownerLabel,
+  ownerOf,
+  setPath,
+  wasApplied,
+} from './ownership.ts'
+import { definedKindOf, isClaimOf, namespaceRef, referencesOf, stringsAt } from './references.ts'
+
+export interface PruneOptions {
+  /** Whether objects with this value of the owner label may be pruned in this run. */
+  includes(owner: string): boolean
+  /** Also prune what holds data. */
+  readonly data: boolean
+  /** The owner of the lab's volume provisioners, and how their names begin. */
+  readonly storage?: { readonly owner: string; readonly provisioner: string }
+}
+
+export interface Leftovers {
+  readonly objects: readonly AnyObject[]
+  /** Volumes that their provisioner deletes, with their data, once their claims are gone. */
+  readonly reclaimed: readonly AnyObject[]
+  /** The provisioner's own objects, which go last. */
+  readonly provisioner: readonly AnyObject[]
+}
+
+export const claimKind = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }
+const volumeKind = { apiVersion: 'v1', kind: 'PersistentVolume' }
+
+const identify = (object: KubeObject): string => keyOf(refOf(object))
+
+export async function findLeftovers(
+  reader: ClusterReader,
+  catalog: Catalog,
+  { includes, data, storage }: PruneOptions,
+): Promise<Leftovers> {
+  const ours = (await listLabelled(reader)).filter(
+    object => belongsTo(catalog.lab, object) && !isMadeByController(object),
+  )
+  // Only the cluster knows the scope of some kinds, so a declared object is also recognised without its namespace.
+  const declared = new Set(catalog.objects.flatMap(({ ref }) => [keyOf(ref), keyOf({ ...ref, namespace: '' })]))
+  const empty = catalog.bundles.filter(({ isEmpty }) => isEmpty).map(({ name }) => ownerOf(catalog.lab, name))
+  const isIncluded = (owner: string): boolean => includes(owner) && !empty.includes(owner)
+  const mayGo = (object: KubeObject): boolean =>
+    !declared.has(identify(object)) && isIncluded(labelOf(object) ?? '') && (data || !holdsData(object))
+  if (!ours.some(mayGo)) return { objects: [], reclaimed: [], provisioner: [] }
+
+  const [candidates, claims, volumes] = await Promise.all([
+    readWhole(reader, ours.filter(mayGo)),
+    reader.list(claimKind),
+    reader.list(volumeKind),
+  ])
+  const isInUse = findUses(
+    catalog,
+    ours.filter(object => !mayGo(object)),
+  )
+  const unused = candidates.filter(object => !isInUse(object))
+  const goingClaims = data ? claims.filter(claim => goesWith(unused, claim) && !isInUse(claim)) : []
+
+  const isBoundTo = (some: readonly AnyObject[], volume: AnyObject): boolean =>
+    some.some(claim => stringsAt(claim, 'spec.volumeName')[0] === volume.metadata.name)
+  const unusedKeys = new Set(unused.map(identify))
+  const goingVolumes = volumes.filter(volume => {
+    if (unusedKeys.has(identify(volume))) return isBoundTo(goingClaims, volume) || !isBoundTo(claims, volume)
+    return provisionerOf(volume) !== undefined && labelOf(volume) === undefined && isBoundTo(goingClaims, volume)
+  })
+  const needsProvisioner = (volume: AnyObject): boolean =>
+    storage !== undefined && isReclaimed(volume) && provisionerOf(volume)?.startsWith(storage.provisioner) === true
+  const isProvisioner = (object: KubeObject): boolean => labelOf(object) === storage?.owner
+  const hasProvisioner = ours.some(isProvisioner)
+  const others = unused.filter(object => ![claimKind.kind, volumeKind.kind].includes(kindOf(object)))
+  const keepsProvisioner = volumes.some(volume => needsProvisioner(volume) && !goingVolumes.includes(volume))
+  return {
+    objects: [
+      ...others.filter(object => !isProvisioner(object)),
+      ...goingClaims,
+      ...goingVolumes.filter(volume => !isReclaimed(volume) || (needsProvisioner(volume) && !hasProvisioner)),
+    ],
+    reclaimed: hasProvisioner ? goingVolumes.filter(needsProvisioner) : [],
+    provisioner: keepsProvisioner ? [] : others.filter(isProvisioner),
+  }
+}
+
+const provisionerOf = ({ metadata }: KubeObject) => metadata.annotations?.['pv.kubernetes.io/provisioned-by']
+
+const isReclaimed = (volume: AnyObject): boolean =>
+  provisionerOf(volume) !== undefined && stringsAt(volume, 'spec.persistentVolumeReclaimPolicy')[0] === 'Delete'
+
+/** Reads the metadata of all kinds at once. */
+async function listLabelled(reader: ClusterReader): Promise<readonly KubeObject[]> {
+  const listKind = (kind: ServedKind) =>
+    reader.listMetadata(kind, { labelSelector: ownerLabel }).catch((error: unknown) => {
+      // Discovery still lists a kind for a moment after its CRD is gone.
+      if (isNotFound(error)) return []
+      throw error
+    })
+  const list = (kinds: readonly ServedKind[]) => Promise.all(kinds.map(listKind))
+  return (await Promise.all([list([...builtIn, ...rareCoreKinds]), reader.otherKinds().then(list)])).flat(2)
+}
+
+async function readWhole(reader: ClusterReader, objects: readonly KubeObject[]): Promise<readonly AnyObject[]> {
+  const found = await Promise.all(objects.map(object => reader.find(refOf(object))))
+  return found.filter((object, index): object is AnyObject => object?.metadata.uid === objects[index]?.metadata.uid)
+}
+
+/** Returns a test for namespaces, CRDs and claims whose deletion would take objects that stay, or their data, with it. */
+function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: AnyObject) => boolean {
+  const refs: readonly ObjectRef[] = [...staying.map(refOf), ...catalog.objects.map(({ ref }) => ref)]
+  const kinds = new Set(refs.map(ref => `${groupOf(ref)}/${ref.kind}`))
+  const namespaces = refs.flatMap(({ namespace }) => (namespace ? [namespaceRef(namespace)] : []))
+  const used = new Set(
+    [...refs, ...namespaces, ...catalog.objects.flatMap(({ object }) => referencesOf(object))].map(keyOf),
+  )
+  const sets = catalog.ofKind('StatefulSet')
+  return object => {
+    const ref = refOf(object)
+    if (!holdsData(object)) return false
+    if (kindOf(ref) === claimKind.kind && sets.some(set => isClaimOf(set.object, ref))) return true
+    return used.has(keyOf(ref)) || isProvided(ref) || kinds.has(definedKindOf(object) ?? '')
+  }
+}
+
+/** Whether a claim is one of these objects, is in one, was made by one, or is the claim that one was reserved for. */
+function goesWith(objects: readonly AnyObject[], claim: AnyObject): boolean {
+  const { namespace, name, uid } = claim.metadata
+  return objects.some(object => {
+    switch (kindOf(object)) {
+      case 'Namespace':
+        return object.metadata.name === namespace
+      case 'StatefulSet':
+        return isClaimOf(object, refOf(claim))
+      case 'PersistentVolume': {
+        const reservedFor = stringsAt(object, 'spec.claimRef.namespace', 'spec.claimRef.name').join('/')
+        const isMadeBySet = claim.metadata.managedFields?.every(({ manager }) => /^kube-/.test(manager))
+        return isMadeBySet && reservedFor === `${namespace}/${name}` && wasApplied(object, setPath('spec', 'claimRef'))
+      }
+      default:
+        return object.metadata.uid === uid
+    }
+  })
+}

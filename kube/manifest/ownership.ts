@@ -1,0 +1,110 @@
+/** Which objects are ours, by their label, and which of their fields, by the records of server-side apply. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Json } from '../../engine/report/events.ts'
+import { kindOf } from '../api/kinds.ts'
+import type { AnyObject, FieldSet, KubeObject, ManagedFields, ObjectRef } from '../api/objects.ts'
+import { fieldManager } from '../api/reader.ts'
+import { fieldAt, isMapping } from './read/reading.ts'
+
+/** Label on every object that we apply: its lab, and its app or folder of manifests. */
+export const ownerLabel = 'andamio.dev/owned-by'
+
+/** `lab.folder`, the top folder only: a label value must not contain slashes, and files may move within the folder. */
+export const ownerOf = (lab: string, folder: string): string => `${lab}.${folder.split('/')[0]}`
+
+export const labelOf = (object: KubeObject): string | undefined => object.metadata.labels?.[ownerLabel]
+
+/** An object moves with its file to another folder or app, but not between labs. */
+export const belongsTo = (lab: string, object: KubeObject): boolean => labelOf(object)?.startsWith(`${lab}.`) ?? false
+
+/** Kubernetes creates these itself. A manifest may add to them, although they do not have our label. */
+export function isProvided(ref: ObjectRef): boolean {
+  if (kindOf(ref) === 'ServiceAccount') return ref.name === 'default'
+  return kindOf(ref) === 'Namespace' && ['default', 'kube-system', 'kube-public', 'kube-node-lease'].includes(ref.name)
+}
+
+/** Marks a Secret whose values were generated at the first install, and exist nowhere else. */
+export const generatedAnnotation = 'andamio.dev/generated'
+
+const dataKinds = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace', 'CustomResourceDefinition']
+
+/** Whether deleting the object may delete data, which needs the user's request. */
+export function holdsData(object: KubeObject): boolean {
+  const { annotations = {} } = object.metadata
+  return (
+    dataKinds.includes(kindOf(object)) ||
+    generatedAnnotation in annotations ||
+    annotations['helm.sh/resource-policy'] === 'keep'
+  )
+}
+
+/** Steps in a `FieldSet`: `['f:spec', 'f:replicas']`. */
+export type SetPath = readonly string[]
+
+export const setPath = (...names: readonly string[]): SetPath => names.map(name => `f:${name}`)
+
+export const isOurApply = ({ manager, operation }: ManagedFields): boolean =>
+  manager === fieldManager && operation === 'Apply'
+
+export const managersOf = ({ metadata }: KubeObject, path: SetPath): readonly ManagedFields[] =>
+  (metadata.managedFields ?? []).filter(({ fieldsV1 }) => fieldAt(fieldsV1, path) !== undefined)
+
+/** Whether the manifest had this field when we last applied it. */
+export const wasApplied = (live: KubeObject, path: SetPath): boolean => managersOf(live, path).some(isOurApply)
+
+/** The keys that a top-level mapping had when we last applied it. */
+export function appliedKeys({ metadata }: KubeObject, field: string): readonly string[] {
+  const steps = Object.keys(metadata.managedFields?.find(isOurApply)?.fieldsV1?.[`f:${field}`] ?? {})
+  return steps.flatMap(step => (step.startsWith('f:') ? [step.slice(2)] : []))
+}
+
+/** Controllers copy labels to what they create, and not all of them set an owner reference. */
+export function isMadeByController(object: KubeObject): boolean {
+  const managers = managersOf(object, setPath('metadata', 'labels', ownerLabel))
+  const isCopied = managers.length > 0 && !managers.some(({ manager }) => /^(andamio$|kubectl)/.test(manager))
+  return isCopied || (object.metadata.ownerReferences ?? []).length > 0
+}
+
+/** The object's `managedFields`, with these fields added to ours: an apply that lacks them then removes them. */
+export function adoptFields({ metadata }: KubeObject, paths: readonly SetPath[]): readonly ManagedFields[] {
+  const add = (fields: FieldSet, [step, ...rest]: SetPath): FieldSet =>
+    step === undefined ? { ...fields, '.': {} } : { ...fields, [step]: add(fields[step] ?? {}, rest) }
+  return (metadata.managedFields ?? []).map(entry =>
+    isOurApply(entry) ? { ...entry, fieldsV1: paths.reduce(add, entry.fieldsV1 ?? {}) } : entry,
+  )
+}
+
+/**
+ * True if we own exactly the desired fields, and they have the desired values: an apply would change nothing. False
+ * means that only a dry run can tell, as for `cpu: 0.5`, which the server stores as `500m`.
+ */
+export function isApplied(live: AnyObject, desired: AnyObject): boolean {
+  const entry = live.metadata.managedFields?.find(isOurApply)
+  const {
+    apiVersion,
+    kind: _kind,
+    metadata: { name: _name, namespace: _namespace, ...metadata },
+    ...fields
+  } = desired
+  return entry?.apiVersion === apiVersion && matches(entry.fieldsV1, live, { ...fields, metadata })
+}
+
+function matches(fields: FieldSet | undefined, live: unknown, desired: unknown): boolean {
+  if (!fields) return false
+  const steps = Object.keys(fields).filter(step => step !== '.')
+  if (steps.length === 0) return isDeepStrictEqual(live, desired)
+  if (Array.isArray(desired) && Array.isArray(live)) {
+    const fieldsOf = (item: Json) => fields[steps.find(step => selects(step, item)) ?? '']
+    return (
+      steps.length === desired.length &&
+      desired.every((item, index) => matches(fieldsOf(live[index]), live[index], item))
+    )
+  }
+  if (!isMapping(desired) || !isMapping(live)) return false
+  const names = Object.keys(desired)
+  return steps.length === names.length && names.every(name => matches(fields[`f:${name}`], live[name], desired[name]))
+}
+
+const selects = (step: string, item: Json): boolean =>
+  step.startsWith('k:') &&
+  Object.entries(JSON.parse(step.slice(2))).every(([key, value]) => fieldAt(item, [key]) === value)

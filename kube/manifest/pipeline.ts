@@ -1,0 +1,40 @@
+/**
+ * One pipeline for systems and apps: read (read/, folders.ts), normalize and identify (catalog.ts), order (order.ts),
+ * apply (manifest.ts), wait (ready.ts), prune (prune.ts).
+ */
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import type { Catalog, Declared } from './catalog.ts'
+import { manifest } from './manifest.ts'
+import { orderSteps } from './order.ts'
+import { refuseMistakes } from './read/reading.ts'
+import { manifestReady } from './ready.ts'
+import { isAwaited } from './status.ts'
+
+interface Options {
+  /** Seconds until the objects of one stage must be ready; without it they are not waited for. */
+  readonly readySeconds?: number
+  /** Limits the resources to this system, and to the objects of others that it refers to. */
+  readonly only?: string | undefined
+}
+
+/** The resources that apply the objects and wait for them, in order. Throws if the manifests have mistakes. */
+export function applied(catalog: Catalog, { readySeconds, only }: Options = {}): readonly AnyResource[] {
+  refuseMistakes(catalog.mistakes)
+  const isSelected = ({ bundle }: Declared): boolean => only === undefined || bundle.system === only
+  const included = new Set(catalog.objects.filter(isSelected))
+  if (only !== undefined)
+    for (const declared of included) for (const needed of catalog.needsOf(declared)) included.add(needed)
+
+  const names = new Set<string>()
+  return orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
+    if ('apply' in step)
+      return included.has(step.apply) ? [{ ...manifest(step.apply, catalog), batch: step.batch }] : []
+    const { name, bundle, objects } = step.wait
+    const awaited = objects.filter(declared => isSelected(declared) && isAwaited(declared.object))
+    if (awaited.length === 0 || readySeconds === undefined) return []
+    // Two systems may have folders of the same name.
+    const id = names.has(name) ? `${bundle.system}/${name}` : name
+    names.add(id)
+    return [manifestReady(id, awaited, readySeconds)]
+  })
+}

@@ -1,0 +1,84 @@
+/** Small objects for tests and proofs of the manifest pipeline. */
+import type { AnyObject } from '../../api/objects.ts'
+import { parseManifests } from '../read/parse.ts'
+import { type ReadObject, refuseMistakes } from '../read/reading.ts'
+
+export const objectOf = (apiVersion: string, kind: string, name: string, fields: object = {}): AnyObject => ({
+  apiVersion,
+  kind,
+  metadata: { name },
+  ...fields,
+})
+
+export const withMetadata = (object: AnyObject, metadata: object): AnyObject => ({
+  ...object,
+  metadata: { ...object.metadata, ...metadata },
+})
+
+export const textOf = (objects: readonly AnyObject[]): string =>
+  objects.map(object => `---\n${JSON.stringify(object)}\n`).join('')
+
+export function documentsOf(objects: readonly AnyObject[], file = 'k8s/all.yaml'): readonly ReadObject[] {
+  const reading = parseManifests(textOf(objects), file)
+  refuseMistakes(reading.mistakes)
+  return reading.objects
+}
+
+export const namespace = (name: string) => objectOf('v1', 'Namespace', name)
+export const configMap = (name: string, data: object = { colour: 'blue' }) =>
+  objectOf('v1', 'ConfigMap', name, { data })
+export const secret = (name: string, stringData: object) => objectOf('v1', 'Secret', name, { stringData })
+export const clusterRole = (name: string) =>
+  objectOf('rbac.authorization.k8s.io/v1', 'ClusterRole', name, {
+    rules: [{ apiGroups: [''], resources: ['pods'], verbs: ['list'] }],
+  })
+
+export const service = (name: string, nodePort?: number) =>
+  objectOf('v1', 'Service', name, {
+    spec: { ...(nodePort && { type: 'NodePort' }), selector: { app: name }, ports: [{ port: 80, nodePort }] },
+  })
+
+export const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '10Mi' } } }
+export const claim = (name: string, spec: object = {}) =>
+  objectOf('v1', 'PersistentVolumeClaim', name, { spec: { ...claimSpec, ...spec } })
+
+/** Fields to add at each level. */
+export interface Workload {
+  readonly spec?: object
+  readonly labels?: object
+  readonly pod?: object
+  readonly container?: object
+}
+
+export const podSpec = ({ pod, container }: Workload) => ({
+  containers: [{ name: 'main', image: 'web:1', ...container }],
+  ...pod,
+})
+
+export function workload(kind: string, name: string, parts: Workload = {}): AnyObject {
+  const labels = { app: name, ...parts.labels }
+  const template = { metadata: { labels }, spec: podSpec(parts) }
+  return objectOf('apps/v1', kind, name, { spec: { selector: { matchLabels: labels }, template, ...parts.spec } })
+}
+
+export const deployment = (name: string, parts?: Workload) => workload('Deployment', name, parts)
+
+export const job = (name: string, parts: Workload = {}) =>
+  objectOf('batch/v1', 'Job', name, {
+    spec: { template: { spec: { restartPolicy: 'Never', ...podSpec(parts) } }, ...parts.spec },
+  })
+
+export const autoscaler = (name: string, minReplicas: number) =>
+  objectOf('autoscaling/v2', 'HorizontalPodAutoscaler', name, {
+    spec: { minReplicas, maxReplicas: 5, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name } },
+  })
+
+export function crd(group: string, scope = 'Namespaced'): AnyObject {
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } }
+  const versions = [{ name: 'v1', served: true, storage: true, schema }]
+  return objectOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition', `notes.${group}`, {
+    spec: { group, scope, names: { kind: 'Note', plural: 'notes' }, versions },
+  })
+}
+
+export const note = (group: string, name: string, fields?: object) => objectOf(`${group}/v1`, 'Note', name, fields)

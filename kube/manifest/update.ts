@@ -1,0 +1,123 @@
+/** Where server-side apply alone does not lead from the live object to what a fresh install would create. */
+import { nodePortsOf } from '../api/errors.ts'
+import { isCustom, kindOf } from '../api/kinds.ts'
+import { type AnyObject, keyOf, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+import { configAnnotation } from './desired.ts'
+import type { Difference } from './differences.ts'
+import { withField } from './normalize.ts'
+import { appliedKeys, holdsData, isOurApply, managersOf, type SetPath, setPath, wasApplied } from './ownership.ts'
+import { fieldAt } from './read/reading.ts'
+import { containerLists, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
+
+/**
+ * Fields that the server derived from others that change now. Nobody owns them, so an apply would keep them: the old
+ * ServiceAccount would come back, or the object would be refused for a field that its file never had.
+ */
+export function findStaleFields(live: AnyObject, desired: AnyObject): readonly (readonly string[])[] {
+  const paths = appliedKeys(live, 'stringData').map(key => ['data', key])
+  const template = podTemplatePath(desired)
+  if (template) {
+    for (const field of ['strategy', 'updateStrategy']) {
+      const type = fieldAt(desired, ['spec', field, 'type']) ?? 'RollingUpdate'
+      if (type !== 'RollingUpdate' && type !== fieldAt(live, ['spec', field, 'type']))
+        paths.push(['spec', field, 'rollingUpdate'])
+    }
+    const [name, alias] = [
+      [...template, 'spec', 'serviceAccountName'],
+      [...template, 'spec', 'serviceAccount'],
+    ]
+    const hadAccount = [name, alias].some(path => wasApplied(live, setPath(...path)))
+    if (hadAccount && !fieldAt(desired, name) && fieldAt(desired, alias) !== fieldAt(live, name))
+      paths.push(name, alias)
+  }
+  const isUnowned = (path: readonly string[]) => managersOf(live, setPath(...path)).every(isOurApply)
+  return paths.filter(
+    path => fieldAt(live, path) !== undefined && fieldAt(desired, path) === undefined && isUnowned(path),
+  )
+}
+
+/** The default of `imagePullPolicy` depends on the tag, so the server has to choose it again for a new image. */
+export function findStalePullPolicies(live: AnyObject, desired: AnyObject): readonly SetPath[] {
+  const template = podTemplatePath(desired)
+  if (!template?.length) return []
+  return containerLists.flatMap(list =>
+    valuesAt(podSpecOf(desired), list).flatMap(container => {
+      const [name, image = '', policy] = stringsAt(container, 'name', 'image', 'imagePullPolicy')
+      const running = valuesAt(podSpecOf(live), list).find(other => fieldAt(other, ['name']) === name)
+      const isLatest = /:latest(@|$)/.test(image) || !/:[^/]*$/.test(image)
+      if (policy || !running || (fieldAt(running, ['imagePullPolicy']) === 'Always') === isLatest) return []
+      return [[...setPath(...template, 'spec', list), `k:${JSON.stringify({ name })}`, 'f:imagePullPolicy']]
+    }),
+  )
+}
+
+/** Nobody knows what an operator deletes along with a custom resource. */
+export const isReplaceable = (live: AnyObject): boolean =>
+  kindOf(live) === 'Secret' ||
+  !(
+    holdsData(live) ||
+    isCustom(live) ||
+    stringsAt(live, 'spec.persistentVolumeClaimRetentionPolicy.whenDeleted')[0] === 'Delete'
+  )
+
+/** Whether the API would accept these changes without their taking effect. */
+export function needsReplacing(live: AnyObject, desired: AnyObject, changes: readonly Difference[]): boolean {
+  const changesField = (prefix: string): boolean => changes.some(({ attribute }) => attribute.startsWith(prefix))
+  switch (kindOf(live)) {
+    case 'Service':
+      return (
+        fieldAt(live, ['spec', 'clusterIP']) === 'None' &&
+        wasApplied(live, setPath('spec', 'clusterIP')) &&
+        stringsAt(desired, 'spec.clusterIP', 'spec.clusterIPs').join('') === ''
+      )
+    case 'ReplicaSet':
+    case 'ReplicationController':
+    case 'Job':
+      return changesField('spec.template.')
+    case 'Pod':
+      return changesField(`metadata.annotations.${configAnnotation}`) || changesField('spec.')
+    default:
+      return false
+  }
+}
+
+/** The Service with other NodePorts; undefined leaves the choice to the cluster. */
+export function mapNodePorts(service: AnyObject, choose: (port: number) => number | undefined): AnyObject {
+  if (kindOf(service) !== 'Service' || nodePortsOf(service).length === 0) return service
+  const ports = valuesAt(service, 'spec.ports').map(port => {
+    const nodePort = fieldAt(port, ['nodePort'])
+    return typeof nodePort === 'number' ? withField(port, ['nodePort'], choose(nodePort)) : port
+  })
+  return withField(service, ['spec', 'ports'], ports)
+}
+
+const serviceKind = { apiVersion: 'v1', kind: 'Service' }
+
+/** The other Services that have a NodePort of this one. */
+export async function findPortHolders(reader: ClusterReader, service: AnyObject): Promise<readonly AnyObject[]> {
+  const ports = nodePortsOf(service)
+  const others = (await reader.list(serviceKind)).filter(other => keyOf(refOf(other)) !== keyOf(refOf(service)))
+  return others.filter(other => nodePortsOf(other).some(port => ports.includes(port)))
+}
+
+/** Moves a Service off these NodePorts, until its own turn comes to be changed or pruned. */
+export async function releaseNodePorts(
+  on: ClusterWriter,
+  holder: AnyObject,
+  ports: readonly number[],
+  reserved: readonly number[],
+): Promise<void> {
+  const taken = new Set([...reserved, ...(await on.list(serviceKind)).flatMap(nodePortsOf)])
+  const moved = mapNodePorts(holder, port => {
+    if (!ports.includes(port)) return port
+    let free = 32767
+    while (taken.has(free)) free--
+    taken.add(free)
+    return free
+  })
+  await on.patch(refOf(holder), { spec: { ports: fieldAt(moved, ['spec', 'ports']) } })
+  // A patch takes over the fields that it changes. The next apply must still be able to remove them.
+  await on.patch(refOf(holder), { metadata: { managedFields: holder.metadata.managedFields } })
+}
