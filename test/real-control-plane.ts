@@ -15,6 +15,12 @@ import { say } from './e2e/proof.ts'
 export interface ControlPlane {
   readonly folder: string
   readonly adminConf: string
+  /** A file for programs on this machine. */
+  readonly kubeconfig: string
+  /** The path of kubectl or another program of Kubernetes. */
+  program(name: string): string
+  /** Starts the controller manager and the scheduler. The API must be ready. */
+  startControllers(): void
   /** Stops and starts the API server, like a crash. */
   restartApi(): Promise<void>
   stopApi(): Promise<void>
@@ -27,8 +33,10 @@ export interface ControlPlane {
  */
 const advertiseAddress = '192.0.2.1'
 
-/** Builds the mirror's programs if necessary, and returns their paths by name. */
-async function builtPrograms(): Promise<(name: string) => string> {
+/** Paths of programs by name: those in the folder `KUBEBUILDER_ASSETS`, as for envtest, or else the mirror's. */
+export async function findPrograms(): Promise<(name: string) => string> {
+  const assets = process.env.KUBEBUILDER_ASSETS
+  if (assets) return name => join(assets, name)
   const steps = [kubernetesPrograms, etcdPrograms]
   const emit: Emit = event => event.type === 'notice' && say(event.text)
   await buildMirror({ cacheFolder: cacheFolder(), signal: new AbortController().signal, emit }, steps)
@@ -40,8 +48,11 @@ async function builtPrograms(): Promise<(name: string) => string> {
   }
 }
 
-export async function startControlPlane(clusterName: string): Promise<ControlPlane> {
-  const program = await builtPrograms()
+export async function startControlPlane(
+  clusterName: string,
+  apiFlags: readonly string[] = ['--disable-admission-plugins=ServiceAccount'],
+): Promise<ControlPlane> {
+  const program = await findPrograms()
   const folder = mkdtempSync(join(tmpdir(), 'andamio-api-'))
   const pki = join(folder, 'pki')
   const [client, peer, port] = await Promise.all([freePort(), freePort(), freePort()])
@@ -57,6 +68,8 @@ export async function startControlPlane(clusterName: string): Promise<ControlPla
       kind: 'ClusterConfiguration',
       clusterName,
       certificatesDir: pki,
+      encryptionAlgorithm: 'ECDSA-P256',
+      apiServer: { certSANs: ['127.0.0.1'] },
       kubernetesVersion: `v${versions.kubernetes.version}`,
     },
   ]
@@ -94,19 +107,48 @@ export async function startControlPlane(clusterName: string): Promise<ControlPla
       '--authorization-mode=Node,RBAC',
       '--enable-bootstrap-token-auth=true',
       '--allow-privileged=true',
-      '--disable-admission-plugins=ServiceAccount',
+      ...apiFlags,
     ])
   let api = startApi()
+  // A later phase of kubeadm gives the group of admin.conf its rights; super-admin.conf needs none.
+  const adminConf = readFileSync(join(folder, 'super-admin.conf'), 'utf8')
+  const kubeconfig = join(folder, 'loopback.conf')
+  writeFileSync(kubeconfig, adminConf.replace(advertiseAddress, '127.0.0.1'))
+  const controllers: ChildProcess[] = []
   return {
     folder,
-    // A later phase of kubeadm gives the group of admin.conf its rights; super-admin.conf needs none.
-    adminConf: readFileSync(join(folder, 'super-admin.conf'), 'utf8'),
+    adminConf,
+    kubeconfig,
+    program,
+    startControllers() {
+      const common = [
+        `--kubeconfig=${kubeconfig}`,
+        '--leader-elect=false',
+        '--secure-port=0',
+        '--kube-api-qps=500',
+        '--kube-api-burst=500',
+      ]
+      controllers.push(
+        run('kube-scheduler', common),
+        run('kube-controller-manager', [
+          ...common,
+          // No kubelet renews the leases of the nodes.
+          '--controllers=*,-node-lifecycle-controller',
+          `--root-ca-file=${join(pki, 'ca.crt')}`,
+          `--service-account-private-key-file=${join(pki, 'sa.key')}`,
+          `--flex-volume-plugin-dir=${join(folder, 'flex')}`,
+          '--horizontal-pod-autoscaler-sync-period=2s',
+          '--pvclaimbinder-sync-period=2s',
+        ]),
+      )
+    },
     stopApi: () => end(api),
     restartApi: async () => {
       await end(api)
       api = startApi()
     },
     stop: async () => {
+      await Promise.all(controllers.map(end))
       await end(api)
       await end(etcd)
       rmSync(folder, { recursive: true })

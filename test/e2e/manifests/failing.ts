@@ -1,0 +1,53 @@
+import { deployment, job, namespace, note, withMetadata, workload } from '../../../kube/manifest/testing/objects.ts'
+import { equal } from '../proof.ts'
+import { type Cases, expectFailure, shop, writeSystem } from './trial.ts'
+
+export const failing: Cases = {
+  async 'a failed Job ends the run with its log, and the next run tries it again'(cluster) {
+    const lab = shop(job('migrate', { spec: { backoffLimit: 0 }, container: { image: 'crash' } }))
+    await expectFailure(
+      cluster.up(lab),
+      'workload-failed',
+      /backoff limit/,
+      /log main: panic: no such table/,
+      /k8s\/all.yaml:2/,
+    )
+    equal((await cluster.check(lab))[0], 'manifest Job default/migrate: object "failed" -> "replaced"', 'the plan')
+  },
+
+  async 'a ReplicaSet that no node can run ends the wait'(cluster) {
+    const set = workload('ReplicaSet', 'web', { pod: { nodeSelector: { nowhere: 'true' } } })
+    await expectFailure(
+      cluster.up(writeSystem(cluster, { '50-set.yaml': [set] })),
+      'workload-failed',
+      /event FailedScheduling/,
+    )
+  },
+
+  async 'a missing image ends the wait, and its correction replaces the pods'(cluster) {
+    const lab = (image: string) =>
+      shop(deployment('web', { container: { image } }), workload('StatefulSet', 'db', { container: { image } }))
+    await expectFailure(cluster.up(lab('missing')), 'workload-failed', /event Failed: Failed to pull image/)
+    await cluster.converge(lab('web:1'))
+  },
+
+  async 'a crash loop is shown at once with its events and log, and may recover'(cluster) {
+    const lab = (image: string) => shop(deployment('web', { container: { image } }))
+    const brief = { ...lab('crash'), vars: { manifests: { readySeconds: 8 } } }
+    await expectFailure(cluster.up(brief), 'wait-timeout', /CrashLoopBackOff/)
+    const shown = cluster.notices.filter(text =>
+      /CrashLoopBackOff.*\nevent BackOff.*\nlog main: connecting.*\nlog main: panic/.test(text),
+    )
+    equal(shown.length, 1, `warnings in ${cluster.notices}`)
+    await cluster.converge(lab('web:1'))
+  },
+
+  async 'check refuses an unknown field and an unknown kind'(cluster) {
+    const typo = withMetadata(deployment('web', { spec: { replica: 2 } }), { namespace: 'new' })
+    await expectFailure(cluster.check(shop(typo)), 'manifest-refused', /replica/)
+    await expectFailure(
+      cluster.check(shop(namespace('new'), deployment('web'), note('nowhere.test', 'one'))),
+      'unknown-kind',
+    )
+  },
+}

@@ -1,0 +1,33 @@
+/**
+ * Applies, changes and prunes manifests on a real control plane with simulated kubelets: order, replacement, restarts,
+ * autoscalers, early failures, and the objects and plans of earlier releases. Every case must leave nothing behind.
+ * Needs root, the mirror's programs and a clone with its history.
+ * npm run e2e -- manifests [PATTERN]
+ */
+import { changing, installing } from './e2e/manifests/applying.ts'
+import { Cluster, isolate } from './e2e/manifests/cluster.ts'
+import { failing } from './e2e/manifests/failing.ts'
+import { pruning } from './e2e/manifests/pruning.ts'
+import { proof, prove } from './e2e/proof.ts'
+
+await isolate()
+const chosen = new RegExp(process.argv[2] ?? '')
+const cases = Object.entries({ ...installing, ...changing, ...failing, ...pruning }).filter(([title]) =>
+  chosen.test(title),
+)
+const cluster = await Cluster.start()
+
+await proof(
+  'the manifest pipeline',
+  async () => {
+    const empty = await cluster.listAll()
+    for (const [title, run] of cases) {
+      cluster.notices.length = 0
+      // The cases are independent, and `prove` has counted a failure.
+      await prove(title, () => run(cluster)).catch(() => undefined)
+      await cluster.up({ pruneData: true })
+      await cluster.expectOnly(empty)
+    }
+  },
+  () => cluster.stop(),
+)
