@@ -1,9 +1,10 @@
-import { AndamioError } from '../errors.ts'
+import { AndamioError, usageError } from '../errors.ts'
 import type { Json } from '../report/events.ts'
+import { Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type AnyResource, absent, flatResources, type Ref, unknown } from '../resource/resource.ts'
 import { PlaybookError } from './playbook-error.ts'
-import { type AnyRole, resolveVars } from './role.ts'
+import { type AnyRole, type RoleView, resolveVars } from './role.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf } from './stop.ts'
 import { withDefinedVars } from './undefined-vars.ts'
@@ -57,6 +58,39 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
   const listed = (part: 'sources' | 'resources') =>
     roles.flatMap(role => wantedBy(role, part).map(resource => ({ resource, role: role.name })))
   return { wanted: [...listed('sources'), ...listed('resources')], missed }
+}
+
+/**
+ * Evaluates a role before any host is created, and throws (exit 64) for a mistake in it. An error after the role has
+ * read a late value proves nothing, and is left to the play.
+ */
+export function rehearseRole(run: Run, host: string, role: AnyRole): void {
+  let hasReadLate = false
+  const late = (what: string) =>
+    new Late<never>(what, () => {
+      hasReadLate = true
+      return undefined
+    })
+  const real = run.view(host)
+  const view: RoleView = {
+    ...real,
+    facts: late(real.facts.what),
+    lab: {
+      ...real.lab,
+      fact: late,
+      addressOf: name => late(real.lab.addressOf(name).what),
+      varsOf: (name, other) => resolveVars(other, run.varsOf(name, other.name), view),
+    },
+    varsOf: other => view.lab.varsOf(host, other),
+  }
+  try {
+    listOf(
+      withDefinedVars(view.varsOf(role), vars => role.resources(vars, view)),
+      role.name,
+    )
+  } catch (error) {
+    if (!hasReadLate) throw usageError(failureOf(error))
+  }
 }
 
 function listOf(given: unknown, role: string): readonly AnyResource[] {

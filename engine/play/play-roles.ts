@@ -6,7 +6,7 @@ import type { ApiTarget } from '../resource/probe.ts'
 import { type Answer, type AnyResource, operator, type Ref, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
 import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
-import { declaredAt } from './playbook-error.ts'
+import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf, isUnreachable } from './stop.ts'
@@ -114,7 +114,7 @@ export async function playList(
     if (run.signal.aborted || run.lease?.refused) return
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
-    const failure = locate(failureOf(error), target, isUnreachable(exit) ? undefined : culprit)
+    const failure = locate(failureOf(blameRole(error, culprit)), target, isUnreachable(exit) ? undefined : culprit)
     run.failures.set(target, exit)
     if (isUnreachable(exit)) {
       run.count(target, 'unreachable')
@@ -128,6 +128,12 @@ export async function playList(
       : naming({ kind: 'play', id: play }, '')
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
   }
+}
+
+/** A late value, or the result of a `read`, turns out to be invalid only after the role has returned. */
+function blameRole(error: unknown, resource: AnyResource | undefined): unknown {
+  if (!(error instanceof TypeError) || !resource?.site || playbookFailure(error)) return error
+  return new PlaybookError(error.message, (error as Partial<PlaybookError>).next, resource)
 }
 
 /** The place of a failure is the line of the user's role, unless it has a more exact one in the user's files. */

@@ -1,6 +1,7 @@
 import pLimit from 'p-limit'
 import type { ApiTarget } from '../resource/probe.ts'
 import { closest } from '../suggest.ts'
+import { rehearseRole } from './ask-roles.ts'
 import { playRoles } from './play-roles.ts'
 import { calledFrom, PlaybookError } from './playbook-error.ts'
 import type { AnyRole, Role, Var } from './role.ts'
@@ -59,15 +60,31 @@ export const playAssigned = (title: string, assignments: readonly Assignment[]):
   needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
   plays: [title],
   async perform(run: Run): Promise<void> {
-    const rolesOf = new Map<string, readonly AnyRole[]>()
-    for (const { role, on } of assignments.filter(({ role }) => run.options.onlyRoles?.includes(role.name) ?? true))
-      for (const host of on.flatMap(group => run.hostsIn(group))) {
-        const roles = rolesOf.get(host) ?? []
-        if (!roles.some(({ name }) => name === role.name)) rolesOf.set(host, [...roles, role])
-      }
+    const rolesOf = rolesByHost(run, assignments)
     if (rolesOf.size > 0) await playOn(run, title, rolesOf, true)
   },
 })
+
+/** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
+export const rehearse = (assignments: readonly Assignment[]): Step => ({
+  title: 'Evaluate the roles',
+  roles: [],
+  groups: [],
+  offline: true,
+  async perform(run: Run): Promise<void> {
+    for (const [host, roles] of rolesByHost(run, assignments)) for (const role of roles) rehearseRole(run, host, role)
+  },
+})
+
+function rolesByHost(run: Run, assignments: readonly Assignment[]): ReadonlyMap<string, readonly AnyRole[]> {
+  const rolesOf = new Map<string, readonly AnyRole[]>()
+  for (const { role, on } of assignments.filter(({ role }) => run.options.onlyRoles?.includes(role.name) ?? true))
+    for (const host of on.flatMap(group => run.hostsIn(group))) {
+      const roles = rolesOf.get(host) ?? []
+      if (!roles.some(({ name }) => name === role.name)) rolesOf.set(host, [...roles, role])
+    }
+  return rolesOf
+}
 
 async function playOn(
   run: Run,

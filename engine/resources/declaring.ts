@@ -12,12 +12,18 @@ export function declaring(make: Make): Make {
       refusePlaceholders(text)
       if (text.includes('undefined')) suspects?.push(text)
     }
-    const made = strictly(() => make(...args))
     const site = {}
     Error.captureStackTrace(site, declare)
-    for (const resource of [made].flat().filter(isResource))
-      if (!resource.site) Object.assign(resource, { site, unsure: resource.unsure ?? mayReappear })
-    return made
+    try {
+      const made = strictly(() => make(...args))
+      for (const resource of [made].flat().filter(isResource))
+        if (!resource.site) Object.assign(resource, { site, unsure: resource.unsure ?? mayReappear })
+      return made
+    } catch (error) {
+      // A stack has ten frames, which may all be the catalogue's.
+      if (error instanceof Error) Error.captureStackTrace(error, declare)
+      throw error
+    }
   }
 }
 

@@ -37,6 +37,8 @@ export function sysctl(
   values: Readonly<Record<string, string | number>>,
   { name }: { readonly name: string },
 ): Resource<SysctlState> {
+  for (const [setting, value] of Object.entries(values))
+    if (value === undefined || Number.isNaN(value)) throw new TypeError(`sysctl: ${setting} is ${value}`)
   const wish = Object.fromEntries(Object.entries(values).map(([setting, value]) => [setting, normal(String(value))]))
   for (const value of Object.values(wish)) checkName('sysctl value', value, /^[\x20-\x7e]+$/)
   const paths = new Map(Object.keys(wish).map(setting => [setting, procPath(setting)]))

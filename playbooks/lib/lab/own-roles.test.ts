@@ -10,11 +10,17 @@ const folder = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
 const library = fileURLToPath(new URL('../program/library.ts', import.meta.url))
-for (const name of ['early', 'late', 'base'])
+const contents = {
+  early: 'vars.text',
+  late: 'facts.now().kernel',
+  base: "''",
+  typo: 'resources.text(["", ""], undefined)',
+}
+for (const [name, content] of Object.entries(contents))
   writeFileSync(
     join(folder, `${name}.mjs`),
     `import { defineRole, resources } from ${JSON.stringify(library)}
-export default defineRole({ name: '${name}', vars: { text: '' }, resources: ({ text }) => [resources.file({ path: '/${name}', content: text })] })`,
+export default defineRole({ name: '${name}', vars: { text: '' }, resources: (vars, { facts }) => [resources.file({ path: '/${name}', content: ${content} })] })`,
   )
 writeFileSync(join(folder, 'plain.mjs'), 'export default {}')
 
@@ -63,6 +69,12 @@ it.each([
   expect(stdout).toContain(message)
   expect(stdout).toContain('lab.yaml:4:9')
   expect((await check('down', [hostsAlone, roles])).exit).toBe(0)
+})
+
+it('finds a mistake in the last role before the first step', async () => {
+  const { exit, stdout, rolesOn } = await check('up', [cluster, 'roles: [./typo.mjs]'])
+  expect([exit, rolesOn('a')]).toEqual([64, []])
+  expect(stdout).toMatch(/typo\.mjs:\d+:\d+: a value in it is undefined/)
 })
 
 it('validates their variables', async () => {

@@ -4,7 +4,7 @@ import { usageError } from '../../../engine/errors.ts'
 import type { LabHosts, RoleEntry } from '../../../engine/inventory/lab.ts'
 import { type OpenOptions, openInventory } from '../../../engine/inventory/load.ts'
 import { loadRole } from '../../../engine/play/load-role.ts'
-import { type Assignment, playAssigned } from '../../../engine/play/play.ts'
+import { type Assignment, playAssigned, rehearse } from '../../../engine/play/play.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import * as labRoles from './roles.ts'
@@ -13,7 +13,7 @@ import * as systems from './systems.ts'
 export interface OwnRoles {
   readonly hasCluster: boolean
   readonly roles: readonly Assignment['role'][]
-  /** One play for the roles of these stages, or none. Throws if a role could not be loaded. */
+  /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[]
 }
 
@@ -44,7 +44,9 @@ export async function loadOwnRoles(nameOrPath: string, options: OpenOptions): Pr
     plays(title, ...stages) {
       if (loaded.status === 'rejected') throw loaded.reason
       const assigned = stages.flatMap(stage => loaded.value.filter(entry => entry.stage === stage))
-      return assigned.length === 0 ? [] : [playAssigned(title, assigned)]
+      if (assigned.length === 0) return []
+      const isFirstStep = lab.provider === 'static' && !hasCluster(lab)
+      return [...(isFirstStep ? [] : [rehearse(assigned)]), playAssigned(title, assigned)]
     },
   }
 }
