@@ -182,7 +182,7 @@ test('reads lists from the repository, or from the folder of its key if only tha
 })
 
 test('uses no other server if only a key is set, with an unknown layout', async () => {
-  const fetched = vi.spyOn(globalThis, 'fetch')
+  const fetched = vi.spyOn(await import('../engine/connection/http-get.ts'), 'httpGet')
   const keyUrl = `${origins().kubernetes.url}/key`
   const named = { kubernetes: { ...upstreamOrigins.kubernetes, keyUrl }, docker: { ...upstreamOrigins.docker, keyUrl } }
   const offer = await upstreamOffer(named, [bookworm], never)

@@ -1,4 +1,5 @@
 import pRetry, { AbortError } from 'p-retry'
+import { httpGet } from '../engine/connection/http-get.ts'
 import { AndamioError } from '../engine/errors.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
@@ -133,15 +134,15 @@ function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioEr
 }
 
 async function read(url: string, signal: AbortSignal): Promise<string> {
-  const answer = await fetch(url, { signal: AbortSignal.any([signal, AbortSignal.timeout(15_000)]) })
-  const text = await answer.text()
+  const answer = await httpGet(url, AbortSignal.any([signal, AbortSignal.timeout(15_000)]))
+  const text = answer.body.toString()
   if (answer.status >= 500) throw new Error(`it answered ${answer.status}`)
   if (!answer.ok) throw new AbortError(`it answered ${answer.status}`)
   if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new AbortError('the answer is not an OpenPGP key')
   return text
 }
 
-/** The message of fetch is only `fetch failed`; the reason is in its cause. */
+/** After a timeout the message only says `aborted`; the reason is in its cause. */
 const causeOf = (error: Error): string => (error.cause instanceof Error ? error.cause.message : error.message)
 
 function isPinned(key: string, pinned: string): boolean {

@@ -8,8 +8,8 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 /**
- * A program: its folder in the cache, and its main files, relative to the project.
- * @typedef {{ readonly name: string, readonly entries: readonly string[] }} Program
+ * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
+ * @typedef {{ readonly name: string, readonly entries: readonly string[], readonly alias?: Record<string, string> }} Program
  */
 
 /**
@@ -91,7 +91,7 @@ function cacheOf({ name }) {
  * @param {string} cache
  * @param {string} out
  */
-async function make({ entries }, cache, out) {
+async function make({ entries, alias = {} }, cache, out) {
   const began = Date.now()
   mkdirSync(cache, { recursive: true, mode: 0o700 })
   if (!isPrivate(cache)) throw new Error('other users can write to it')
@@ -99,6 +99,7 @@ async function make({ entries }, cache, out) {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [...entries],
+    alias,
     outbase: root,
     outdir: out,
     outExtension: { '.js': '.mjs' },

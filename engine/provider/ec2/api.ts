@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
-import { createRequire } from 'node:module'
 import { rootCertificates } from 'node:tls'
-import type { EC2, EC2ClientConfig } from '@aws-sdk/client-ec2'
+import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../errors.ts'
+import { bundleOf, load } from '../../process/bundle.mjs'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
 export const calls = [
@@ -47,7 +47,10 @@ export const calls = [
 
 export type CallName = (typeof calls)[number]
 /** EC2's API, one method per call. */
-export type Ec2Api = Pick<EC2, CallName> & Pick<EC2, 'destroy'>
+export type Ec2Api = Pick<EC2, CallName>
+
+/** Name of `runInstances` in policies and in the SDK. */
+export const actionOf = (call: CallName) => (call.charAt(0).toUpperCase() + call.slice(1)) as Capitalize<CallName>
 
 /** Timeouts of one request. After a timeout it is sent again. */
 const connectMilliseconds = 10_000
@@ -76,11 +79,9 @@ export function openApi(region: string): Ec2Api {
 
 type Credentials = Exclude<EC2ClientConfig['credentials'], undefined>
 
-function clientOf(region: string, credentials?: Credentials, more: Partial<EC2ClientConfig> = {}): EC2 {
+function clientOf(region: string, credentials?: Credentials, more: Partial<EC2ClientConfig> = {}): Ec2Api {
   // This project decides which versions of Node it supports.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
-  // The CommonJS build is one file and loads in a quarter of the time.
-  const { EC2: Client } = createRequire(import.meta.url)('@aws-sdk/client-ec2') as typeof import('@aws-sdk/client-ec2')
   const options = {
     region,
     maxAttempts: 1,
@@ -96,7 +97,25 @@ function clientOf(region: string, credentials?: Credentials, more: Partial<EC2Cl
     },
     ...more,
   }
-  return new Client(options)
+  let client: EC2Client | undefined
+  const method = (call: CallName) => async (input: never) => {
+    const sdk = await loadSdk()
+    client ??= new sdk.EC2Client(options)
+    const Command: new (input: never) => unknown = sdk[`${actionOf(call)}Command`]
+    return client.send(new Command(input) as never)
+  }
+  return Object.fromEntries(calls.map(call => [call, method(call)])) as unknown as Ec2Api
+}
+
+type Sdk = typeof import('./sdk.ts')
+let loadedSdk: Promise<Sdk> | undefined
+
+function loadSdk(): Promise<Sdk> {
+  const entry = 'engine/provider/ec2/sdk.ts'
+  // Unused commands can be dropped only from the package's ES modules.
+  const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
+  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => load(bundle, entry))
+  return loadedSdk
 }
 
 /** Also trusts the certificates in `AWS_CA_BUNDLE`, as the AWS CLI does: a proxy that inspects TLS has its own. */
@@ -132,7 +151,7 @@ function environmentKeys() {
  * one would be looked for, and made again, in the other. If either account cannot be found out, the keys are used.
  */
 async function refuseTwoAccounts(region: string, keys: Credentials, profile: string): Promise<void> {
-  const accountOf = (client: EC2) => ownerOf(client).catch(() => undefined)
+  const accountOf = (client: Ec2Api) => ownerOf(client).catch(() => undefined)
   const [ofKeys, ofProfile] = await Promise.all([
     accountOf(clientOf(region, keys)),
     // The SDK would print a long warning about the two on stderr.

@@ -1,10 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { expect, test } from 'vitest'
-import { calls } from './api.ts'
-import { actionOf } from './service-error.ts'
+import { actionOf, calls } from './api.ts'
 
 const guide = await readFile(new URL('../../../docs/guides/ec2.md', import.meta.url), 'utf8')
-const actions = calls.map(actionOf).sort()
+const actions: readonly string[] = calls.map(actionOf).sort()
 
 test('the guide lists every permission that a lab needs', () => {
   const section = guide.slice(guide.indexOf('## Permissions'), guide.indexOf('```json'))

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { httpGet } from '../../connection/http-get.ts'
 import { AndamioError } from '../../errors.ts'
 import { commandFor } from '../../inventory/command-for.ts'
 import type { SettingsOf, SizeOf } from '../../inventory/provider-fields.ts'
@@ -269,8 +270,8 @@ const limitMilliseconds = 10_000
 async function ownNetwork(signal?: AbortSignal): Promise<string> {
   try {
     const timeout = AbortSignal.timeout(limitMilliseconds)
-    const response = await fetch(where, { signal: signal ? AbortSignal.any([signal, timeout]) : timeout })
-    const text = (await response.text()).trim()
+    const response = await httpGet(where, signal ? AbortSignal.any([signal, timeout]) : timeout)
+    const text = response.body.toString().trim()
     if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) throw new Error(`${where} answered ${response.status}`)
     return `${text}/32`
   } catch (error) {

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../errors.ts'
-import type { CallName } from './api.ts'
-import { actionOf } from './service-error.ts'
+import { actionOf, type CallName } from './api.ts'
 
 /** Clock for waits. Tests replace it, so that five minutes pass at once. */
 export interface Clock {

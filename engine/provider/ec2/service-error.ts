@@ -1,6 +1,6 @@
 import { AndamioError } from '../../errors.ts'
 import type { Failure } from '../../report/events.ts'
-import type { CallName } from './api.ts'
+import { actionOf, type CallName } from './api.ts'
 
 /** An error answer of EC2, with a readable message. `service` is EC2's own error code. */
 export class ServiceError extends AndamioError {
@@ -244,9 +244,6 @@ const kinds: readonly Kind[] = [
     }),
   },
 ]
-
-/** Name of `runInstances` in policies. */
-export const actionOf = (call: CallName): string => call.charAt(0).toUpperCase() + call.slice(1)
 
 export function serviceError(error: unknown, call: CallName, region: string): ServiceError {
   const { name, message, code } = error as { name?: string; message?: string; code?: string }
