@@ -1,5 +1,6 @@
+import { resolve } from 'node:path'
 import { Command, Option } from 'commander'
-import { exitCode } from '../engine/errors.ts'
+import { exitCode, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
@@ -15,10 +16,23 @@ const about = {
   examples: [
     '                  build what is missing; a second call does nothing',
     '--check           list what is missing',
+    '--export lab.tar  build all that the lab needs, images too, and write it to one file',
+    '--import lab.tar  take it from that file, without Go or a compiler',
     '--prune --check   list what earlier versions have left, and its size',
   ],
   exits: [0, 2, 64, 70, 130],
 } as const
+
+interface MirrorOptions {
+  readonly source: 'mirror' | 'upstream'
+  readonly check?: boolean
+  readonly prune?: boolean
+  readonly export?: string
+  readonly import?: string
+  readonly inventory?: string
+}
+
+const notWithArchives = ['source', 'check', 'prune']
 
 /** Main program of scripts/mirror.mjs. Returns its exit status. */
 export function mirrorProgram(args: readonly string[]): Promise<number> {
@@ -31,8 +45,22 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     )
     .option('--check', 'list what is missing (with --prune, what would be removed), and change nothing')
     .option('--prune', 'remove parts of earlier versions that no running lab uses, instead of building')
+    .addOption(
+      new Option('--export <file>', 'write the mirror and the built images to an archive').conflicts([
+        ...notWithArchives,
+        'import',
+      ]),
+    )
+    .addOption(
+      new Option('--import <file>', 'add the contents of such an archive to the cache').conflicts(notWithArchives),
+    )
+    .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: local)')
   return asProgram(program, about, args, async () => {
-    const asked = program.opts<{ source: 'mirror' | 'upstream'; check?: boolean; prune?: boolean }>()
+    const asked = program.opts<MirrorOptions>()
+    if (asked.export !== undefined) return transfer('exportMirror', asked.export, asked.inventory)
+    if (asked.import !== undefined) return transfer('importMirror', asked.import, asked.inventory)
+    if (asked.inventory !== undefined)
+      throw usageError({ message: '--inventory goes with --export or --import', next: 'up builds what a lab needs.' })
     if (asked.prune) return prune(asked.check ?? false)
     if (asked.source === 'upstream') {
       console.log('Packages and images come from pkgs.k8s.io, registry.k8s.io and ghcr.io: there is nothing to build.')
@@ -40,6 +68,16 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     }
     return asked.check ? tellMissing() : build()
   })
+}
+
+/** Runs as a playbook, because the inventory and its systems decide which images belong to a lab. */
+async function transfer(step: 'exportMirror' | 'importMirror', file: string, inventory = 'local'): Promise<number> {
+  const [{ statusOf }, steps] = await Promise.all([
+    import('../playbooks/lib/program/playbook.ts'),
+    import('../playbooks/lib/commands/mirror-archive.ts'),
+  ])
+  const read = { values: { inventory }, args: [] }
+  return statusOf('mirror', { summary: step, readOnly: true }, read, () => [steps[step](resolve(file))], process)
 }
 
 async function tellMissing(): Promise<number> {

@@ -1,6 +1,6 @@
 #!/usr/bin/env zx
 // Builds everything for labs without internet into the cache.   npx zx scripts/mirror.mjs [--source mirror|upstream]
-// [--prune]
+// [--prune] [--export FILE] [--import FILE]
 import { programIn } from '../engine/inventory/called-as.mjs'
 import { loadProgram } from '../playbooks/lib/program.mjs'
 
