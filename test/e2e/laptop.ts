@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { basename, join } from 'node:path'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -80,7 +79,7 @@ chown ${uid}:${uid} home programs.log`
     const script = sh`
 rm -rf ${copy}; mkdir ${copy}; cd ${project}
 cp -a ${shipped} ${copy}
-ln -s "$PWD/node_modules" ${copy}
+mkdir ${copy}/node_modules
 sed -i ${pins.join(';')} ${copy}/kube/upstream.ts
 chmod +x ${folder}/bin/andamio ${folder}/bin/clienteFileManager`
     await runHere('installing on the laptop', script)
@@ -120,9 +119,10 @@ function enterScript({ folder, platform, within, env }: LaptopOptions): string {
     LAPTOP_PLATFORM: platform,
     LAPTOP_PROGRAMS: join(folder, 'programs.log'),
     // npm would have installed the build for the reported platform.
-    ESBUILD_BINARY_PATH: createRequire(import.meta.url).resolve(`@esbuild/linux-${process.arch}/bin/esbuild`),
+    ESBUILD_BINARY_PATH: join(folder, `package/node_modules/@esbuild/linux-${process.arch}/bin/esbuild`),
   }).map(([name, value]) => `${name}=${value}`)
   const inside = sh`for name in $(ls ${folder}/etc); do mount --bind ${folder}/etc/"$name" /etc/"$name"; done
+mount --bind ${join(project, 'node_modules')} ${folder}/package/node_modules
 cd ${homeIn(folder)}
 exec setpriv --reuid ${uid} --regid ${uid} --clear-groups --no-new-privs env -i ${variables} "$@"`
   return sh`#!/bin/sh

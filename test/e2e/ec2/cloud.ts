@@ -9,8 +9,9 @@ import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { type SecondUpstream, startSecondUpstream } from '../../second-upstream/second-upstream.ts'
 import { clientAt, credentials, environmentAt } from './client.ts'
 import { FaultProxy } from './fault-proxy.ts'
+import type { Faults } from './faults.ts'
 import { Firewall } from './firewall.ts'
-import { Internet } from './internet.ts'
+import { Internet, type InternetWish } from './internet.ts'
 import { LocalMachines, type MachinesWish } from './machines.ts'
 import { startMoto } from './moto.ts'
 
@@ -34,11 +35,16 @@ export interface Cloud {
   close(): Promise<void>
 }
 
+type CloudOptions = MachinesWish &
+  Pick<InternetWish, 'sshOnly'> &
+  Pick<Faults, 'refuses'> &
+  Pick<Parameters<typeof startSecondUpstream>[0], 'bases'>
+
 /** Seconds that moto adds to start, stop and termination of an instance. */
 const moveSeconds = 5
 
 /** Builds missing parts of the mirror. Needs root. */
-export async function openCloud(wish: MachinesWish): Promise<Cloud> {
+export async function openCloud(wish: CloudOptions): Promise<Cloud> {
   const ends: (() => Promise<unknown>)[] = []
   /** Removes everything in reverse order, and continues after errors. */
   const close = async () => {
@@ -54,8 +60,8 @@ export async function openCloud(wish: MachinesWish): Promise<Cloud> {
   }
 }
 
-async function parts(wish: MachinesWish, then: (end: () => Promise<unknown>) => void): Promise<Omit<Cloud, 'close'>> {
-  const { name: lab, folder } = wish
+async function parts(wish: CloudOptions, then: (end: () => Promise<unknown>) => void): Promise<Omit<Cloud, 'close'>> {
+  const { name: lab, folder, sshOnly, bases = [], refuses = () => undefined } = wish
   await buildMirror({ cacheFolder: cacheFolder(), emit: () => undefined, signal: new AbortController().signal })
   const moto = await startMoto()
   then(() => moto.stop())
@@ -73,11 +79,12 @@ async function parts(wish: MachinesWish, then: (end: () => Promise<unknown>) => 
   const upstream = await startSecondUpstream({
     ...{ lab, folder: upstreamFolder, cacheFolder: cacheFolder() },
     addresses: [first, second],
+    bases,
   })
   then(() => upstream.end())
   await writeFile(authority, upstream.ca)
 
-  const internet = await Internet.open({ lab, subnet, served })
+  const internet = await Internet.open({ lab, subnet, served, sshOnly })
   then(() => internet.close())
   const others = [gateway ?? '', ...served]
   const addressOf = (host: string) => machines.network.addresses[host]
@@ -93,7 +100,11 @@ async function parts(wish: MachinesWish, then: (end: () => Promise<unknown>) => 
     left: inside => internet.withdraw(inside),
   }
   const changed = () => firewall.follow()
-  const proxy = await FaultProxy.start(moto.url, { clock: realClock, moveSeconds, machines, changed }, internet.gateway)
+  const proxy = await FaultProxy.start(
+    moto.url,
+    { clock: realClock, moveSeconds, machines, changed, refuses },
+    internet.gateway,
+  )
   then(() => proxy.stop())
   const GOCACHE = process.env.GOCACHE ?? join(dirname(cacheFolder()), 'go-build')
   const own = { XDG_CACHE_HOME: await cacheWith(folder), GOCACHE }
@@ -112,8 +123,14 @@ async function cacheWith(folder: string): Promise<string> {
   return home
 }
 
-/** Settings that a network of AWS and an image of Canonical would have: the DNS server and the trusted authorities. */
+/** Settings that a network of AWS and an image of Canonical would have: DNS server, trusted CAs, login user. */
 const inThisWorld = ({ address, ca }: SecondUpstream): string => sh`
-printf '%s' ${ca} >/usr/local/share/ca-certificates/upstream.crt
-update-ca-certificates >/dev/null 2>&1
+if ! id ubuntu >/dev/null 2>&1; then
+  printf '%s' ${ca} >/usr/local/share/ca-certificates/upstream.crt
+  update-ca-certificates >/dev/null 2>&1
+  useradd --create-home --shell /bin/bash ubuntu
+  cp -R /home/debian/.ssh /home/ubuntu/
+  chown -R ubuntu: /home/ubuntu
+  echo 'ubuntu ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/ubuntu
+fi
 printf '%s\n' ${`nameserver ${address}`} >/etc/resolv.conf`

@@ -20,6 +20,8 @@ export interface InternetWish {
   readonly subnet: string
   /** Addresses in it that count as public: those of package servers. */
   readonly served: readonly string[]
+  /** The operator reaches only `served` and port 22 of the instances, as behind a strict firewall. */
+  readonly sshOnly?: boolean | undefined
 }
 
 /**
@@ -28,7 +30,7 @@ export interface InternetWish {
  */
 export class Internet {
   /** Source address of the operator's connections. */
-  readonly operator: string
+  operator: string
   /** Address at which the operator reaches services on this machine. */
   readonly gateway: string
   /** Prefix of a command that runs on the operator's machine. */
@@ -49,9 +51,9 @@ export class Internet {
     this.asOperator = ['nsenter', `--net=/run/netns/${names.namespace}`, '--']
   }
 
-  static async open({ lab, subnet, served }: InternetWish): Promise<Internet> {
-    await runHere('creating the simulated internet', makeScript(namesOf(lab), subnet, served))
-    return new Internet(lab)
+  static async open(wish: InternetWish): Promise<Internet> {
+    await runHere('creating the simulated internet', makeScript(wish))
+    return new Internet(wish.lab)
   }
 
   /** Gives a host a new public address, as AWS does at each start. */
@@ -61,6 +63,17 @@ export class Internet {
     this.#published.set(inside, outside)
     await this.#show()
     return outside
+  }
+
+  /** Gives the operator another address, as in another Wi-Fi network. */
+  async moveOperator(): Promise<void> {
+    const { namespace } = this.#names
+    this.operator = this.operator.replace(/\d+$/, last => String(Number(last) + 1))
+    const script = sh`
+ip -n ${namespace} -4 addr flush dev card
+ip -n ${namespace} addr add ${`${this.operator}/24`} dev card
+ip -n ${namespace} route replace default via ${this.gateway}`
+    await runHere('moving the operator', script)
   }
 
   async withdraw(inside: string): Promise<void> {
@@ -94,11 +107,8 @@ const namesOf = (lab: string) => ({
   table: `andamio_${lab.replaceAll('-', '_')}_internet`,
 })
 
-const makeScript = (
-  { namespace, link, table, operator, gateway, instances }: ReturnType<typeof namesOf>,
-  subnet: string,
-  served: readonly string[],
-): string => {
+const makeScript = ({ lab, subnet, served, sshOnly }: InternetWish): string => {
+  const { namespace, link, table, operator, gateway, instances } = namesOf(lab)
   const rules = `table ip ${table} {
   map public { type ipv4_addr : ipv4_addr; }
   chain arrive {
@@ -107,13 +117,13 @@ const makeScript = (
   }
   chain leave {
     type nat hook postrouting priority srcnat; policy accept;
-    ip saddr ${operator} ip daddr != ${subnet} masquerade
+    iifname "${link}" ip daddr != ${subnet} masquerade
   }
   chain pass {
     type filter hook forward priority filter - 1; policy accept;
-    iifname "${link}" ct status dnat accept
+    iifname "${link}" ct status dnat ${sshOnly ? 'tcp dport 22' : ''} accept
     ${served.map(at => `iifname "${link}" ip daddr ${at} accept`).join('\n    ')}
-    iifname "${link}" ip daddr { ${subnet}, ${instances}.0/24 } drop
+    iifname "${link}" ${sshOnly ? '' : `ip daddr { ${subnet}, ${instances}.0/24 }`} drop
   }
 }`
   return sh`

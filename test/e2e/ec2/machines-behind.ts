@@ -30,7 +30,10 @@ export async function showMachines(machines: Machines, action: string, answer: E
   if (action !== 'DescribeInstances') return
   for (const reservation of items(answer, 'reservationSet'))
     for (const item of items(reservation, 'instancesSet')) {
-      const addresses = await machines.addressesOf(textOf(item, 'instanceId'))
+      const id = textOf(item, 'instanceId')
+      const state = child(item, 'instanceState', 'name')
+      if (state && machines.isStopping(id)) state.text = 'stopping'
+      const addresses = await machines.addressesOf(id)
       for (const [name, side] of [
         ['privateIpAddress', 'inside'],
         ['ipAddress', 'outside'],

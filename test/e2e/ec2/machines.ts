@@ -1,6 +1,6 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
+import { writeFileAtomically } from '../../../engine/provider/lab/atomic.ts'
 import { labLayout } from '../../../engine/provider/lab/layout.ts'
 import { type NetworkRecord, readRecord } from '../../../engine/provider/lab/subnet.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
@@ -19,6 +19,8 @@ export interface Machines {
   end(instance: string): void
   /** Undefined if the instance has no host, or is not running yet. */
   addressesOf(instance: string): Promise<Addresses | undefined>
+  /** Whether its host is still shutting down. */
+  isStopping(instance: string): boolean
   /** Console output since its boot. */
   consoleOf(instance: string): Promise<string>
 }
@@ -49,6 +51,8 @@ export interface MachinesWish {
   readonly name: string
   /** Memory of each host. */
   readonly hosts: Readonly<Record<string, string>>
+  /** Hosts with more than one CPU. */
+  readonly cpus?: Readonly<Record<string, number>>
   /** Returns the operator's login and known keys for a host. */
   as(host: string): As
 }
@@ -67,6 +71,7 @@ export class LocalMachines implements Machines {
   readonly #hostOf = new Map<string, string>()
   /** By instance. */
   readonly #addresses = new Map<string, Addresses>()
+  readonly #stopping = new Set<string>()
   #shared: Promise<unknown> = Promise.resolve()
   /** The last operation of each host; operations on one host run one after the other. */
   readonly #turns = new Map<string, Promise<unknown>>()
@@ -80,7 +85,10 @@ export class LocalMachines implements Machines {
   static async of(wish: MachinesWish): Promise<LocalMachines> {
     const { folder, name, hosts } = wish
     const size = ([host, memory]: readonly [string, string]) =>
-      [host, { memory, cpus: 1, image: 'cloud', userData: dataFile(folder, host) }] as const
+      [
+        host,
+        { memory, cpus: wish.cpus?.[host] ?? 1, disk: '20G', image: 'cloud', userData: dataFile(folder, host) },
+      ] as const
     const sizes = Object.fromEntries(Object.entries(hosts).map(size))
     const lab = await scratchLab({ name, stateFolder: join(folder, 'machines', name), hosts: sizes })
     await lab.provider.preflight()
@@ -120,18 +128,24 @@ export class LocalMachines implements Machines {
 
   stop(instance: string): void {
     const host = this.#hostOf.get(instance) ?? ''
+    this.#stopping.add(instance)
     this.#inTurn(host, async () => {
       await this.#leaves(instance)
-      // Like AWS: asks the host to shut down, then cuts its power.
-      const there = await this.#login(host)
-      await there.sh('systemctl --no-block poweroff')
-      await there.connection.close()
-      const began = performance.now()
-      while ((await this.#lab.provider.find()).get(host)?.is === 'running') {
-        if (performance.now() - began > offSeconds * 1000) throw new Error(`${host} does not shut down`)
-        await setTimeout(250)
-      }
+      // Like AWS, the provider asks the host to shut down, then cuts its power. It logs in with the operator's keys.
+      const { knownHostsFile, identityFile } = this.#wish.as(host)
+      const layout = labLayout(this.#lab.stateFolder)
+      writeFileAtomically(layout.loginKey, await readFile(identityFile))
+      const { knownHosts } = layout.host(host)
+      const own = await readFile(knownHosts)
+      writeFileAtomically(knownHosts, await readFile(knownHostsFile))
+      await this.#converge(host, this.#lab.provider.stop?.().get(host))
+      writeFileAtomically(knownHosts, own)
+      this.#stopping.delete(instance)
     })
+  }
+
+  isStopping(instance: string): boolean {
+    return this.#stopping.has(instance)
   }
 
   end(instance: string): void {
@@ -217,8 +231,5 @@ export class LocalMachines implements Machines {
     await convergePlan({ shared: [], hosts: new Map([[host, list]]) }, 'shared-first')
   }
 }
-
-/** Pods and their containers may need a minute and a half to stop. */
-const offSeconds = 300
 
 const dataFile = (folder: string, host: string): string => join(folder, `user-data-${host}`)
