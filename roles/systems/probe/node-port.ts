@@ -9,7 +9,7 @@ interface Service extends AnyObject {
   readonly spec: { readonly type: string; readonly ports: readonly { readonly nodePort?: number }[] }
 }
 
-/** As A5: the Service has its fixed NodePort, and every node answers on it. */
+/** As A5: the Service has a NodePort, and every node answers on it. */
 export const nodePorts: Check = {
   id: 'S1-A5-probe',
   title: "The probe's NodePort answers on every node",
@@ -23,10 +23,10 @@ export const nodePorts: Check = {
     })) as Service | undefined
     expect(service !== undefined, `there is no Service ${probe.namespace}/${probe.service}`)
     const port = service.spec.ports[0]?.nodePort
-    expect(service.spec.type === 'NodePort' && port === probe.nodePort, `${service.spec.type} ${port}`)
+    expect(service.spec.type === 'NodePort' && port !== undefined, `${service.spec.type} ${port}`)
     const addresses = nodeAddresses(run)
     const urls = [...addresses.values()].map(address => `http://${address}:${port}/healthz`)
     await untilAllAnswer(run, urls, settleSeconds)
-    return `${probe.nodePort} answers on ${[...addresses.keys()].join(', ')}`
+    return `${port} answers on ${[...addresses.keys()].join(', ')}`
   },
 }

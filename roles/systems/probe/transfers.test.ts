@@ -69,10 +69,14 @@ async function nodes(
         address,
       )
   const pods = names.map(nodeName => ({ spec: { nodeName }, status: { phase: 'Running' } }))
+  const get = async ({ name }: { name: string }) => ({
+    kind: 'Service',
+    spec: { ports: [{ nodePort: name === probe.service ? probe.nodePort : probe.localNodePort }] },
+  })
   const run = {
     signal,
     lab: { groups: new Map([['workers', workers]]) },
-    api: async () => present({ reader: { list: async () => pods } }),
+    api: async () => present({ reader: { list: async () => pods, get } }),
     reach: () => ({ hostsOf: () => names }),
     ports: directPorts(addresses),
   }

@@ -3,11 +3,25 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { nodePortsOf } from '../../../kube/api/errors.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
 import { ask, reason, wordsOf } from '../../../kube/checks/http.ts'
 
 const limitMs = 180_000
+
+/** Read from the cluster, because the probe gives its usual ports to apps that want them. */
+async function nodePortOf(run: Run, name: string): Promise<number> {
+  const service = await (await clusterOf(run)).get({
+    apiVersion: 'v1',
+    kind: 'Service',
+    namespace: probe.namespace,
+    name,
+  })
+  const [port] = service ? nodePortsOf(service) : []
+  expect(port !== undefined, `there is no Service ${probe.namespace}/${name} with a NodePort`)
+  return port
+}
 
 /**
  * A9: other pods read byte for byte what one pod writes, also through other nodes; with `bothWays` the data is also
@@ -30,18 +44,19 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
       const sha256 = bytes.digest()
       const [writer = '', ...readers] = nodes
       const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
+      const [port, localPort] = [await nodePortOf(run, probe.service), await nodePortOf(run, probe.localService)]
       const began = performance.now()
-      await put(at(writer, probe.localNodePort), bytes, sha256, run)
+      await put(at(writer, localPort), bytes, sha256, run)
       const wroteIn = (performance.now() - began) / 1000
       // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
       const reads = [
-        ...(bothWays ? readers : []).map(node => at(node, probe.localNodePort)),
-        ...[...addresses.keys()].map(node => at(node, probe.nodePort)),
+        ...(bothWays ? readers : []).map(node => at(node, localPort)),
+        ...[...addresses.keys()].map(node => at(node, port)),
       ]
       for (const url of reads) await sameBytes(url, sha256, run)
       for (const node of bothWays ? addresses.keys() : []) {
-        await put(at(node, probe.nodePort), bytes, sha256, run)
-        await sameBytes(at(writer, probe.localNodePort), sha256, run)
+        await put(at(node, port), bytes, sha256, run)
+        await sameBytes(at(writer, localPort), sha256, run)
       }
       return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
     },
