@@ -1,3 +1,5 @@
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pLimit from 'p-limit'
 import pRetry from 'p-retry'
@@ -62,6 +64,13 @@ export class ApiClient {
     const { status, body } = await this.send(call, refuseUnlessJson)
     if (status >= 400) throw new ApiRefusal(`${call.method} ${call.path}`, status, readStatus(body))
     return JSON.parse(body) as T
+  }
+
+  /** The body of a GET as it arrives, without retries. Throws `ApiRefusal` on a status of 400 and above. */
+  async stream(path: string, query: Call['query']): Promise<Readable> {
+    const { status, body } = await this.#wire.stream(path + queryOf(query))
+    if (status >= 400) throw new ApiRefusal(`GET ${path}`, status, readStatus(await text(body)))
+    return body
   }
 
   /** Returns any status. `check` throws for an invalid response; the request is then retried. */

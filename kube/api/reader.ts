@@ -186,6 +186,11 @@ export class ClusterReader {
     return body
   }
 
+  /** A container's log as it is written. `query` has the fields of PodLogOptions. */
+  streamLog({ namespace, name }: KubeObject['metadata'], query: Readonly<Record<string, string>>) {
+    return this.client.stream(`/api/v1/namespaces/${namespace}/pods/${name}/log`, query)
+  }
+
   /** Answer of a pod's own HTTP server, whatever its status. The API server passes the request on. */
   async askPod(namespace: string, pod: string, port: number, path: string): Promise<string> {
     const to = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods/${encodeURIComponent(pod)}:${port}/proxy${path}`

@@ -1,5 +1,6 @@
+import { once } from 'node:events'
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
-import type { Duplex } from 'node:stream'
+import type { Duplex, Readable } from 'node:stream'
 import { connect as secure } from 'node:tls'
 import { within } from '../../engine/connection/failures.ts'
 
@@ -57,9 +58,20 @@ export class Wire {
     return this.#exchange(request).finally(() => this.#underWay--)
   }
 
+  /** A GET whose body may never end. The timeout is for the headers. */
+  async stream(path: string, timeoutSeconds = 30): Promise<{ readonly status: number; readonly body: Readable }> {
+    const session = await this.#connect({ method: 'GET', path, timeoutSeconds })
+    const body = session.request({ ':path': path })
+    const [headers] = await once(body, 'response', { signal: AbortSignal.timeout(timeoutSeconds * 1000) })
+    return { status: Number(headers[':status']), body }
+  }
+
   async #exchange(request: WireRequest): Promise<WireResponse> {
-    const session = this.#standing() ?? (this.#tunnel ? await this.#tunnelled(this.#tunnel, request) : this.#open())
-    return this.#exchangeOn(session, request)
+    return this.#exchangeOn(await this.#connect(request), request)
+  }
+
+  #connect(request: WireRequest): ClientHttp2Session | Promise<ClientHttp2Session> {
+    return this.#standing() ?? (this.#tunnel ? this.#tunnelled(this.#tunnel, request) : this.#open())
   }
 
   #exchangeOn(
