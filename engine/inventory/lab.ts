@@ -1,4 +1,5 @@
 import type { Json } from '../report/events.ts'
+import type { AppEntry } from './apps.ts'
 
 export interface InventoryHost {
   readonly name: string
@@ -42,6 +43,7 @@ export interface LabHosts {
   readonly selected: readonly string[]
   /** Hosts by group, including `all`, in the inventory's order. */
   readonly groups: ReadonlyMap<string, readonly string[]>
+  readonly apps?: Readonly<Record<string, AppEntry>>
   /** Folders of the user's own systems, as written in the inventory. */
   readonly systems?: readonly string[]
   /** The user's own roles; undefined without the key `roles`. */

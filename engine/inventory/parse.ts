@@ -100,6 +100,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     groups: hostsOf,
     ...(roles && { roles }),
     vars: inventory.vars,
+    ...(inventory.apps && { apps: inventory.apps }),
     ...(inventory.systems?.length > 0 && { systems: inventory.systems }),
   }
   // Checks of the whole lab make sense only if its groups and provider are valid.

@@ -1,6 +1,7 @@
 import * as z from 'zod'
 import type { Json } from '../report/events.ts'
 import { closest, didYouMean } from '../suggest.ts'
+import { apps } from './apps.ts'
 import type { InventoryDocument } from './document.ts'
 import { labName, namesHosts } from './names.ts'
 import { listOf, oneOf, only, type ProviderName, providerFields, providerNames } from './provider-fields.ts'
@@ -46,6 +47,7 @@ function shapeOf(provider: ProviderName | undefined) {
       .default({}),
     vars: vars.default({}),
     roles: rolesField,
+    apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),
   })
 }
@@ -152,7 +154,7 @@ export function said(value: unknown): string {
  * once: hosts, members of groups, variables. Unreadable parts have been reported already and count as missing.
  */
 function legible(value: Json): Legible {
-  const { lab, hosts, groups, vars, ...rest } = mapOf(value)
+  const { lab, hosts, groups, vars, apps: _, ...rest } = mapOf(value)
   return {
     ...rest,
     lab: String(lab),

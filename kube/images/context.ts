@@ -59,9 +59,7 @@ export function imageContext(path: string, platform: string, folder = join(image
 /** Reads and hashes the build of an app's image. As in BuildKit, files that no instruction reads are not part of it. */
 export function buildContext(build: ImageBuild, platform: string): ImageContext {
   const { bases, sources, text } = readBuild(build, platform)
-  // ONBUILD instructions of a base image may copy anything.
-  const mayInherit = sources.length === 0 || bases.some(({ written }) => written.includes('onbuild'))
-  const files = listContext(build, mayInherit ? ['.'] : sources)
+  const files = listContext(build, sources)
   const options = JSON.stringify([build.target, Object.entries(build.args ?? {}).sort()])
   return addTag({ ...build, platform, bases, files }, [text, options])
 }
@@ -77,12 +75,25 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
     })
   const text = readFileSync(dockerfile, 'utf8')
   const stages = neededStages(readDockerfile(text, dockerfile), dockerfile, platform, args, target)
-  return {
-    text,
-    bases: stages.flatMap(({ images }) => images),
-    sources: stages.flatMap(({ instructions }) => instructions).flatMap(contextSources),
+  const bases = stages.flatMap(({ images }) => images)
+  const sources = stages.flatMap(({ instructions }) => instructions).flatMap(contextSources)
+  // ONBUILD instructions of a base image may copy anything.
+  const mayInherit = sources.length === 0 || bases.some(({ written }) => written.includes('onbuild'))
+  return { text, bases, sources: mayInherit ? [...sources, '.'] : sources }
+}
+
+/** Absolute paths of all that the tag of a build depends on; only its Dockerfile while the build cannot be read. */
+export function listInputs(build: ImageBuild): readonly string[] {
+  try {
+    const files = listContext(build, readBuild(build, 'linux/amd64').sources)
+    return [build.dockerfile, ...files.filter(affectsTag).map(file => join(build.folder, file))]
+  } catch {
+    return [build.dockerfile]
   }
 }
+
+/** `.git` changes even at a `git status`. */
+const affectsTag = (path: string): boolean => !path.startsWith('.git/')
 
 export const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory()
 
@@ -95,13 +106,12 @@ export const repositoryName = (path: string): string =>
 
 /**
  * The hash covers names, contents and execute bits of files, the platform, and the recipes of base images that we make.
- * It leaves out owners, times, and `.git`, which changes even at a `git status`.
+ * It leaves out owners and times.
  */
 function addTag(context: Omit<ImageContext, 'tag'>, more: readonly string[]): ImageContext {
   const { folder, platform, files, bases } = context
   const hash = createHash('sha256').update(JSON.stringify([recipe, platform]))
-  for (const path of files)
-    if (!path.startsWith('.git/')) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
+  for (const path of files.filter(affectsTag)) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
   const recipes = bases.flatMap(({ reference }) => madeImage(reference) ?? []).flatMap(recipeOf)
   for (const part of [...more, ...recipes]) hash.update(JSON.stringify([part]))
   return { ...context, tag: hash.digest('hex').slice(0, 16) }
@@ -122,5 +132,3 @@ function fingerprint(path: string): readonly unknown[] {
   }
   return [(stats.mode & 0o111) !== 0, hash.digest('hex')]
 }
-
-export const contextOf = (folder: string, platform = 'linux/amd64') => imageContext('image', platform, folder)

@@ -12,8 +12,8 @@ export default defineSystem({
     addresses: '',
   },
   requires: ['ingress'],
-  use({ installed, addresses }, { lab }) {
-    if (!installed) return undefined
+  use({ installed, addresses }, { lab, requiredBy }) {
+    if (!installed && requiredBy.length === 0) return undefined
     if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)
     const [master = ''] = lab.hostsOf('control-plane')
     const lastOf = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')

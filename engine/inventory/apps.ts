@@ -1,0 +1,60 @@
+import * as z from 'zod'
+import { listOf, only } from './provider-fields.ts'
+
+const text = (what: string) => z.string({ error: what }).min(1, { error: what })
+const path = text('a path, such as ../shop')
+
+/** Accepts a single text in place of the long form. */
+const orText = <T extends z.ZodType>(expand: (text: string) => unknown, schema: T) =>
+  z.preprocess(value => (typeof value === 'string' && value !== '' ? expand(value) : value), schema)
+
+const paths = orText(one => [one], listOf('paths', path).min(1, { error: 'at least one path' }))
+
+/** YAML reads 3.10 as 3.1, so only whole numbers may go without quotes. */
+const argument = z
+  .custom(value => typeof value === 'string' || typeof value === 'boolean' || Number.isInteger(value), {
+    error: 'a text, such as "3.10" in quotes',
+  })
+  .transform(String)
+
+const image = orText(
+  context => ({ context }),
+  only('a build context, or { context, dockerfile, target, args }', {
+    context: path,
+    /** Relative to the context, as in Compose. */
+    dockerfile: path.exactOptional(),
+    target: text('the name of a stage').exactOptional(),
+    args: z.record(z.string(), argument, { error: 'build arguments, `NAME: value`' }).exactOptional(),
+  }),
+)
+
+const label = 'a name of lower-case letters, digits and dashes'
+
+const app = only('a folder, or { manifests, images, ... }', {
+  /** Searched for what the other fields leave open. */
+  folder: path.optional(),
+  manifests: paths.optional(),
+  chart: text('the path or the name of a chart').optional(),
+  repository: text('the URL of a chart repository').optional(),
+  version: text('a version, such as 1.2.3').optional(),
+  values: z.record(z.string(), z.json(), { error: 'values, `name: value`' }).optional(),
+  valuesFiles: paths.optional(),
+  namespace: z
+    .string({ error: label })
+    .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, { error: label })
+    .optional(),
+  images: z.record(z.string(), image, { error: 'images, each as `name: build context`' }).optional(),
+  /** Images that are not built, even if the folder has a Dockerfile for them. */
+  pull: listOf('image names', text('an image name')).optional(),
+  requires: listOf('systems or apps', text('a name')).optional(),
+})
+
+/** The key `apps` of an inventory. Its paths are relative to the inventory. */
+export const apps = z.record(
+  z.string(),
+  orText(folder => ({ folder }), app),
+  { error: 'applications, each as `name: folder`' },
+)
+
+export type AppEntry = z.infer<typeof app>
+export type ImageEntry = z.infer<typeof image>

@@ -1,0 +1,170 @@
+/** Turns the entries of an inventory's `apps` into systems. */
+import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, relative, resolve } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import type { AppEntry } from '../../engine/inventory/apps.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { counted } from '../../engine/report/text.ts'
+import { type ImageBuild, isFolder, listInputs } from '../../kube/images/context.ts'
+import { findBases, folderType } from '../../kube/manifest/read/files.ts'
+import { readChart } from '../../kube/manifest/read/helm.ts'
+import {
+  failedReading,
+  joinReadings,
+  type Reading,
+  type ReadObject,
+  showPath,
+} from '../../kube/manifest/read/reading.ts'
+import type { Progress } from '../../kube/manifest/read/renderers.ts'
+import { readManifests } from '../../kube/manifest/read/sources.ts'
+import type { AnySystem } from '../systems/system.ts'
+import { planBuilds } from './builds.ts'
+import { isDockerfile } from './dockerfiles.ts'
+import { fitToPlatform } from './platform.ts'
+import { type Deployment, findDeployments, listProject } from './project.ts'
+
+/** Collects what is found while an app is read. */
+export interface Findings {
+  /** The app's place in the inventory. */
+  readonly place: string
+  readonly mistakes: Failure[]
+  readonly warnings: string[]
+  /** What was found, chosen or changed for the user. */
+  readonly notes: string[]
+}
+
+export interface App extends Findings {
+  /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
+  readonly system: AnySystem
+  /** The files that it is made of at this moment. */
+  listFiles(): readonly string[]
+}
+
+/** Reads and renders all apps. Bad input does not throw: it is in `mistakes`. */
+export async function readApps(
+  { apps = {}, file, groups }: Pick<LabHosts, 'apps' | 'file' | 'groups'>,
+  progress?: Progress,
+): Promise<readonly App[]> {
+  const read = []
+  for (const [name, entry] of Object.entries(apps)) read.push(await readApp(name, entry, file, progress))
+  const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
+  const lab = {
+    objects: read.flatMap(({ documents }) => objectsOf(documents)),
+    hasNfs: (groups.get('storage') ?? []).length > 0,
+  }
+  return read.map(({ name, entry, documents, builds, findings }) => {
+    const { namespace, requires = [] } = entry
+    const use = { documents, builds: findings.mistakes.length > 0 ? {} : builds, ...(namespace && { namespace }) }
+    const system = {
+      name,
+      summary: `An app of ${file}.`,
+      vars: {},
+      requires: [...new Set([...fitToPlatform(objectsOf(documents), lab, findings), ...requires])],
+      use: () => use,
+    }
+    return { ...findings, system, listFiles: () => listFiles(entry, Object.values(builds)) }
+  })
+}
+
+async function readApp(name: string, written: AppEntry, inventory: string, progress?: Progress) {
+  const base = resolve(dirname(inventory))
+  const findings: Findings = { place: `${inventory}: apps.${name}`, mistakes: [], warnings: [], notes: [] }
+  let entry = resolvePaths(written, base)
+  try {
+    const { folder, manifests, chart } = entry
+    if (folder !== undefined && !isFolder(folder)) throw noFolder(folder, findings)
+    if (folder !== undefined && !manifests && !chart) entry = { ...entry, ...chooseDeployment(folder, base, findings) }
+    const { objects, mistakes, notes } = await readObjects(name, entry, progress)
+    const from = [entry.chart ?? [], entry.manifests ?? []]
+      .flat()
+      .map(path => (existsSync(path) ? showPath(path) : path))
+    findings.mistakes.push(...mistakes)
+    findings.notes.unshift(`${counted(objects.length, 'object')} from ${from.join(', ')}`)
+    findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
+    return { name, entry, findings, documents: objects, builds: planBuilds(name, entry, objects, findings) }
+  } catch (error) {
+    findings.mistakes.push(...failedReading(error).mistakes)
+    return { name, entry, findings, documents: [], builds: {} }
+  }
+}
+
+/** Reads the chart and the manifests of an entry with absolute paths. */
+export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<Reading> {
+  const { chart, manifests = [] } = entry
+  const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
+  return joinReadings([rendered, await readManifests(manifests, progress)])
+}
+
+function resolvePaths(entry: AppEntry, base: string): AppEntry {
+  const { folder, manifests, chart, repository, valuesFiles, images = {} } = entry
+  const absolute = (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
+  return {
+    ...entry,
+    folder: folder && absolute(folder),
+    manifests: manifests?.map(absolute),
+    chart: chart && (repository || chart.includes('://') ? chart : absolute(chart)),
+    valuesFiles: valuesFiles?.map(absolute),
+    images: Object.fromEntries(
+      Object.entries(images).map(([key, image]) => [key, { ...image, context: absolute(image.context) }]),
+    ),
+  }
+}
+
+const noFolder = (folder: string, { place }: Findings) =>
+  usageError({
+    code: 'app-invalid',
+    message: `There is no folder ${showPath(folder)}`,
+    place,
+    next: 'Paths are relative to the inventory, and a file goes under `manifests:`. To remove the app, delete its entry.',
+  })
+
+export const noManifests = (folder: string) =>
+  usageError({
+    code: 'app-invalid',
+    message: 'The folder has no manifests, kustomization or chart',
+    place: showPath(folder),
+    cause: 'Hidden folders, node_modules and vendor are not searched. A Compose file is not a manifest.',
+    next: 'Name another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
+  })
+
+function chooseDeployment(folder: string, base: string, { place, notes }: Findings): Deployment {
+  const { choices, skipped } = findDeployments(folder)
+  const [first, second] = choices
+  if (!first) throw noManifests(folder)
+  if (second)
+    throw usageError({
+      code: 'app-ambiguous',
+      message: `${showPath(folder)} can be deployed in ${choices.length} ways`,
+      place,
+      cause: choices
+        .map(choice => `{ folder: ${writePath(folder, base)}, ${writeDeployment(choice, base)} }`)
+        .join('\n'),
+      next: "Write one of these as the app's entry.",
+    })
+  if (skipped.length > 0) notes.push(`leaves out ${skipped.map(showPath).join(', ')}; \`manifests:\` can name them`)
+  return first
+}
+
+/** A path as YAML for an inventory in `base`. */
+export function writePath(path: string, base: string): string {
+  const written = relative(base, path).replace(/^(?!\.\.(\/|$))(?=.)/, './') || '.'
+  return /^[\w./+-]+$/.test(written) ? written : JSON.stringify(written)
+}
+
+export function writeDeployment(choice: Deployment, base: string): string {
+  if ('chart' in choice) return `chart: ${writePath(choice.chart, base)}`
+  const paths = choice.manifests.map(path => writePath(path, base))
+  return `manifests: ${paths.length === 1 ? paths[0] : `[${paths.join(', ')}]`}`
+}
+
+function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry, builds: readonly ImageBuild[]) {
+  const sources = [...manifests, ...valuesFiles, ...[folder, chart].filter(path => path !== undefined)]
+  const ofSource = (path: string): readonly string[] => {
+    if (!isFolder(path)) return [path]
+    if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProject)
+    return listProject(path).filter(file => /\.(ya?ml|json)$/.test(file) || isDockerfile(file))
+  }
+  return [...sources.flatMap(ofSource), ...builds.flatMap(listInputs)]
+}

@@ -1,0 +1,150 @@
+/** Fits objects that were written for minikube or a cloud to the lab's platform systems. */
+import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
+import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
+import { containersIn } from '../systems/images.ts'
+import type { Findings } from './app.ts'
+
+export interface Surroundings {
+  /** The objects of all apps: one may bring the class or the controller that another uses. */
+  readonly objects: readonly AnyObject[]
+  /** Whether the lab has a storage host, and so the class `nfs`. */
+  readonly hasNfs: boolean
+}
+
+/** Changes class names and pull policies in place, and returns the systems that the objects need. */
+export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, findings: Findings): readonly string[] {
+  const needs = new Map<string, AnyObject>()
+  const has = (name: string) => lab.objects.some(({ metadata }) => metadata.name === name)
+  const [hasMetrics, hasMetalLb] = [has('v1beta1.metrics.k8s.io'), has('ipaddresspools.metallb.io')]
+  // Kubernetes binds the smallest volume that fits.
+  const volumes = new Set(
+    lab.objects
+      .filter(({ kind }) => kind === 'PersistentVolume')
+      .sort((one, other) => capacityOf(one) - capacityOf(other)),
+  )
+  for (const object of objects) {
+    const need = (system: string) => needs.set(system, needs.get(system) ?? object)
+    const { kind } = object
+    for (const claim of claimsOf(object)) if (fitClaim(claim, object, volumes, lab, findings)) need('volumes')
+    if (kind === 'Ingress' && fitIngress(object, lab, findings)) need('ingress')
+    if (kind === 'Service' && fieldAt(object, ['spec', 'type']) === 'LoadBalancer' && !hasMetalLb)
+      need('load-balancers')
+    if (kind === 'HorizontalPodAutoscaler' && !hasMetrics) need('metrics')
+    if (kind === 'NetworkPolicy') findings.notes.push('NetworkPolicies are enforced only with `requires: [policies]`')
+    // Nothing loads images into the nodes by hand, as `minikube image load` does.
+    for (const container of containersIn(object).filter(({ imagePullPolicy }) => imagePullPolicy === 'Never')) {
+      container.imagePullPolicy = 'IfNotPresent'
+      findings.notes.push('imagePullPolicy Never becomes IfNotPresent')
+    }
+  }
+  for (const [system, object] of needs) findings.notes.push(`gets the system ${system}, for ${describe(object)}`)
+  return [...needs.keys()]
+}
+
+const describe = (object: AnyObject): string => showRef(refOf(object))
+export const listAt = (value: unknown, ...path: string[]): readonly unknown[] => [fieldAt(value, path) ?? []].flat()
+
+const findClass = ({ objects }: Surroundings, kind: string, name: string) =>
+  objects.find(object => object.kind === kind && object.metadata.name === name)
+
+const hasDefaultClass = ({ objects }: Surroundings, kind: string): boolean =>
+  objects.some(
+    object =>
+      object.kind === kind &&
+      object.metadata.annotations?.[`${kind.toLowerCase()}.kubernetes.io/is-default-class`] === 'true' &&
+      !foreignProvisioner.test(String(object.provisioner)),
+  )
+
+interface ClaimSpec {
+  storageClassName?: string | null
+  readonly volumeName?: string
+}
+
+function claimsOf(object: AnyObject): readonly ClaimSpec[] {
+  if (object.kind === 'CustomResourceDefinition') return []
+  const claims = new Set<unknown>(object.kind === 'PersistentVolumeClaim' ? [object.spec] : [])
+  visitLeaves(object.spec, (_, path) => {
+    const template = path.findIndex(key => key === 'volumeClaimTemplates' || key === 'volumeClaimTemplate')
+    const spec = path.indexOf('spec', template)
+    if (template >= 0 && spec > 0) claims.add(fieldAt(object.spec, path.slice(0, spec + 1)))
+  })
+  return [...claims].filter(claim => typeof claim === 'object' && claim !== null)
+}
+
+/** The classes that minikube, kind, k3s, MicroK8s, Docker Desktop and the clouds come with. */
+const commonClass =
+  /^(default|standard(-rw[ox])?|premium-rw[ox]|(microk8s-)?hostpath|csi-hostpath-sc|local-path|longhorn|gp[23]|e[bf]s-sc|managed(-csi)?(-premium)?|azurefile(-csi)?|(do|linode)-block-storage|nfs-(client|csi))$/
+const foreignProvisioner = /aws|gce|gke|azure|digitalocean|minikube|microk8s|docker\.io/
+
+/** Returns whether the system `volumes` serves the claim. One of the apps' own `volumes` that it gets is taken out. */
+function fitClaim(
+  claim: ClaimSpec,
+  owner: AnyObject,
+  volumes: Set<AnyObject>,
+  lab: Surroundings,
+  { notes, warnings }: Findings,
+): boolean {
+  const name = claim.storageClassName ?? undefined
+  const volume = [...volumes].find(each => satisfies(each, claim))
+  // The replicas of a StatefulSet without a class may need more volumes than there are.
+  if (volume && (name !== undefined || owner.kind === 'PersistentVolumeClaim')) {
+    volumes.delete(volume)
+    // With a default class in the cluster, it would get a new, empty volume.
+    claim.storageClassName ??= ''
+    return false
+  }
+  if (name === '' || claim.volumeName) return false
+  const own = name === undefined ? undefined : findClass(lab, 'StorageClass', name)
+  if (own && !foreignProvisioner.test(String(own.provisioner))) return false
+  if (name === undefined && hasDefaultClass(lab, 'StorageClass')) return false
+  const isShared = listAt(claim, 'accessModes').some(mode => String(mode).endsWith('Many'))
+  if ((isShared || name === 'nfs') && !lab.hasNfs)
+    warnings.push(`${describe(owner)} needs shared storage: put a host into the group storage`)
+  if (name === 'local' || name === 'nfs') return true
+  if (name !== undefined && !own && !commonClass.test(name)) {
+    warnings.push(
+      `${describe(owner)} may stay Pending: no app has the storage class ${name} or a volume that fits. The lab's classes are local and nfs`,
+    )
+    return false
+  }
+  claim.storageClassName = isShared ? 'nfs' : 'local'
+  if (name !== undefined) notes.push(`the storage class ${name} becomes ${claim.storageClassName}`)
+  return true
+}
+
+const capacityOf = (volume: AnyObject): number => bytesOf(fieldAt(volume, ['spec', 'capacity', 'storage']))
+
+function satisfies(volume: AnyObject, claim: ClaimSpec): boolean {
+  const { spec, metadata } = volume
+  const requested = bytesOf(fieldAt(claim, ['resources', 'requests', 'storage']))
+  return (
+    (claim.volumeName ?? metadata.name) === metadata.name &&
+    (fieldAt(spec, ['storageClassName']) ?? '') === (claim.storageClassName ?? '') &&
+    listAt(claim, 'accessModes').every(mode => listAt(spec, 'accessModes').includes(mode)) &&
+    capacityOf(volume) >= requested
+  )
+}
+
+/** `512Mi` or `1G` in bytes; NaN for anything else. */
+export function bytesOf(quantity: unknown): number {
+  const [, number, unit = ' ', binary] = /^([\d.e]+)([kKMGTP])?(i)?$/.exec(String(quantity)) ?? []
+  return Number(number) * (binary ? 1024 : 1000) ** ' KMGTP'.indexOf(unit.toUpperCase())
+}
+
+const classAnnotation = 'kubernetes.io/ingress.class'
+
+/** Returns whether the system `ingress` serves it. */
+function fitIngress(ingress: AnyObject, lab: Surroundings, { notes, warnings }: Findings): boolean {
+  const annotations = ingress.metadata.annotations ?? {}
+  const name = fieldAt(ingress, ['spec', 'ingressClassName']) || annotations[classAnnotation]
+  if (name ? findClass(lab, 'IngressClass', String(name)) : hasDefaultClass(lab, 'IngressClass')) return false
+  Object.assign(ingress.spec ?? {}, { ingressClassName: 'traefik' })
+  if (annotations[classAnnotation]) Reflect.deleteProperty(annotations, classAnnotation)
+  if (name && name !== 'traefik') notes.push(`the ingress class ${name} becomes traefik`)
+  const ignored = Object.keys(annotations).filter(key => /^nginx\.(ingress\.kubernetes\.io|org)\//.test(key))
+  if (ignored.length > 0)
+    warnings.push(
+      `Traefik ignores ${ignored.join(', ')} of ${describe(ingress)}. If the app depends on that, add its ingress controller as an app`,
+    )
+  return true
+}

@@ -1,0 +1,115 @@
+/** Finds the files of a project, and among them what it deploys. */
+import { type Dirent, readdirSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { usageError } from '../../engine/errors.ts'
+import { refOf, showRef } from '../../kube/api/objects.ts'
+import { findBases, findSources, manifestFilesIn, readManifestFile } from '../../kube/manifest/read/files.ts'
+import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+
+const skippedFolder = /^(\.(?!docker$)|(node_modules|vendor|venv|__pycache__)$)/
+
+/** Files below a folder, without those of hidden folders, of dependencies, and of folders that cannot be read. */
+export function listProject(root: string): readonly string[] {
+  const folders = [root]
+  const files: string[] = []
+  for (const folder of folders) {
+    for (const entry of readEntries(folder)) {
+      if (!entry.isDirectory()) files.push(join(folder, entry.name))
+      else if (!skippedFolder.test(entry.name)) folders.push(join(folder, entry.name))
+    }
+    if (files.length + folders.length > limits.folderEntries)
+      throw usageError({
+        code: 'app-invalid',
+        message: `The folder has more than ${limits.folderEntries} entries`,
+        place: showPath(root),
+        next: 'Name the parts of the app under `manifests:` and `images:`, so that nothing is searched.',
+      })
+  }
+  return files.sort()
+}
+
+function readEntries(folder: string): readonly Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true })
+  } catch {
+    // Such as the data folder of a database that Compose has run as root.
+    return []
+  }
+}
+
+export const isInside = (path: string, folder: string): boolean => !/^\.\.(\/|$)/.test(relative(folder, path))
+
+/** One way to deploy a project, with absolute paths. */
+export type Deployment = { readonly manifests: string[] } | { readonly chart: string }
+
+const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
+const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
+
+/**
+ * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
+ * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
+ */
+export function findDeployments(root: string): { choices: readonly Deployment[]; skipped: readonly string[] } {
+  const all = findSources(root)
+  const usual = all.filter(({ path }) => path === root || usualFolder.test(relative(root, path)))
+  const sources = usual.some(({ path }) => path !== root) ? usual : all
+  const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
+  const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
+  const folders = combine(pathsOf('plain'), rank, path => definitionsIn(ownFiles(path)))
+  const overlays = combine(pathsOf('kustomization'), rank, path => new Map(findBases(path).map(base => [base, path])))
+  // A folder is read with its subfolders, so one with an alternative inside it is named file by file.
+  const spell = (chosen: readonly string[]): readonly string[] => {
+    const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
+    const whole = chosen.filter(folder => !left.some(({ path }) => isInside(path, folder)))
+    return chosen
+      .filter(folder => !whole.some(parent => parent !== folder && isInside(folder, parent)))
+      .flatMap(folder => (whole.includes(folder) ? [folder] : ownFiles(folder).filter(isManifest)))
+  }
+  return {
+    choices: [
+      ...[...overlays, ...folders.map(spell)].map(paths => ({ manifests: [...paths] })),
+      ...pathsOf('chart').map(chart => ({ chart })),
+    ],
+    skipped: all.filter(source => !sources.includes(source)).map(({ path }) => path),
+  }
+}
+
+const ownFiles = (folder: string) => manifestFilesIn(folder).filter(file => dirname(file) === folder)
+
+function isManifest(file: string): boolean {
+  const { objects, mistakes } = readManifestFile(file)
+  return objects.length + mistakes.length > 0
+}
+
+type Definitions = ReadonlyMap<string, unknown>
+
+const definitionsIn = (files: readonly string[]): Definitions =>
+  new Map(
+    files
+      .flatMap(file => readManifestFile(file).objects)
+      .map(({ object }) => [showRef({ namespace: 'default', ...refOf(object) }), object]),
+  )
+
+/** Sets of paths that can be applied together, so that each path is in at least one. */
+function combine(
+  paths: readonly string[],
+  rank: (path: string) => number,
+  define: (path: string) => Definitions,
+): readonly (readonly string[])[] {
+  if (paths.length === 1) return [paths]
+  const parts = paths.toSorted((one, other) => rank(one) - rank(other)).map(path => ({ path, defines: define(path) }))
+  const agree = (one: Definitions, other: Definitions) =>
+    [...one].every(([name, value]) => !other.has(name) || isDeepStrictEqual(value, other.get(name)))
+  const sets: Set<(typeof parts)[number]>[] = []
+  for (const first of parts) {
+    if (sets.some(set => set.has(first))) continue
+    const set = new Set([first])
+    const nearest = parts.toSorted((one, other) => distance(first.path, one.path) - distance(first.path, other.path))
+    for (const part of nearest) if ([...set].every(({ defines }) => agree(defines, part.defines))) set.add(part)
+    sets.push(set)
+  }
+  return sets.map(set => [...set].map(({ path }) => path).sort())
+}
+
+const distance = (from: string, to: string): number => relative(from, to).split('/').length
