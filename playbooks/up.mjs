@@ -6,13 +6,33 @@ import { playbook } from './lib/playbook.mjs'
 /** @type {import('./lib/program/about.ts').About} */
 const about = {
   summary: 'Builds the lab: creates hosts, makes them a Kubernetes cluster, pushes images, applies manifests.',
+  extraOptions: [
+    { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
+    { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
+  ],
+  editLoop: true,
   examples: [
     '                       build the lab of inventory/local.yaml on this machine',
     '--check --diff         what would change, and nothing is changed',
     '--check --out plan.json     save the plan; apply it later with --plan plan.json',
     "--limit workers        these hosts alone; manifests only with the control plane, images with the registry's host",
+    '--app shop --watch     rebuild and redeploy one app at every edit',
     '--inventory my.yaml    another inventory',
   ],
 }
 
-await playbook('up', about, async (words, options) => [...(await labPlays(words, options)), words.whatNow()])
+/** @type {import('./lib/program/steps.ts').Steps} */
+const appPlays = ({ needPlatform, imageBuilder, mirror, credentials, play, registry, cluster, roles }) => [
+  needPlatform(),
+  imageBuilder(),
+  mirror(),
+  play('Push images', { on: registry, roles: [roles.images] }),
+  credentials(),
+  play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
+]
+
+await playbook('up', about, async (words, options) =>
+  options.values.app === undefined
+    ? [...(await labPlays(words, options)), words.whatNow(), words.appAddresses()]
+    : [...(await appPlays(words, options)), words.appAddresses()],
+)

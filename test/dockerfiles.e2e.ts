@@ -154,9 +154,9 @@ COPY . /app
     await keepsNothing(image)
   })
 
-  await prove('python:3.13-slim with pip install: the application of docs/guides/images.md', async () => {
-    const guide = await readFile(join(project, 'docs/guides/images.md'), 'utf8')
-    const shown = [...guide.matchAll(/^`guestbook\/images\/guestbook\/(\S+)`:\n\n```\w+\n(.+?)^```$/gms)]
+  await prove('python:3.13-slim with pip install: the application of docs/guides/apps.md', async () => {
+    const guide = await readFile(join(project, 'docs/guides/apps.md'), 'utf8')
+    const shown = [...guide.matchAll(/^`guestbook\/([\w.]+)`:\n\n```\w+\n(.+?)^```$/gms)]
     const image = await built('guestbook', Object.fromEntries(shown.map(([, path, text]) => [path, text])))
     equal(await inside(image, 'python -c "import sys; print(sys.version_info[:2])"'), '(3, 13)', 'the version')
     const command = ['chroot', '--userspec=10001:10001', image.root, '/usr/bin/env', '-i', ...image.config.Env]

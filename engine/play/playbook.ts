@@ -35,6 +35,8 @@ export interface PlaybookContext {
   readonly command: string
   /** Aborted on EPIPE (the reader of stdout has closed it): the run then ends as after an interrupt. */
   readonly unread?: AbortSignal
+  /** Aborted, with a text for the user, when the run's files have changed: it then ends in the same way. */
+  readonly outdated?: AbortSignal | undefined
   /** Group whose first host holds the lease of a run that changes things. */
   readonly leaseOn?: string
   /** Facts that roles may ask for even if no step of this run provides them; if undefined, any. */
@@ -65,7 +67,7 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     ended = event.type === 'run.end'
   }
   const began = performance.now()
-  const interrupt = listenForInterrupts(emit, () => leave(), context.unread)
+  const interrupt = listenForInterrupts(emit, () => leave(), context)
   const providerContext: ProviderContext = {
     lab,
     stateFolder: stateFolder(lab.name),
@@ -96,7 +98,8 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     for (const words of run?.unlessDone.flatMap(tell => tell() ?? []) ?? [])
       emit({ type: 'notice', level: 'warning', ...words })
   }
-  const resumes = (exit: ExitCode): boolean => exit === exitCode.interrupted || (begun && resumable.includes(exit))
+  const resumes = (exit: ExitCode): boolean =>
+    !context.outdated && (exit === exitCode.interrupted || (begun && resumable.includes(exit)))
   /** Called in the middle of anything: emit everything before the first await. */
   const leave = (): void => {
     if (!options.check) for (const text of underWay.words()) emit({ type: 'notice', level: 'warning', text })
@@ -249,7 +252,7 @@ interface Interrupts {
  * On the first interrupt, each host finishes its current resource and no other is started; the second ends the process
  * at once. `unread`, aborted when stdout is closed, acts like a first interrupt.
  */
-function listenForInterrupts(emit: Emit, leave: () => void, unread?: AbortSignal): Interrupts {
+function listenForInterrupts(emit: Emit, leave: () => void, { unread, outdated }: PlaybookContext): Interrupts {
   const controller = new AbortController()
   const first = (text: string): void => {
     if (controller.signal.aborted) return
@@ -265,6 +268,8 @@ function listenForInterrupts(emit: Emit, leave: () => void, unread?: AbortSignal
   process.on('SIGTERM', onSignal)
   if (unread?.aborted) onUnread()
   else unread?.addEventListener('abort', onUnread)
+  if (outdated?.aborted) first(outdated.reason)
+  else outdated?.addEventListener('abort', () => first(outdated.reason))
   return {
     signal: controller.signal,
     end() {

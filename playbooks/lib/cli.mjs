@@ -8,11 +8,13 @@ import { quietly, readArguments } from '../../engine/play/read-arguments.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 
 const commands = {
+  init: 'write an inventory that runs the project in this folder',
   up: 'build the lab, or bring it back to what its inventory says',
   status: 'show the state of hosts, nodes and pods',
   verify: 'run the acceptance checks',
   stop: 'shut the hosts down and keep their data; up starts them again',
   down: 'remove the lab',
+  logs: "follow the logs of an app's pods",
   restart: 'replace all pods of a system',
   ssh: 'open a shell on a host',
   exec: 'run a command on many hosts',
@@ -30,7 +32,7 @@ const commands = {
   mirror: 'build packages and images for labs without internet',
   'import-ansible': "make an inventory from Ansible's",
 }
-const folders = { mirror: 'scripts', new: 'scripts', test: 'scripts', 'import-ansible': 'scripts' }
+const folders = { init: 'scripts', mirror: 'scripts', new: 'scripts', test: 'scripts', 'import-ansible': 'scripts' }
 
 const [name = '--help', ...args] = process.argv.slice(2)
 if (name in commands) {

@@ -20,7 +20,7 @@ export const deletePods = (name: string): Step => ({
   groups: [],
   plays: [title],
   async perform(run: Run): Promise<void> {
-    const folders = chosenSystems(run, name).flatMap(({ use }) => use.manifests ?? [])
+    const folders = chosenSystems(run, name).flatMap(({ use }) => use.manifests ?? [name])
     const owners = new Set(folders.map(folder => ownerOf(run.lab.name, folder)))
     await playList(run, title, cluster.name, false, async () => [
       { resource: podsDeleted(name, [...owners]), role: 'manifests' },

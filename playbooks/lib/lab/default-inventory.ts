@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../../engine/inventory/command-for.ts'
@@ -22,6 +22,9 @@ export interface Machine {
   dockerMemory(): Promise<number>
 }
 
+/** What `init` writes; the default inventory in its folder. */
+export const projectInventory = 'andamio.yaml'
+
 /** The lab of local.yaml. Those of the Docker inventories have the names of their files. */
 const localLab = 'lab'
 const dockerInventories = ['docker', 'small']
@@ -35,6 +38,9 @@ const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 export async function adaptToMachine(options: Options, read: Read, stderr: Output): Promise<Options> {
   if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
   if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
+  // Earlier releases had no `apps`, so a file of this name that was written for them is still used only on request.
+  if (/^apps:/m.test(await readFile(projectInventory, 'utf8').catch(() => '')))
+    return { ...options, inventory: projectInventory }
   return { ...options, inventory: await chooseInventory(options, text => stderr.write(text)) }
 }
 

@@ -12,6 +12,7 @@ import { counted } from '../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { mostNodes, podSubnet, serviceSubnet } from '../../../kube/nodes/pod-network.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../../roles/systems/system.ts'
+import { appNeeds } from './lab-apps.ts'
 import { portNeeds } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
@@ -184,6 +185,7 @@ export const inventoryNeeds =
     refuseMissingKeys(lab, refuse)
     ec2Needs(lab, refuse)
     portNeeds(lab, refuse)
+    appNeeds(lab, refuse)
     networkNeeds(lab, refuse)
     refuseOddMachines(lab, refuse)
     refuseUnplaced(lab, refuse)

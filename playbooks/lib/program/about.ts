@@ -15,6 +15,8 @@ export interface About extends OptionsFor {
    * Seconds to retry a host that refuses or does not answer; 30 by default. One attempt at a silent host takes 10 s.
    */
   readonly patienceSeconds?: number
+  /** Its own flags `--app` and `--watch` mean what they do for `up`. */
+  readonly editLoop?: boolean
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean
 }

@@ -1,6 +1,6 @@
-import { AndamioError, type ExitCode, exitCode } from '../../../engine/errors.ts'
+import { AndamioError, type ExitCode, exitCode, usageError } from '../../../engine/errors.ts'
 import { programIn } from '../../../engine/inventory/called-as.mjs'
-import { optionsOf } from '../../../engine/play/options.ts'
+import { type Options, optionsOf } from '../../../engine/play/options.ts'
 import type { Read } from '../../../engine/play/read-arguments.mjs'
 import type { About } from './about.ts'
 import type { ProgramSurroundings } from './run-playbook.ts'
@@ -24,11 +24,37 @@ export async function statusOf(
   steps: Steps,
   surroundings: ProgramSurroundings,
 ): Promise<ExitCode> {
-  try {
+  return reportErrors(surroundings, async () => {
     const { adaptToMachine } = await import('../lab/default-inventory.ts')
     const options = await adaptToMachine(optionsOf(name, read, about), read, surroundings.stderr)
+    if (about.editLoop) checkEditLoop(options)
     const { runPlaybook } = await import('./run-playbook.ts')
-    return await runPlaybook(name, about, options, steps, surroundings)
+    if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, surroundings)
+    const { repeatOnChanges } = await import('./watch.ts')
+    return repeatOnChanges(
+      round => reportErrors(surroundings, () => runPlaybook(name, about, options, steps, surroundings, round)),
+      text => surroundings.stderr.write(`\n${text}\n`),
+    )
+  })
+}
+
+function checkEditLoop(options: Options): void {
+  const { app, watch } = options.extra
+  if (watch && !app) throw usageError({ message: '--watch goes with --app', next: 'name the app: --app NAME --watch' })
+  const other = (['limit', 'out', 'plan'] as const).find(flag => options[flag] !== undefined)
+  if (app && other)
+    throw usageError({ message: `--app and --${other} exclude each other`, next: 'leave out one of the two' })
+  if (watch && options.pruneData)
+    throw usageError({
+      message: '--watch and --prune-data exclude each other',
+      cause: 'saving a half-edited file would delete data',
+      next: 'leave out one of the two',
+    })
+}
+
+async function reportErrors(surroundings: ProgramSurroundings, work: () => Promise<ExitCode>): Promise<ExitCode> {
+  try {
+    return await work()
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const [{ failureText }, { unbegun }] = await Promise.all([

@@ -21,7 +21,8 @@ import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { workshopFact } from '../../../kube/images/build.ts'
 import { upstreamVars } from '../../../kube/upstream.ts'
 import { endOfLifeWarnings, versions } from '../../../kube/versions.ts'
-import { type AnySystem, systemsFact } from '../../../roles/systems/system.ts'
+import { type AnySystem, selectedAppFact, systemsFact } from '../../../roles/systems/system.ts'
+import { checkFiles, loadApps } from '../lab/lab-apps.ts'
 import { inventoryNeeds } from '../lab/lab-needs.ts'
 import { loadSystems, systems } from '../lab/lab-systems.ts'
 import { loadOwnRoles } from '../lab/own-roles.ts'
@@ -32,12 +33,13 @@ import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKe
 import type { Steps } from './steps.ts'
 import * as vocabulary from './vocabulary.ts'
 import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
+import { filesOfApp, type Round } from './watch.ts'
 
 /** Groups that the lab's roles use. */
 const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
-const labFacts = ['source', 'registry', 'platform', 'builder', 'selected app', 'nodes that leave', workshopFact]
+const labFacts = ['source', 'registry', 'platform', 'builder', 'nodes that leave', workshopFact]
 
 /** Versions go together: an inventory cannot move one of them alone. */
 const setElsewhere = {
@@ -58,6 +60,7 @@ export async function runPlaybook(
   given: Options,
   steps: Steps,
   surroundings: ProgramSurroundings,
+  round?: Round,
 ): Promise<ExitCode> {
   const plan = given.plan === undefined ? undefined : await readPlan(given.plan, name)
   const options = {
@@ -97,12 +100,17 @@ export async function runPlaybook(
     })
   }
   const first = await load(systems)
-  const known = first.systems ? [...systems, ...(await loadSystems(first))] : systems
+  const declared = [...systems, ...(await loadSystems(first))]
+  const apps = await loadApps(first, { name, steps: list }, declared, surroundings.stderr)
+  const known = [...declared, ...apps.map(({ system }) => system)]
+  const app = about.editLoop ? options.values.app : undefined
+  if (app !== undefined) round?.watch(filesOfApp(app, apps, first.file))
   // Again, with the variables of systems that the inventory adds.
-  const lab = first.systems ? await load(known) : first
+  const lab = known.length > systems.length ? await load(known) : first
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
   const only = onlyRoles(options.only, roles)
+  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known }, only)
   const { patienceSeconds = 30, actsWith } = about
   const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
   const { inventory, source, limit } = options
@@ -128,7 +136,7 @@ export async function runPlaybook(
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: list, exclusive: acts, tells: about.tells },
+      { name, steps: checked, exclusive: acts, tells: about.tells },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
@@ -139,7 +147,8 @@ export async function runPlaybook(
         ...(about.quiet ? {} : { unread }),
         leaseOn: ownRoles.hasCluster ? controlPlaneGroup : 'all',
         facts: [...labFacts, ...credentialFacts(known)],
-        known: { [systemsFact]: known },
+        known: { [systemsFact]: known, [selectedAppFact]: app },
+        outdated: round?.outdated,
         provider: context => providerFor(context, known),
         connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal }),
         ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),

@@ -1,0 +1,29 @@
+#!/usr/bin/env zx
+// Follows the logs of an app's pods.   npx zx playbooks/logs.mjs shop
+import { playbook } from './lib/playbook.mjs'
+
+/** @type {import('./lib/program/about.ts').About} */
+const about = {
+  summary: 'Follows the logs of all containers of an app or a system, also of pods that start later.',
+  uses: ['inventory'],
+  args: [
+    { name: 'app', help: 'an app of the inventory, or a system that the lab runs' },
+    { name: 'pod', help: 'only pods whose name starts with this', required: false },
+  ],
+  extraOptions: [
+    { flags: '--tail <lines>', help: 'earlier lines to show of each container (default: 20)' },
+    { flags: '--no-follow', help: 'print those lines and end' },
+  ],
+  examples: [
+    'shop                           follow all its pods until Ctrl+C',
+    'shop api                       only those of the Deployment api',
+    'shop --no-follow --tail 500    the last 500 lines of each container',
+  ],
+  exits: [0, 64, 65, 69, 70, 130],
+  readOnly: true,
+  quiet: true,
+}
+
+await playbook('logs', about, ({ logs }, { args: { app = '', pod = '' }, values: { tail = '20' }, extra }) => [
+  logs(app, { pod, tail: Number(tail), follow: extra.follow !== false }),
+])
