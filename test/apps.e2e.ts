@@ -1,0 +1,204 @@
+/**
+ * Apps on a real lab: unchanged projects answer in a browser, and the edit loop is timed beside the same work by hand.
+ * Needs root and kubectl; with `--projects`, chromium too.
+ *
+ * --projects FILE   YAML with `apps:` as in an inventory, and `pages: { NAMESPACE/SERVICE:PORT: expected text }`.
+ *                   Screenshots are saved beside it.
+ * --inventory FILE  a lab to use and keep, in place of a new one; with --state FOLDER, its state folder
+ * --enter PROGRAM   runs `andamio` as another user, such as the laptop of ec2-laptop
+ */
+import { execFile, spawn } from 'node:child_process'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { get } from 'node:http'
+import { dirname, join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
+import { parseArgs, promisify } from 'node:util'
+import { parse, stringify } from 'yaml'
+import { ByHand, filesOfSample, sourceOf } from './e2e/apps/by-hand.ts'
+import { nameOfThisRun } from './e2e/lab-name.ts'
+import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
+import { changedIds, type PlaybookResult, project, startCommand } from './e2e/run-playbook.ts'
+import { SmallLab } from './e2e/small-lab.ts'
+
+const option = { type: 'string' } as const
+const { values: options } = parseArgs({
+  options: { projects: option, inventory: option, state: option, enter: option },
+})
+const own = options.inventory ? undefined : await SmallLab.make({ name: nameOfThisRun('apps') })
+const original = resolve(own?.inventory ?? options.inventory ?? '')
+const stateFolder = own?.stateFolder ?? options.state ?? ''
+const folder = dirname(original)
+const inventory = join(folder, 'with-apps.yaml')
+const projects: { apps?: object; pages?: Record<string, string> } = options.projects
+  ? parse(await readFile(options.projects, 'utf8'))
+  : {}
+
+const andamio = options.enter
+  ? [options.enter, 'andamio']
+  : ['env', `XDG_STATE_HOME=${resolve(stateFolder, '../..')}`, process.execPath, join(project, 'playbooks/lib/cli.mjs')]
+const commandOf = (name: string, ...args: readonly string[]) => [...andamio, name, '--inventory', inventory, ...args]
+const exec = async ([program = '', ...args]: readonly string[]) => (await promisify(execFile)(program, args)).stdout
+const stops = new Set<() => unknown>()
+
+function start(name: string, ...args: readonly string[]) {
+  const running = startCommand(name, commandOf(name, '--json', ...args))
+  const stop = () => {
+    running.kill('SIGINT')
+    return running.done
+  }
+  stops.add(stop)
+  void running.done.then(() => stops.delete(stop))
+  return { ...running, stop }
+}
+
+async function up(exit: number, ...args: readonly string[]): Promise<PlaybookResult> {
+  const result = await start('up', '--yes', ...args).done
+  equal(result.exit, exit, `exit status of up ${args.join(' ')}`)
+  return result
+}
+
+async function forward(...ports: readonly string[]): Promise<void> {
+  const ready = await start('forward', ...ports).until(event => event.type === 'notice' && !!event.data?.forwards)
+  holds(ready !== undefined, 'forward listens')
+}
+
+async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
+  const deadline = Date.now() + 300_000
+  while (!(await isTrue())) {
+    holds(Date.now() < deadline, `${what} within 300 s`)
+    await pause(250)
+  }
+}
+
+/** With a new connection each time, which the Service may give to a new pod. */
+const ask = (port: number): Promise<string> =>
+  new Promise<string>((answer, fail) => {
+    const request = { host: '127.0.0.1', port, agent: false, signal: AbortSignal.timeout(2000) }
+    get(request, response => answer(text(response))).on('error', fail)
+  }).catch(() => '')
+
+const ports = { loop: 31701, manual: 31702 }
+const apiPort = 31700
+
+async function writeApps(): Promise<void> {
+  for (const [name, port] of Object.entries(ports)) {
+    await mkdir(join(folder, name), { recursive: true })
+    for (const [file, content] of Object.entries(filesOfSample(name, port)))
+      await writeFile(join(folder, name, file), content)
+  }
+  const lab = parse(await readFile(original, 'utf8'))
+  await writeFile(inventory, stringify({ ...lab, apps: { loop: './loop', manual: './manual', ...projects.apps } }))
+}
+
+async function browse(pages: Readonly<Record<string, string>>, into: string): Promise<void> {
+  const list = Object.entries(pages).map(([service, expected], index) => ({ service, expected, port: 31710 + index }))
+  await forward(...list.map(({ port, service }) => `${port}:${service}`))
+  for (const { service, expected, port } of list) {
+    await until(`${service} answers`, async () => (await ask(port)) !== '')
+    const flags = [
+      '--headless',
+      '--no-sandbox',
+      '--no-proxy-server',
+      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+    ]
+    const screenshot = `--screenshot=${join(into, `${service.replace(/\W/g, '-')}.png`)}`
+    const page = await exec(['chromium', ...flags, screenshot, '--dump-dom', `http://127.0.0.1:${port}/`])
+    holds(page.includes(expected), `${service} shows "${expected}": ${page.slice(0, 300)}`)
+  }
+  figure('projects that answer in a browser', list.length, { atLeast: 3 }, '')
+}
+
+/** Seconds from saving a changed line until a new pod answers with it. */
+async function timeEdit(app: keyof typeof ports, deploy: (source: string) => Promise<unknown>): Promise<number> {
+  const message = `edit ${Date.now()}`
+  const began = performance.now()
+  await writeFile(join(folder, app, 'server.js'), sourceOf(message))
+  const answered = until('the new pod answers', async () => (await ask(ports[app])) === message)
+  const [ended] = await Promise.all([answered.then(() => performance.now()), deploy(sourceOf(message))])
+  return (ended - began) / 1000
+}
+
+async function steps(): Promise<void> {
+  await prove('up installs the apps as predicted, and a second up changes nothing', async () => {
+    if (own) equal((await own.up()).exit, 0, 'exit status for the empty lab')
+    await writeApps()
+    const plan = await start('up', '--check').done
+    equal(changedIds(await up(0)), changedIds(plan), 'changes')
+    figure('changes of a second up', changedIds(await up(0)).length, { atMost: 0 }, '')
+  })
+
+  const { pages } = projects
+  if (pages) await prove('the projects answer in a browser', () => browse(pages, dirname(options.projects ?? '')))
+
+  await forward(`${ports.loop}`, `${ports.manual}`, `${apiPort}:6443`)
+  let builder: string | undefined
+  await prove('up --app changes only that app, and logs follows it to its new pod', async () => {
+    const [program = '', ...args] = commandOf('logs', 'loop')
+    const logs = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+    stops.add(() => logs.kill('SIGINT'))
+    let output = ''
+    logs.stdout.on('data', chunk => {
+      output += chunk
+    })
+    await until('the first line is printed', () => output.includes('serving first'))
+    await writeFile(join(folder, 'manual/server.js'), sourceOf('not deployed'))
+    const seconds = await timeEdit('loop', async () => {
+      const result = await up(0, '--app', 'loop')
+      equal(
+        changedIds(result).filter(id => !id.includes('loop')),
+        [],
+        'changes of others',
+      )
+      ;[builder] = result.events.flatMap(
+        event => (event.type === 'progress' && / on (\S+)$/.exec(event.task)?.[1]) || [],
+      )
+    })
+    say(`  up --app: ${seconds.toFixed(1)} s`)
+    await until("the new pod's line is printed", () => output.includes('serving edit'))
+    logs.kill('SIGINT')
+    await until('logs ends', () => logs.exitCode === 130)
+    equal(output.match(/^\[loop-\S+\] serving/gm)?.length, 2, `lines of ${output}`)
+  })
+
+  const watch = start('up', '--app', 'loop', '--watch')
+  const round = () => watch.until(event => event.type === 'run.end' && event.exit === 0)
+  await round()
+
+  await prove('an edit under --watch, beside build, push and rollout by hand', async () => {
+    await exec(commandOf('kubeconfig'))
+    const addresses = await exec(commandOf('ssh', 'nfs', '--', 'hostname', '-I'))
+    const byHand = await ByHand.open({
+      shell: builder ? commandOf('ssh', builder, '--', 'sudo', 'sh') : ['sh'],
+      registry: addresses.split(' ')[0] ?? '',
+      stateFolder,
+      apiPort,
+    })
+    stops.add(() => byHand.close())
+    const ratios: number[] = []
+    for (let pair = 0; pair < 5; pair++) {
+      const ours = await timeEdit('loop', round)
+      const manual = await timeEdit('manual', source => byHand.deploy(source))
+      say(`  --watch ${ours.toFixed(1)} s, by hand ${manual.toFixed(1)} s`)
+      ratios.push(ours / manual)
+    }
+    const median = ratios.sort((one, other) => one - other)[2] ?? Number.NaN
+    figure('time of an edit, as a ratio to that by hand (median of 5 pairs)', median, { atMost: 1 }, '')
+  })
+
+  await prove('--watch outlives a mistake, and ends at an interrupt', async () => {
+    const dockerfile = join(folder, 'loop/Dockerfile')
+    const right = await readFile(dockerfile)
+    await Promise.all([
+      watch.until(event => event.type === 'run.end' && event.exit === 64),
+      writeFile(dockerfile, 'FORM x'),
+    ])
+    await Promise.all([round(), writeFile(dockerfile, right)])
+    equal((await watch.stop()).exit, 130, 'exit status')
+  })
+}
+
+await proof('apps on a lab', steps, async () => {
+  for (const stop of stops) await stop()
+  await own?.end()
+})
