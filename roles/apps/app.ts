@@ -5,7 +5,6 @@ import { dirname, relative, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import type { AppEntry } from '../../engine/inventory/apps.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { Failure } from '../../engine/report/events.ts'
 import { counted } from '../../engine/report/text.ts'
 import { type ImageBuild, isFolder, listInputs } from '../../kube/images/context.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
@@ -23,17 +22,7 @@ import type { AnySystem } from '../systems/system.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
 import { fitToPlatform } from './platform.ts'
-import { type Deployment, findDeployments, listProject } from './project.ts'
-
-/** Collects what is found while an app is read. */
-export interface Findings {
-  /** The app's place in the inventory. */
-  readonly place: string
-  readonly mistakes: Failure[]
-  readonly warnings: string[]
-  /** What was found, chosen or changed for the user. */
-  readonly notes: string[]
-}
+import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
 
 export interface App extends Findings {
   /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */

@@ -7,7 +7,6 @@ import { type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube
 import { completeName } from '../../kube/images/dockerfile.ts'
 import { failedReading, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
 import { type Container, containersIn, keyFor, repositoryOf } from '../systems/images.ts'
-import type { Findings } from './app.ts'
 import {
   type FoundDockerfile,
   findContext,
@@ -16,6 +15,7 @@ import {
   matchDockerfiles,
   missingSources,
 } from './dockerfiles.ts'
+import type { Findings } from './project.ts'
 
 /** The candidates for each image that the entry leaves open, the likeliest first, by its key under `images:`. */
 export function discoverImages(

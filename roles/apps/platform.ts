@@ -2,7 +2,7 @@
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
 import { containersIn } from '../systems/images.ts'
-import type { Findings } from './app.ts'
+import type { Findings } from './project.ts'
 
 export interface Surroundings {
   /** The objects of all apps: one may bring the class or the controller that another uses. */

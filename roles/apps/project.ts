@@ -3,9 +3,20 @@ import { type Dirent, readdirSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { usageError } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import { refOf, showRef } from '../../kube/api/objects.ts'
 import { findBases, findSources, manifestFilesIn, readManifestFile } from '../../kube/manifest/read/files.ts'
 import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+
+/** Collects what is found while an app is read. */
+export interface Findings {
+  /** The app's place in the inventory. */
+  readonly place: string
+  readonly mistakes: Failure[]
+  readonly warnings: string[]
+  /** What was found, chosen or changed for the user. */
+  readonly notes: string[]
+}
 
 const skippedFolder = /^(\.(?!docker$)|(node_modules|vendor|venv|__pycache__)$)/
 
@@ -57,11 +68,18 @@ export function findDeployments(root: string): { choices: readonly Deployment[];
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
   const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
   const folders = combine(pathsOf('plain'), rank, path => definitionsIn(ownFiles(path)))
-  const overlays = combine(pathsOf('kustomization'), rank, path => new Map(findBases(path).map(base => [base, path])))
+  const overlays = combine(
+    pathsOf('kustomization'),
+    rank,
+    path => new Map([...definitionsIn(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
+  )
   // A folder is read with its subfolders, so one with an alternative inside it is named file by file.
   const spell = (chosen: readonly string[]): readonly string[] => {
     const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
-    const whole = chosen.filter(folder => !left.some(({ path }) => isInside(path, folder)))
+    const isWhole = (folder: string) => !left.some(({ path }) => isInside(path, folder))
+    const [common = root, ...others] = new Set(chosen.map(dirname))
+    if (chosen.length > 1 && others.length === 0 && common !== root && isWhole(common)) return [common]
+    const whole = chosen.filter(isWhole)
     return chosen
       .filter(folder => !whole.some(parent => parent !== folder && isInside(folder, parent)))
       .flatMap(folder => (whole.includes(folder) ? [folder] : ownFiles(folder).filter(isManifest)))
