@@ -21,7 +21,6 @@ const image = orText(
   context => ({ context }),
   only('a build context, or { context, dockerfile, target, args }', {
     context: path,
-    /** Relative to the context, as in Compose. */
     dockerfile: path.exactOptional(),
     target: text('the name of a stage').exactOptional(),
     args: z.record(z.string(), argument, { error: 'build arguments, `NAME: value`' }).exactOptional(),
@@ -31,7 +30,6 @@ const image = orText(
 const label = 'a name of lower-case letters, digits and dashes'
 
 const app = only('a folder, or { manifests, images, ... }', {
-  /** Searched for what the other fields leave open. */
   folder: path.optional(),
   manifests: paths.optional(),
   chart: text('the path or the name of a chart').optional(),
@@ -44,7 +42,6 @@ const app = only('a folder, or { manifests, images, ... }', {
     .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, { error: label })
     .optional(),
   images: z.record(z.string(), image, { error: 'images, each as `name: build context`' }).optional(),
-  /** Images that are not built, even if the folder has a Dockerfile for them. */
   pull: listOf('image names', text('an image name')).optional(),
   requires: listOf('systems or apps', text('a name')).optional(),
 })
@@ -55,6 +52,3 @@ export const apps = z.record(
   orText(folder => ({ folder }), app),
   { error: 'applications, each as `name: folder`' },
 )
-
-export type AppEntry = z.infer<typeof app>
-export type ImageEntry = z.infer<typeof image>

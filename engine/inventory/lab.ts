@@ -1,5 +1,5 @@
 import type { Json } from '../report/events.ts'
-import type { AppEntry } from './apps.ts'
+import type { AppEntry } from './app-entry.ts'
 
 export interface InventoryHost {
   readonly name: string

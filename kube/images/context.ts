@@ -5,22 +5,11 @@ import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
 import { madeImage, recipeOf } from './base-images.ts'
 import { listContext } from './context-files.ts'
-import { type BaseImage, contextSources, neededStages, readDockerfile } from './dockerfile.ts'
+import { type BaseImage, contextSources, type ImageBuild, neededStages, readDockerfile } from './dockerfile.ts'
 import type { ImageProgram, ImageSource } from './program.ts'
 import { programOf } from './programs.ts'
 
-/** The arguments of a `docker build`. */
-export interface ImageBuild {
-  /** Name of the image in the lab's registry. */
-  readonly name: string
-  /** Absolute path of the build context. */
-  readonly folder: string
-  /** Absolute path; it may be outside of `folder`. */
-  readonly dockerfile: string
-  readonly target?: string
-  /** Values for `ARG`. */
-  readonly args?: Readonly<Record<string, string>>
-}
+export type { ImageBuild }
 
 /** A build whose Dockerfile and files have been read. */
 export interface ImageContext extends ImageSource, ImageBuild {
@@ -59,9 +48,20 @@ export function imageContext(path: string, platform: string, folder = join(image
 /** Reads and hashes the build of an app's image. As in BuildKit, files that no instruction reads are not part of it. */
 export function buildContext(build: ImageBuild, platform: string): ImageContext {
   const { bases, sources, text } = readBuild(build, platform)
-  const files = listContext(build, sources)
   const options = JSON.stringify([build.target, Object.entries(build.args ?? {}).sort()])
-  return addTag({ ...build, platform, bases, files }, [text, options])
+  try {
+    return addTag({ ...build, platform, bases, files: listContext(build, sources) }, [text, options])
+  } catch (error) {
+    const { path, message } = error as NodeJS.ErrnoException
+    if (path === undefined) throw error
+    throw usageError({
+      code: 'image-folder',
+      message: `A part of the build context of ${build.name} cannot be read`,
+      place: path,
+      cause: message,
+      next: 'Make it readable, or list it in the .dockerignore.',
+    })
+  }
 }
 
 /** The base images of a build, and what it reads from its context. Throws `image-folder` and `dockerfile-invalid`. */

@@ -1,6 +1,19 @@
 import { DockerfileParser, Keyword, ModifiableInstruction } from 'dockerfile-ast'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 
+/** The arguments of a `docker build`. */
+export interface ImageBuild {
+  /** Name of the image in the lab's registry. */
+  readonly name: string
+  /** Absolute path of the build context. */
+  readonly folder: string
+  /** Absolute path; it may be outside of `folder`. */
+  readonly dockerfile: string
+  readonly target?: string
+  /** Values for `ARG`. */
+  readonly args?: Readonly<Record<string, string>>
+}
+
 /** One instruction of a Dockerfile, without comments and with its continuation lines joined. */
 export interface Instruction {
   /** In capitals: `FROM`. */

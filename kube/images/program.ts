@@ -1,4 +1,4 @@
-import type { ImageBuild } from './context.ts'
+import type { ImageBuild } from './dockerfile.ts'
 
 /** An image's sources, and the platform of its nodes. */
 export interface ImageSource {

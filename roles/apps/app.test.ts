@@ -1,6 +1,6 @@
 import { join, relative } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import type { AppEntry } from '../../engine/inventory/apps.ts'
+import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import type { SystemView } from '../systems/system.ts'
 import { type App, readApps } from './app.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from './testing/project.ts'

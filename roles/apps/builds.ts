@@ -1,7 +1,7 @@
 /** Decides which images of an app are built, and from what. */
 import { basename, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
-import type { AppEntry, ImageEntry } from '../../engine/inventory/apps.ts'
+import type { AppEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'

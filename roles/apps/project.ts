@@ -52,7 +52,7 @@ function readEntries(folder: string): readonly Dirent[] {
 export const isInside = (path: string, folder: string): boolean => !/^\.\.(\/|$)/.test(relative(folder, path))
 
 /** One way to deploy a project, with absolute paths. */
-export type Deployment = { readonly manifests: string[] } | { readonly chart: string }
+export type Deployment = { readonly manifests: readonly string[] } | { readonly chart: string }
 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
 const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
@@ -86,7 +86,7 @@ export function findDeployments(root: string): { choices: readonly Deployment[];
   }
   return {
     choices: [
-      ...[...overlays, ...folders.map(spell)].map(paths => ({ manifests: [...paths] })),
+      ...[...overlays, ...folders.map(spell)].map(manifests => ({ manifests })),
       ...pathsOf('chart').map(chart => ({ chart })),
     ],
     skipped: all.filter(source => !sources.includes(source)).map(({ path }) => path),

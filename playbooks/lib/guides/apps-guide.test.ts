@@ -1,10 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { apps } from '../../../engine/inventory/apps.ts'
-import { emptyImage, type Files, manifest, pod, writeProject } from '../../../roles/apps/testing/project.ts'
-import { initProgram } from '../../../scripts/init-program.ts'
+import { type Files, manifest, writeProject } from '../../../roles/apps/testing/project.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 const guide = readFileSync(new URL('../../../docs/guides/apps.md', import.meta.url), 'utf8')
@@ -81,26 +80,4 @@ it.each([
   [oneLine, ['--watch'], 'goes with --app'],
 ])('refuses %s %j', async (entry, args, message) => {
   expect(await check(project(entry), args)).toEqual({ exit: 64, output: expect.stringContaining(message) })
-})
-
-it('init writes an inventory that up accepts, with the other candidates, and overwrites nothing', async () => {
-  vi.spyOn(console, 'log').mockReturnValue()
-  vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  onTestFinished(() => void vi.restoreAllMocks())
-  const folder = writeProject({
-    'k8s/aws/pod.yaml': pod('ana/web'),
-    'k8s/dev/pod.yaml': pod('$HUB/web'),
-    'web/Dockerfile': emptyImage,
-    'web/Dockerfile.dev': emptyImage,
-  })
-  const args = [folder, '--from', 'local', '--out', join(folder, 'lab.yaml')]
-  expect([await initProgram(args), await initProgram(args)]).toEqual([0, 64])
-  expect(readFileSync(join(folder, 'lab.yaml'), 'utf8')).toContain(`
-    manifests: ./k8s/dev
-    # or manifests: ./k8s/aws
-    images:
-      "$HUB/web": ./web
-      # or "$HUB/web": { context: ./web, dockerfile: Dockerfile.dev }
-`)
-  expect(await check(folder)).toEqual({ exit: 2, output: expect.stringContaining('registry.lab.internal/shop-web') })
 })

@@ -1,0 +1,24 @@
+/** One entry of an inventory's `apps`, in its long form: docs/guides/apps.md. */
+export interface AppEntry {
+  /** Searched for what the other fields leave open. */
+  readonly folder?: string | undefined
+  readonly manifests?: readonly string[] | undefined
+  readonly chart?: string | undefined
+  readonly repository?: string | undefined
+  readonly version?: string | undefined
+  readonly values?: Readonly<Record<string, unknown>> | undefined
+  readonly valuesFiles?: readonly string[] | undefined
+  readonly namespace?: string | undefined
+  readonly images?: Readonly<Record<string, ImageEntry>> | undefined
+  /** Images that are not built, even if the folder has a Dockerfile for them. */
+  readonly pull?: readonly string[] | undefined
+  readonly requires?: readonly string[] | undefined
+}
+
+export interface ImageEntry {
+  readonly context: string
+  /** Relative to the context, as in Compose. */
+  readonly dockerfile?: string
+  readonly target?: string
+  readonly args?: Readonly<Record<string, string>>
+}
