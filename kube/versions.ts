@@ -63,6 +63,21 @@ export const images = {
   flannelCniPlugin: 'ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3',
 } as const
 
+/**
+ * Official images of other projects' programs, by the folder in images/ that builds the same version for the mirror.
+ * Both take the same arguments. All exist for amd64 and arm64.
+ */
+export const officialImages: Readonly<Record<string, string>> = {
+  ingress: 'docker.io/library/traefik:v3.7.1',
+  metrics: 'registry.k8s.io/metrics-server/metrics-server:v0.8.1',
+  'load-balancers/controller': 'quay.io/metallb/controller:v0.16.2',
+  'load-balancers/speaker': 'quay.io/metallb/speaker:v0.16.2',
+  'flux/source-controller': 'ghcr.io/fluxcd/source-controller:v1.9.6',
+  'flux/kustomize-controller': 'ghcr.io/fluxcd/kustomize-controller:v1.9.6',
+  'monitoring/kube-state-metrics': 'registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0',
+  'monitoring/node-exporter': 'quay.io/prometheus/node-exporter:v1.13.1',
+}
+
 const day = 24 * 60 * 60 * 1000
 const nearDays = 60
 

@@ -32,6 +32,8 @@ spec:
           image: <%= it.image('monitoring/node-exporter') %>
           args:
             - --path.rootfs=/host
+            - --web.disable-exporter-metrics
+            - --collector.disable-defaults
             - --collector.cpu
             - --collector.meminfo
             - --collector.filesystem

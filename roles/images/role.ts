@@ -1,9 +1,12 @@
+import { relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { type Workshop, workshopFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
+import { officialImages } from '../../kube/versions.ts'
 import { systemImages } from '../systems/images.ts'
 import { selectedApp, systemsOf } from '../systems/system.ts'
 import { type BuildInLab, builderFact } from './builder.ts'
@@ -44,9 +47,19 @@ export const images = defineRole({
 export const platformOf = (view: RoleView): string =>
   view.lab.fact<string>(platformFact).value ?? view.varsOf(images).platform
 
+/** Whether a host builds the lab's images, and not this machine. */
+export const buildsInLab = (view: RoleView): boolean =>
+  view.lab.source === 'upstream' && !view.varsOf(images).buildLocally
+
+const shippedImages = fileURLToPath(new URL('../../images', import.meta.url))
+
+/** The image that nodes pull instead of a build of this one. */
+const officialImage = (view: RoleView, { folder }: ImageContext): string | undefined =>
+  buildsInLab(view) ? officialImages[relative(shippedImages, folder)] : undefined
+
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>
-  imageReference(context, imagePlace(view.varsOf(images)))
+  officialImage(view, context) ?? imageReference(context, imagePlace(view.varsOf(images)))
 
 /** Images to build for the lab's own registry; empty if images go to another one. */
 export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
@@ -60,7 +73,9 @@ export function allImages(view: RoleView): readonly ImageContext[] {
     ...(app === undefined ? view.varsOf(images).names : []).map(name => imageContext(name, platform)),
     ...systemImages(systemsOf(view), platform, app).map(({ context }) => context),
   ]
-  return [...new Map(contexts.map(context => [context.name, context])).values()]
+  return [...new Map(contexts.map(context => [context.name, context])).values()].filter(
+    context => !officialImage(view, context),
+  )
 }
 
 /** Name by which the lab's pods pull the image of a folder in images/. */

@@ -14,6 +14,9 @@ import (
 )
 
 func main() {
+	// The manifest also runs the official image, which needs these flags to behave like this program.
+	kingpin.Flag("web.disable-exporter-metrics", "Always on.").Bool()
+	kingpin.Flag("collector.disable-defaults", "Always on.").Bool()
 	// Each collector defines flags of its own. Only those are used that the flags name.
 	kingpin.Parse()
 	collector.DisableDefaultCollectors()

@@ -10,7 +10,7 @@ import type { ImageContext } from '../../../kube/images/context.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { builderFact, builderGroup, buildInLab } from '../../../roles/images/builder.ts'
 import { findPlatform } from '../../../roles/images/platform.ts'
-import { imagesForLab, images as imagesRole } from '../../../roles/images/role.ts'
+import { buildsInLab, imagesForLab } from '../../../roles/images/role.ts'
 import { workshopOf } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
@@ -27,7 +27,7 @@ export function imageBuilder(): Step {
     groups: [],
     async perform(run: Run): Promise<void> {
       await findPlatform(run)
-      if (buildsInLab(run)) return run.tell(builderFact, buildInLab(run))
+      if (buildsInLab(run.view(sharedTarget))) return run.tell(builderFact, buildInLab(run))
       const images = imagesToBuild(run)
       const against = await whyNotBuilt(run, images)
       if (against === undefined) return
@@ -44,9 +44,6 @@ export function imageBuilder(): Step {
   }
 }
 
-const buildsInLab = (run: Run): boolean =>
-  run.lab.source === 'upstream' && !run.view(sharedTarget).varsOf(imagesRole).buildLocally
-
 /** Needs root. */
 export const installBuilder = (emit: Emit): Promise<void> => installHere([builder], emit)
 
@@ -55,7 +52,7 @@ export async function seeImageBuilder(run: Run): Promise<string> {
   const host = registryHost(run)
   const images = host === undefined ? [] : imagesForLab(run.view(host))
   if (images.length === 0) return 'not needed: no images are built'
-  if (buildsInLab(run))
+  if (buildsInLab(run.view(sharedTarget)))
     return `not needed here: ${run.lab.groups.get(builderGroup)?.join(' or ') || 'the host with the most memory to spare'} builds them`
   const against = await whyNotBuilt(run, images)
   if (against === undefined) return 'the builder is installed'
