@@ -177,7 +177,8 @@ export function followBuild(file: string, stages: Stages, onStep: (step: BuildSt
     /** Returns `image-build-failed`. `packageAdvice` is added if the instruction downloads packages. */
     failure(packageAdvice: string): AndamioError {
       const { name, text = '', line } = current?.instruction ?? {}
-      const downloads = name === 'RUN' && /\b(?:apk|apt|apt-get|pip|pip3|npm|npx|yarn|go|curl|wget|git)\b/.test(text)
+      const downloads =
+        name === 'RUN' && /\b(?:apk|apt|apt-get|pip|pip3|npm|npx|yarn|micromamba|go|curl|wget|git)\b/.test(text)
       return new AndamioError({
         code: 'image-build-failed',
         message: `${current?.detail ?? 'buildah'} failed`,

@@ -54,6 +54,7 @@ export async function packageSources(
     'REQUESTS_CA_BUNDLE',
     'GIT_SSL_CAINFO',
     'NODE_EXTRA_CA_CERTS',
+    'MAMBA_SSL_VERIFY',
   ]
   const { 'ca.crt': _, ...withLogins } = files
   const proxies = Object.entries(environment).flatMap(([name, value]) => (/_proxy$/i.test(name) && value) || [])

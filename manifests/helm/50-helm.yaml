@@ -1,17 +1,3 @@
-# Values that charts name as ${PAGE_IMAGE}.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: charts
-data:
-  PAGE_IMAGE: <%= it.image('page') %>
-<% if (it.helm.stacks.includes('fullstack')) { -%>
-  FULLSTACK_IMAGE: <%= it.image('fullstack/api') %>
-<% } -%>
-<% if (it.helm.stacks.includes('site')) { -%>
-  SITE_IMAGE: <%= it.image('site/wordpress') %>
-<% } -%>
----
 # Stays for people, and serves the lab's charts: kubectl -n default exec -it deploy/helm -- bash
 apiVersion: apps/v1
 kind: Deployment
@@ -38,6 +24,18 @@ spec:
       containers:
         - name: helm
           image: <%= it.image('helm') %>
+          # Values that charts name as ${PAGE_IMAGE}.
+          env:
+            - name: PAGE_IMAGE
+              value: <%= it.image('page') %>
+<% if (it.helm.stacks.includes('fullstack')) { -%>
+            - name: FULLSTACK_IMAGE
+              value: <%= it.image('fullstack/api') %>
+<% } -%>
+<% if (it.helm.stacks.includes('site')) { -%>
+            - name: SITE_IMAGE
+              value: <%= it.image('site/wordpress') %>
+<% } -%>
           ports:
             - containerPort: 8080
           readinessProbe:
@@ -58,17 +56,12 @@ spec:
           volumeMounts:
             - name: home
               mountPath: /home/helm
-            - name: charts
-              mountPath: /etc/lab
             - name: kubectl
               mountPath: /usr/local/bin/kubectl
               readOnly: true
       volumes:
         - name: home
           emptyDir: {}
-        - name: charts
-          configMap:
-            name: charts
         # The node's own, which has the cluster's version.
         - name: kubectl
           hostPath:

@@ -1,12 +1,8 @@
-# OpenSearch as conda-forge builds it. A package is a zip file with an archive of the program in it.
-FROM debian:13-slim AS program
-ARG PACKAGE=opensearch-3.5.0-hd8ed1ab_0
-ARG SHA256=e53a821b1dde61e93effdc9db32baa3e9d567d8523c31ef9ec74740aef85f740
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl unzip zstd
-RUN curl -fsSLo package.zip https://conda.anaconda.org/conda-forge/noarch/$PACKAGE.conda \
- && echo "$SHA256  package.zip" | sha256sum --check \
- && unzip -p package.zip pkg-$PACKAGE.tar.zst | tar --zstd -x libexec/opensearch \
- && mv libexec/opensearch /opensearch
+# conda-forge's OpenSearch.
+FROM mambaorg/micromamba:2 AS program
+USER root
+RUN micromamba create --yes --prefix /package --override-channels --channel conda-forge --no-deps opensearch==3.5.0 \
+ && mv /package/libexec/opensearch /opensearch
 # Half of its size are modules that the lab does not need: places of IP addresses, gRPC, Dashboards. OpenSearch needs the agent's
 # interface, but not the agent itself: it confines plugins, and there are none.
 RUN cd /opensearch \

@@ -1,3 +1,0 @@
-module charts-server
-
-go 1.25
