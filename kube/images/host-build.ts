@@ -149,27 +149,19 @@ const buildah = [
 
 type Access = Pick<Destination, 'reference'> & Partial<Pick<Destination, 'login' | 'ca'>>
 
-/** Runs `buildah pull` or `push`. The login arrives through stdin, and is gone before any `RUN` starts. */
-function transfer(
-  on: HostWriter,
-  { reference, login, ca }: Access,
-  args: readonly string[],
-  then = '',
-): Promise<string> {
+/** Runs a script with buildah's options for a registry in "$@". The login arrives by stdin, and is deleted afterwards. */
+function withAccess(on: HostWriter, { reference, login, ca }: Access, script: string): Promise<string> {
   on.signal.throwIfAborted()
-  const [verb = '', ...rest] = args
   const auth = login && Buffer.from(`${login.user}:${login.password.reveal()}`).toString('base64')
   const secrets = `${runtime}/registry`
-  const options = [...(login ? ['--authfile', `${secrets}/auth.json`] : []), ...(ca ? ['--cert-dir', secrets] : [])]
-  const script = sh`
+  const logIn = sh`
 trap ${sh`rm -rf ${secrets}`} EXIT
 mkdir -p ${secrets}
 cat > ${secrets}/auth.json
 printf %s ${ca ?? ''} > ${secrets}/ca.crt
-${buildah} ${verb} --quiet ${options} ${rest}
-${raw(then)}`
+set -- --quiet ${login ? ['--authfile', `${secrets}/auth.json`] : []} ${ca ? ['--cert-dir', secrets] : []}`
   const stdin = JSON.stringify({ auths: { [registryOf(reference)]: { auth } } })
-  return on.run(script, { what: `buildah ${verb} ${reference}`, stdin, timeoutSeconds })
+  return on.run(`${logIn}\n${script}`, { what: `transfer of ${reference}`, stdin, timeoutSeconds })
 }
 
 /** Pulls by the complete name, because buildah completes short names unlike Docker. Sends a login only if it must. */
@@ -181,8 +173,13 @@ async function pull(
 ): Promise<void> {
   const { reference } = base
   const registry = registryOf(reference)
-  const attempt = (access: Omit<Access, 'reference'>) =>
-    transfer(on, { ...access, reference }, ['pull', '--policy', 'missing', '--platform', context.platform, reference])
+  // With --platform, buildah asks the registry even for an image that it has, and accepts one of another platform.
+  const script = sh`
+has() { [ "$(${buildah} inspect --type image --format '{{.OCIv1.Architecture}}' ${reference} 2>/dev/null)" = ${context.platform.split('/')[1] ?? ''} ]; }
+has && exit
+${buildah} pull "$@" --platform ${context.platform} ${reference}
+has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
+  const attempt = (access: Omit<Access, 'reference'>) => withAccess(on, { ...access, reference }, script)
   onStep({ detail: `pulling ${base.written}` })
   try {
     await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
@@ -222,7 +219,8 @@ exit 1`
 
 async function push({ on, onStep }: BuilderHost, image: ImageContext, to: Destination): Promise<void> {
   onStep({ detail: 'pushing' })
-  await transfer(on, to, ['push', localName(image), `docker://${to.reference}`], freeDisk).catch(error => {
+  const script = sh`${buildah} push "$@" ${localName(image)} docker://${to.reference}`
+  await withAccess(on, to, script + freeDisk).catch(error => {
     if (!hasCode(error, 'command-failed')) throw error
     throw new AndamioError({
       code: 'push-failed',
