@@ -8,17 +8,15 @@ import {
   type MadeImage,
   madeImage,
   madeImages,
-  needsMicromamba,
   recipeFolder,
   recipeOf,
 } from '../kube/images/base-images.ts'
 import { buildDockerfile } from '../kube/images/dockerfile-build.ts'
-import { askTool } from '../kube/images/tool.ts'
 import { versions } from '../kube/versions.ts'
 import { bootstrapDebian } from './debian-image.ts'
 import { compressLayer, configOf, type Layer, manifestOf, mediaType } from './images/image.ts'
+import { findMicromamba } from './micromamba.ts'
 import type { MirrorStep, StepWork } from './step.ts'
-import { isBuilt } from './step-key.ts'
 
 /**
  * Base images for the Dockerfiles of systems, as OCI image layouts: Debian by mmdebstrap, the others by Dockerfiles on
@@ -38,17 +36,11 @@ export function stepsFor(image: MadeImage): readonly MirrorStep[] {
   return [...(image.on ? stepsFor(image.on) : []), own]
 }
 
-/** The steps for the image of this complete name; none if it must be pulled, because this machine cannot make it. */
-export async function stepsForBase(cacheFolder: string, reference: string): Promise<readonly MirrorStep[]> {
+/** The steps for the image of this complete name; none if the mirror does not make it, so that it is pulled. */
+export function stepsForBase(reference: string): readonly MirrorStep[] {
   const image = madeImage(reference)
-  const own = image && steps.get(image)
-  if (!image || !own) return []
-  const canMake = !needsMicromamba(image) || (await isBuilt(cacheFolder, own)) || (await hasMicromamba())
-  return canMake ? stepsFor(image) : []
+  return image ? stepsFor(image) : []
 }
-
-const hasMicromamba = async (): Promise<boolean> =>
-  (await askTool('micromamba', ['--version'], { timeoutSeconds: 20 })).code === 0
 
 function stepFor(image: MadeImage, below: MirrorStep | undefined): MirrorStep {
   return {
@@ -115,7 +107,8 @@ async function buildOn(image: MadeImage, below: MadeImage, folder: string, work:
   }
   if (image.kind === 'node') await gatherNode(image, context, work)
   if (image.kind === 'golang') await gatherGo(context, work)
-  if (image.kind === 'micromamba') await work.run('sh', ['-c', 'cp "$(command -v micromamba)" "$0"', context])
+  if (image.kind === 'micromamba')
+    await cp(await findMicromamba(work), join(context, 'micromamba'), { dereference: true })
   const file = join(recipeFolder(image), 'Dockerfile')
   await buildDockerfile(
     {
@@ -139,9 +132,13 @@ async function gatherNode(image: MadeImage, context: string, work: StepWork): Pr
   work.progress(`fetching Node.js ${version}`)
   await mkdir(join(local, 'lib'), { recursive: true })
   const create = ['create', '--yes', '--prefix', prefix, '--relocate-prefix', '/usr/local/lib/nodejs']
-  await work.run('micromamba', [...create, '--override-channels', '--channel', 'conda-forge', `nodejs==${version}`], {
-    env: { CONDA_PKGS_DIRS: packages, MAMBA_ROOT_PREFIX: join(work.scratch, 'mamba') },
-  })
+  await work.run(
+    await findMicromamba(work),
+    [...create, '--override-channels', '--channel', 'conda-forge', `nodejs==${version}`],
+    {
+      env: { CONDA_PKGS_DIRS: packages, MAMBA_ROOT_PREFIX: join(work.scratch, 'mamba') },
+    },
+  )
   for (const unused of ['conda-meta', 'share']) await rm(join(prefix, unused), { recursive: true, force: true })
   const files = await readdir(packages, { recursive: true })
   const license = files.find(path => /\bnodejs-[^/]+\/info\/licenses\/LICENSE$/.test(path))

@@ -6,9 +6,8 @@ import { dirname, join } from 'node:path'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { failureOf } from '../engine/play/stop.ts'
 import type { Emit } from '../engine/report/events.ts'
-import { withBuiltImage } from '../kube/images/build.ts'
+import { type Workshop, withBuiltImage } from '../kube/images/build.ts'
 import { imageContext } from '../kube/images/context.ts'
-import type { BaseImage } from '../kube/images/dockerfile.ts'
 import { runTool } from '../kube/images/tool.ts'
 import { stepsForBase } from '../mirror/base-images.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
@@ -30,10 +29,7 @@ const emit: Emit = event => {
   if (event.type === 'progress' && event.ended) say(`${event.task}: ${event.ended} after ${event.seconds.toFixed(0)} s`)
 }
 // Everything is built, whatever earlier runs have built.
-const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit, signal })
-
-const stepsOfBases = async (bases: readonly BaseImage[]) =>
-  (await Promise.all(bases.map(({ reference }) => stepsForBase(cacheFolder(), reference)))).flat()
+const { cache: _, layerFolder: __, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit, signal })
 
 interface Built {
   /** Unpacked file system. */
@@ -45,9 +41,9 @@ interface Built {
 }
 
 /** Writes an image's folder, builds what it needs, and unpacks it. */
-async function built(name: string, files: Readonly<Record<string, string>>): Promise<Built> {
+async function built(name: string, files: Readonly<Record<string, string>>, more: Workshop = {}): Promise<Built> {
   const context = await contextWith(name, files)
-  const steps = await stepsOfBases(context.bases)
+  const steps = context.bases.flatMap(({ reference }) => stepsForBase(reference))
   await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [...new Set(steps)])
   const [root, own] = [join(folder, `${name}-root`), join(folder, `${name}-own`)]
   let description = ''
@@ -64,7 +60,7 @@ async function built(name: string, files: Readonly<Record<string, string>>): Pro
       }
       await cp(fileOf(config.digest).file, join(folder, `${name}.json`))
     },
-    workshop,
+    { ...workshop, ...more },
   )
   say(`${name} was built in ${((performance.now() - began) / 1000).toFixed(0)} s`)
   const { config } = JSON.parse(await readFile(join(folder, `${name}.json`), 'utf8'))
@@ -260,6 +256,16 @@ ENTRYPOINT ["app"]
     }
   })
 
+  await prove('an edit repeats only the instructions after it', async () => {
+    const Dockerfile = 'FROM debian:13\nRUN date +%N >/installed\nCOPY source /\n'
+    const read = async (source: string) => {
+      const { root } = await built(source, { Dockerfile, source }, { layerFolder: join(folder, 'layers') })
+      return Promise.all(['installed', 'source'].map(name => readFile(join(root, name), 'utf8')))
+    }
+    const [installed] = await read('first')
+    equal(await read('edited'), [installed, 'edited'], 'the second image')
+  })
+
   await prove('errors name the line of the Dockerfile', async () => {
     const told = await failed('broken', 'FROM debian:12\n\nRUN true\nRUN echo why it failed; \\\n  exit 3\n')
     for (const part of ['/broken/Dockerfile:4"', 'why it failed', 'image-build-failed'])
@@ -276,7 +282,7 @@ ENTRYPOINT ["app"]
       const took = performance.now() - began
       figure(`reading the tag of ${name}`, took, { atMost: 200 }, 'ms')
       equal(tag, imageContext(name, 'linux/amd64', join(folder, name)).tag, 'its tag')
-      const steps = await stepsOfBases(bases)
+      const steps = bases.flatMap(({ reference }) => stepsForBase(reference))
       equal(await stepsToBuild(cacheFolder(), steps), [], 'base images to build')
     }
   })

@@ -4,13 +4,17 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { cacheFolder } from '../engine/play/folders.ts'
 import type { Emit } from '../engine/report/events.ts'
+import { Late } from '../engine/resource/late.ts'
 import type { Reach } from '../engine/resource/probe.ts'
+import { buildsFor } from '../kube/images/build.ts'
 import { imageContext } from '../kube/images/context.ts'
 import { image, imagePlace } from '../kube/images/image.ts'
 import type { RegistryReader } from '../kube/registry/target.ts'
 import { mirrorArtifacts } from '../mirror/artifacts.ts'
+import { stepsForBase } from '../mirror/base-images.ts'
 import { buildMirror } from '../mirror/build-mirror.ts'
 import { registryProgram } from '../mirror/image-programs.ts'
+import { workshopOf } from '../playbooks/lib/steps/mirror.ts'
 import { CredentialsStore } from '../roles/credentials.ts'
 import { credentials } from '../roles/systems/file-manager/variants.ts'
 import { needImageBuilder } from './e2e/image-builder.ts'
@@ -24,6 +28,7 @@ import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 const account = 'somebody'
 const signal = new AbortController().signal
 const contexts = ['broker', 'server'].map(name => imageContext(`file-manager/${name}`, 'linux/amd64'))
+const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit: () => undefined, signal })
 const running: ChildProcess[] = []
 let folder = ''
 let registry: TokenRegistry
@@ -35,7 +40,11 @@ async function steps(): Promise<void> {
 
   await prove('a registry outside the lab is running', async () => {
     const emit: Emit = event => event.type === 'notice' && say(event.text)
-    await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [registryProgram])
+    const bases = contexts.flatMap(buildsFor).flatMap(({ bases }) => bases)
+    await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [
+      registryProgram,
+      ...bases.flatMap(({ reference }) => stepsForBase(reference)),
+    ])
     await needImageBuilder()
     const program = (await mirrorArtifacts(cacheFolder())).registryProgram
     await writeFile(passwordFile, 'a password\n', { mode: 0o600 })
@@ -45,7 +54,7 @@ async function steps(): Promise<void> {
   for (const context of contexts) {
     await prove(`${context.name} is pushed to the account, and found there`, async () => {
       const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
-      const wish = image(context, place)
+      const wish = image(context, place, new Late('workshop', () => workshop))
       equal(wish.id, `${registry.name}/${account}/${context.name}`, 'the name')
       const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
       if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)

@@ -38,5 +38,5 @@ test('a recipe contains those below it', () => {
 
 test('says how to do without a registry', () => {
   expect(mirrorAdvice('docker.io/library/alpine:3.22')).toContain('debian:12')
-  expect(mirrorAdvice('docker.io/library/node:24')).toContain('micromamba installed')
+  expect(mirrorAdvice('docker.io/library/node:24')).toContain('makes the image itself')
 })

@@ -99,14 +99,9 @@ export const madeImages: readonly MadeImage[] = [...imagesOn('bookworm'), ...ima
 export const madeImage = (reference: string): MadeImage | undefined =>
   madeImages.find(({ kind, tags }) => tags.some(tag => reference === `${repositoryOf(kind)}:${tag}`))
 
-/** Whether the mirror needs micromamba on this machine to make the image. */
-export const needsMicromamba = ({ kind }: MadeImage): boolean => kind === 'node' || kind === 'micromamba'
-
 /** How to do without the registry of a base image. */
 export function mirrorAdvice(reference: string): string {
-  const image = madeImage(reference)
-  if (image)
-    return `With \`source: mirror\`${needsMicromamba(image) ? ' and micromamba installed' : ''}, this machine makes the image itself.`
+  if (madeImage(reference)) return 'With `source: mirror`, this machine makes the image itself.'
   const offered = madeImages.map(({ reference }) => reference.replace(/^docker\.io\/(?:library\/)?/, ''))
   return `Without a registry, \`source: mirror\` makes ${offered.sort().join(', ')}.`
 }

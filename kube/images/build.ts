@@ -1,6 +1,7 @@
 import { cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { buildOptions, withProgress } from './buildah.ts'
@@ -18,6 +19,8 @@ export interface Workshop {
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
   readonly cache?: ImageCache
+  /** Folder for the layers of users' images, so that an edit repeats only the instructions that it affects. */
+  readonly layerFolder?: string
   readonly emit?: Emit
   readonly signal?: AbortSignal
 }
@@ -58,20 +61,39 @@ export async function withBuiltImage(
 const buildersFor = ({ bases }: ImageContext, { baseFolder }: Workshop): readonly Builder[] =>
   bases.length > 0 && baseFolder ? ownBuilder : builders
 
-async function buildOnBases(order: ImageContext & BuildOrder, { baseFolder, emit, signal }: Workshop): Promise<void> {
+async function buildOnBases(
+  order: ImageContext & BuildOrder,
+  { baseFolder, layerFolder, emit, signal }: Workshop,
+): Promise<void> {
   const bases = new Map<string, string>()
   for (const base of order.bases) {
     const folder = await baseFolder?.(base)
     if (folder !== undefined) bases.set(base.reference, folder)
   }
   const text = await readFile(order.dockerfile, 'utf8')
+  const isShipped = shipped.some(folder => order.dockerfile.startsWith(folder))
+  // buildah forgets a SHELL between the layers of an OCI image.
+  const keepsLayers = layerFolder !== undefined && !isShipped && !/^\s*SHELL\b/im.test(text)
+  const layerCache = keepsLayers ? { folder: await storeOfThisWeek(layerFolder), tag: order.tag } : undefined
   await withProgress(emit, order.name, onStep =>
     buildDockerfile(
-      { ...order, file: order.dockerfile, text, bases },
+      { ...order, file: order.dockerfile, text, bases, layerCache },
       (program, args, options) => runTool(program, args, { ...patient, ...options, ...(signal && { signal }) }),
       onStep,
     ),
   )
+}
+
+/** Nobody edits these, so their layers are not worth the disk space. */
+const shipped = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
+
+/** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images grow old. */
+async function storeOfThisWeek(folder: string): Promise<string> {
+  const week = String(Math.floor(Date.now() / (7 * 24 * 3600 * 1000)))
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  for (const name of await readdir(folder))
+    if (name !== week) await rm(join(folder, name), { recursive: true, force: true })
+  return join(folder, week)
 }
 
 /** The builds that an image takes on this machine. */

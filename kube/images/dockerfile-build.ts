@@ -24,6 +24,8 @@ export interface DockerfileOrder {
   readonly target?: string | undefined
   /** Folders of base images (OCI image layouts) by their complete names. The others are pulled. */
   readonly bases?: ReadonlyMap<string, string>
+  /** A store that keeps layers between builds, and the tag of this build. Used if the driver `overlay` works there. */
+  readonly layerCache?: { readonly folder: string; readonly tag: string } | undefined
 }
 
 /** Runs a program to its end, and throws if it fails. `onLine` is called with each line of its output. */
@@ -51,13 +53,13 @@ export async function buildDockerfile(
   const settings = join(scratch, 'settings')
   try {
     for (const [name, content] of Object.entries(sources.files)) await put(join(settings, name), content)
-    const buildah = await buildahIn(scratch, run)
+    const { buildah, cacheKey } = await openStore(order, run)
     const images = baseImages(readDockerfile(order.text, file), file, order.platform, order.args, order.target)
     await takeBases(buildah, images, order)
-    await build(buildah, order, { images, sources }, onStep)
+    await build(buildah, order, { images, sources, cacheKey }, onStep)
     const shared = await layersOf(bases)
     await leaveOut(into, shared)
-    await buildah(['push', '--quiet', image, `oci:${into}`])
+    await buildah(['push', '--quiet', nameInStore(order), `oci:${into}`])
     await finish(into, [...Object.keys(sources.variables), ...Object.keys(order.args ?? {})], shared)
     await refuseSecrets(into, sources.secrets, file)
   } finally {
@@ -66,8 +68,8 @@ export async function buildDockerfile(
   await rm(join(scratch, 'store'), { recursive: true, force: true })
 }
 
-/** Name of the image in buildah's store. */
-const image = 'localhost/andamio-build/image'
+const nameInStore = ({ layerCache }: DockerfileOrder): string =>
+  `localhost/andamio-build/image:${layerCache?.tag ?? 'latest'}`
 
 /**
  * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would complete
@@ -98,17 +100,31 @@ async function takeBases(
 async function build(
   buildah: Buildah,
   order: DockerfileOrder,
-  { images, sources }: { readonly images: readonly BaseImage[]; readonly sources: PackageSources },
+  parts: {
+    readonly images: readonly BaseImage[]
+    readonly sources: PackageSources
+    readonly cacheKey: string | undefined
+  },
   onStep: (step: BuildStep) => void,
 ): Promise<void> {
   const { file, context, platform, scratch, args, target } = order
-  const { text, stages } = await adaptDockerfile(order, Object.keys(sources.variables))
+  const { images, sources, cacheKey } = parts
+  const { text, stages } = await adaptDockerfile({ ...order, cacheKey }, Object.keys(sources.variables))
   const dockerfile = join(scratch, 'Dockerfile')
   await put(dockerfile, text)
   const mounts = [`${join(scratch, 'settings')}:${sourcesFolder}:ro`, ...(await aptMount(sources, images, scratch))]
   const options = [
-    // One layer for all instructions: the others are shared with the base image, and nothing is built twice.
-    ...['--layers=false', '--pull=never', '--platform', platform, '--tag', image, '--file', dockerfile],
+    // Without a cache, one layer for all instructions is quicker.
+    ...[
+      `--layers=${cacheKey !== undefined}`,
+      '--pull=never',
+      '--platform',
+      platform,
+      '--tag',
+      nameInStore(order),
+      '--file',
+      dockerfile,
+    ],
     ...['--ignorefile', '/dev/null'],
     ...buildOptions({ target, args: { ...sources.variables, ...args } }),
     ...mounts.flatMap(mount => ['--volume', mount]),
@@ -121,25 +137,25 @@ async function build(
 
 type Buildah = (args: readonly string[], options?: Omit<Parameters<RunBuilder>[2], 'env'>) => Promise<string>
 
-/** buildah with its store in `scratch`. The driver `vfs` copies the whole image for each container, and works everywhere. */
-async function buildahIn(scratch: string, run: RunBuilder): Promise<Buildah> {
+/** The driver `overlay` needs root. `vfs` copies the whole image for each container, and works everywhere. */
+async function openStore(
+  { scratch, layerCache }: DockerfileOrder,
+  run: RunBuilder,
+): Promise<{ readonly buildah: Buildah; readonly cacheKey?: string | undefined }> {
   const isRoot = process.getuid?.() === 0
-  const apart = isRoot ? inNamespaces : []
-  const store = ['--root', join(scratch, 'store'), '--runroot', join(scratch, 'run')]
-  const withDriver =
-    (driver: string): Buildah =>
+  const temporary = join(scratch, 'store')
+  const withStore =
+    (driver: string, root: string): Buildah =>
     (args, options) => {
-      const [program = '', ...rest] = [...apart, 'buildah', ...store, '--storage-driver', driver, ...args]
+      const store = ['--root', root, '--runroot', join(scratch, 'run'), '--storage-driver', driver]
+      const [program = '', ...rest] = [...(isRoot ? inNamespaces : []), 'buildah', ...store, ...args]
       return run(program, rest, { ...options, env: { BUILDAH_ISOLATION: 'chroot' } })
     }
-  const overlay = withDriver('overlay')
-  const works = await overlay(['images']).then(
-    () => isRoot,
-    () => false,
-  )
-  if (works) return overlay
-  await rm(join(scratch, 'store'), { recursive: true, force: true })
-  return withDriver('vfs')
+  const overlay = withStore('overlay', layerCache?.folder ?? temporary)
+  const works = isRoot && (await overlay(['containers']).catch(() => undefined)) !== undefined
+  if (works) return { buildah: overlay, cacheKey: layerCache?.tag }
+  await rm(temporary, { recursive: true, force: true })
+  return { buildah: withStore('vfs', temporary) }
 }
 
 /** Replaces the archives of the official images by those of this machine, if the build has one release of Debian. */

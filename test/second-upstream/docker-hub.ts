@@ -7,9 +7,8 @@ import { join } from 'node:path'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { madeImage } from '../../kube/images/base-images.ts'
 import { blobFile, type Image, readImage } from '../../kube/images/oci-layout.ts'
-import { stepsFor } from '../../mirror/base-images.ts'
+import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { registryProgram } from '../../mirror/image-programs.ts'
 import { withRegistry } from '../../mirror/images/filling-registry.ts'
@@ -54,8 +53,7 @@ const caVariables = ['SSL_CERT_FILE', 'CURL_CA_BUNDLE', 'PIP_CERT', 'NODE_EXTRA_
 
 function stepFor(standIn: StandIn): MirrorStep {
   const { name, like } = typeof standIn === 'string' ? { name: standIn, like: standIn } : standIn
-  const made = madeImage(onHub(like))
-  const base = made && stepsFor(made).at(-1)
+  const base = stepsForBase(onHub(like)).at(-1)
   if (!base) throw new Error(`The mirror does not make ${like}`)
   return {
     name: `stand-in-${name.replace(/[^a-z0-9]+/g, '-')}`,

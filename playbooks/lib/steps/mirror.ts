@@ -34,7 +34,7 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.tell(workshopFact, workshopOf(run))
-      const steps = await mirrorStepsFor(run)
+      const steps = mirrorStepsFor(run)
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (!run.options.check && missing.length > 0) await refuseInVain(run)
@@ -97,14 +97,13 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
 }
 
 /** Those of the inventory, and the base images that the Dockerfiles of the lab's systems name. */
-export async function mirrorStepsFor(run: Run): Promise<readonly MirrorStep[]> {
+export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
   const steps = mirrorStepsOf(run.lab)
   if (run.lab.source === 'upstream') return steps
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   const images = host === undefined ? [] : allImages(run.view(host))
   const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
-  const ofBases = await Promise.all(bases.map(({ reference }) => stepsForBase(cacheFolder(), reference)))
-  return [...new Set([...steps, ...ofBases.flat()])]
+  return [...new Set([...steps, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
 }
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */
@@ -116,9 +115,10 @@ export const workshopOf = ({
   emit,
   signal,
   cache: new ImageCache(join(cacheFolder(), 'images', lab.source)),
+  layerFolder: join(cacheFolder(), 'layers', lab.source),
   ...(lab.source === 'mirror' && {
     async baseFolder({ reference }) {
-      const step = (await stepsForBase(cacheFolder(), reference)).at(-1)
+      const step = stepsForBase(reference).at(-1)
       return step && folderOf(cacheFolder(), step)
     },
   }),

@@ -1,0 +1,20 @@
+import { execFileSync } from 'node:child_process'
+import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { sha256 } from '../engine/resources/content.ts'
+import { findMicromamba } from './micromamba.ts'
+
+test('a download is used only if it has the pinned checksum', async () => {
+  const scratch = await mkdtemp(join(tmpdir(), 'andamio-micromamba-'))
+  onTestFinished(() => rm(scratch, { recursive: true }))
+  const work = { scratch, run: async () => '', progress: () => undefined, signal: new AbortController().signal }
+  const program = '#!/bin/sh\necho 2.9.0\n'
+  const url = `data:;base64,${btoa(program)}`
+  await expect(findMicromamba(work, { url, digest: sha256('another') })).rejects.toMatchObject({
+    failure: { code: 'package-altered' },
+  })
+  expect(await readdir(scratch)).toEqual([])
+  expect(execFileSync(await findMicromamba(work, { url, digest: sha256(program) })).toString()).toBe('2.9.0\n')
+})

@@ -1,0 +1,40 @@
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { AndamioError } from '../engine/errors.ts'
+import { sha256 } from '../engine/resources/content.ts'
+import type { StepWork } from './step.ts'
+
+const release = {
+  url: 'https://github.com/mamba-org/micromamba-releases/releases/download/2.9.0-0/micromamba-linux-64',
+  digest: 'sha256:366cd9cd8be14df1ab8ed50352a82111082a36686b2d389fdb79a92c3fafb3e3',
+}
+
+type Work = Pick<StepWork, 'run' | 'scratch' | 'signal' | 'progress'>
+
+/** The path of micromamba, the client of conda-forge: this machine's, or else a download of the pinned release. */
+export async function findMicromamba(work: Work, { url, digest } = release): Promise<string> {
+  const installed = (await work.run('sh', ['-c', 'command -v micromamba || :'])).trim()
+  if (installed !== '') return installed
+  work.progress('downloading micromamba')
+  const fail = (code: string, cause: string) =>
+    new AndamioError({
+      code,
+      message: 'micromamba is not installed, and could not be downloaded',
+      place: url,
+      cause,
+      next: 'Check the network, or put micromamba into your PATH, and run the command again.',
+    })
+  const program = await download(url, work.signal).catch((error: Error) => {
+    throw fail('tool-missing', error.cause instanceof Error ? error.cause.message : error.message)
+  })
+  if (sha256(program) !== digest) throw fail('package-altered', `${sha256(program)} instead of ${digest}`)
+  const file = join(work.scratch, 'micromamba')
+  await writeFile(file, program, { mode: 0o755 })
+  return file
+}
+
+async function download(url: string, signal: AbortSignal): Promise<Buffer> {
+  const response = await fetch(url, { signal: AbortSignal.any([signal, AbortSignal.timeout(300_000)]) })
+  if (!response.ok) throw new Error(`HTTP status ${response.status}`)
+  return Buffer.from(await response.arrayBuffer())
+}
