@@ -1,0 +1,31 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { onlyPrograms } from '../images/testing/only-programs.ts'
+import { findLogin } from './docker-login.ts'
+
+const program = onlyPrograms()
+
+async function loginIn(config: object, registry: string): Promise<string | undefined> {
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-login-'))
+  onTestFinished(() => rm(folder, { recursive: true }))
+  await writeFile(join(folder, 'config.json'), JSON.stringify(config))
+  const login = await findLogin(registry, { DOCKER_CONFIG: folder, XDG_RUNTIME_DIR: folder })
+  return login && `${login.user} ${login.password.reveal()}`
+}
+
+test('reads the login of that registry only', async () => {
+  const config = { auths: { 'https://index.docker.io/v1/': { auth: btoa('ana:open:sesame') } } }
+  expect(await loginIn(config, 'docker.io')).toBe('ana open:sesame')
+  expect(await loginIn(config, 'ghcr.io')).toBeUndefined()
+})
+
+test("asks Docker Desktop's credential helper", async () => {
+  // As in docs.docker.com/reference/cli/docker/login, "Credential helper protocol".
+  const script = `read -r server; [ "$1 $server" = 'get ghcr.io' ] && echo '{"Username":"david","Secret":"passw0rd1"}'`
+  await program('docker-credential-desktop', script)
+  const config = { auths: { 'ghcr.io': {} }, credsStore: 'desktop' }
+  expect(await loginIn(config, 'ghcr.io')).toBe('david passw0rd1')
+  expect(await loginIn(config, 'quay.io')).toBeUndefined()
+})
