@@ -54,7 +54,7 @@ export const machineChecks: readonly Check[] = [
     title: 'The mirror is built, or can be built',
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
-      const steps = await mirrorStepsFor(run)
+      const steps = mirrorStepsFor(run)
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (missing.length === 0) return `all ${steps.length} parts are built`
       await checkMachine()

@@ -27,7 +27,7 @@ import { mirrorStepsFor, workshopOf } from '../steps/mirror.ts'
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = await mirrorStepsFor(run)
+    const steps = mirrorStepsFor(run)
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {
@@ -49,7 +49,7 @@ export const importMirror = (file: string): Step =>
     const images = workshopOf(run).cache as ImageCache
     const added = await importArchive(file, { steps: everyStep, images }, options)
     const missing = [
-      ...(await stepsToBuild(options.cacheFolder, await mirrorStepsFor(run))).map(({ name }) => name),
+      ...(await stepsToBuild(options.cacheFolder, mirrorStepsFor(run))).map(({ name }) => name),
       ...listImages(run).flatMap(image => (images.has(image) ? [] : `image ${image.name}`)),
     ]
     return [
