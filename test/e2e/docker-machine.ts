@@ -122,7 +122,7 @@ async function startEngine(
   const place = `tcp://${found.address}:2375`
   const [root, sources] = [join(scratch, 'debian.tar'), join(scratch, 'debian.sources')]
   await writeFile(sources, sourcesFor(await machineArchives(), 'bookworm'))
-  const bootstrap = sh`unshare --mount mmdebstrap --quiet --variant=minbase bookworm ${root} ${sources}`
+  const bootstrap = sh`unshare --mount mmdebstrap --quiet --variant=minbase --dpkgopt=force-unsafe-io bookworm ${root} ${sources}`
   await Promise.all([
     runOn(found, install(found.address), 1200),
     runHere('building the image debian:12', bootstrap, { timeoutSeconds: 1200 }),
