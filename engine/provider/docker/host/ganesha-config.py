@@ -45,7 +45,7 @@ def format_export(path: str, clients: list[str]) -> str:
 
 def main(output: str, etab: str = "/var/lib/nfs/etab") -> None:
     exports: dict[str, list[str]] = {}
-    entries = re.findall(r"^(\S+)\t(\S+)\((.*)\)$", Path(etab).read_text(), re.M)
+    entries = re.findall(r"(?m)^(\S+)\t(\S+)\((.*)\)$", Path(etab).read_text())
     for path, client, options in entries:
         exports.setdefault(path, []).append(format_client(client, options.split(",")))
     blocks = [format_export(path, clients) for path, clients in exports.items()]
