@@ -26,6 +26,7 @@ import {
   findSyntaxError,
   indentFlowNodes,
   joinJsonStream,
+  nestedTooDeeply,
   parseDocuments,
   quoteLoneDashes,
   TextError,
@@ -48,7 +49,9 @@ interface Source extends ParseOptions {
 export function parseManifests(content: string, file: string, options: ParseOptions = {}): Reading {
   const text = options.system ? content : normalizeLines(content)
   const reading = parseText(text, file, options)
-  if (reading.mistakes.length === 0) return reading
+  const isTooDeep = reading.mistakes.some(({ message }) => message === nestedTooDeeply(0).message)
+  if (reading.mistakes.length === 0 || isTooDeep) return reading
+  // What the specification forbids may still be valid for kubectl.
   const repaired = quoteLoneDashes(indentFlowNodes(text))
   return repaired === text ? reading : parseText(repaired, file, options)
 }
