@@ -98,7 +98,7 @@ function readDependencies(chart: string, files: readonly string[]): readonly Dep
         return []
       }
     })
-    .filter(({ name, repository }) => typeof name === 'string' && typeof repository === 'string' && repository !== '')
+    .filter(entry => typeof entry?.name === 'string' && typeof entry.repository === 'string' && entry.repository !== '')
 }
 
 /** If `charts/` lacks dependencies, returns a copy that has them: `helm dependency build` would write to the folder. */

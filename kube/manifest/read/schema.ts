@@ -1,5 +1,5 @@
 /** What must be known of the Kubernetes API to read manifests before a cluster exists. */
-import { builtIn, builtInKind } from '../../api/kinds.ts'
+import { builtIn, builtInKind, isCustom } from '../../api/kinds.ts'
 import type { KindRef } from '../../api/objects.ts'
 import type { FieldPath } from './reading.ts'
 
@@ -42,8 +42,7 @@ export function findMisspelling(ref: KindRef): { message: string; next: string }
   const letters = kind.normalize('NFKC').replace(/\W/g, '').toLowerCase()
   const meant = builtIn.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
   const isOtherVersion = meant?.kind === kind && meant.apiVersion.split('/')[0] === apiVersion.split('/')[0]
-  // Events exist in two groups.
-  if (!meant || isOtherVersion || kind === 'Event') return undefined
+  if (!meant || isOtherVersion) return undefined
   return {
     message: `Kubernetes has no kind "${kind}" in ${apiVersion}`,
     next: `Write apiVersion: ${meant.apiVersion} and kind: ${meant.kind}.`,
@@ -55,11 +54,9 @@ export const isToolConfiguration = ({ apiVersion, kind }: KindRef): boolean =>
   /^(kind\.x-k8s\.io|k3d\.io|eksctl\.io|skaffold|(kubeadm|audit|\w+\.config)\.k8s\.io)\//.test(apiVersion) ||
   (apiVersion === 'v1' && kind === 'Config')
 
-/** Whether Kubernetes itself defines the fields. The group of a CRD has a dot, and is none of these. */
+/** Whether no CRD can define the fields: the group of a CRD has a dot. */
 export const isBuiltInGroup = (apiVersion: string): boolean =>
-  /^([^.]*$|(admissionregistration|apiextensions|apiregistration|discovery|networking|node|rbac\.authorization|scheduling|storage)\.k8s\.io\/)/.test(
-    apiVersion,
-  )
+  !apiVersion.includes('.') || !isCustom({ apiVersion, kind: '' })
 
 const words = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(/\s+/))
 
@@ -67,7 +64,7 @@ const words = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(
 const textMaps = words(`
   annotations binaryData data labels matchLabels nodeSelector options parameters selector stringData volumeAttributes`)
 
-/** Names of the boolean fields of those groups, from the types in k8s.io/api, without those of `status`. */
+/** The boolean fields that manifests set in those groups. */
 const booleanFields = words(`
   allocateLoadBalancerNodePorts allowPrivilegeEscalation allowVolumeExpansion attachRequired
   automountServiceAccountToken blockOwnerDeletion chapAuthDiscovery chapAuthSession controller deprecated
