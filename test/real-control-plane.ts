@@ -69,7 +69,7 @@ export async function startControlPlane(
       clusterName,
       certificatesDir: pki,
       encryptionAlgorithm: 'ECDSA-P256',
-      apiServer: { certSANs: ['127.0.0.1'] },
+      apiServer: { certSANs: ['127.0.0.1', '*.kube-system.svc'] },
       kubernetesVersion: `v${versions.kubernetes.version}`,
     },
   ]

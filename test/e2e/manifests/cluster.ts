@@ -62,8 +62,11 @@ export const appOf = (
   { requires = [], ...use }: { readonly namespace?: string; readonly requires?: readonly string[] } = {},
 ): AnySystem => ({ name, summary: name, vars: {}, requires, use: () => ({ documents, ...use }) })
 
-/** Any certificate or token that a template asks for. */
-const credentials = new Proxy({}, { get: (_, name) => `the ${String(name)} of a test` })
+/** Any certificate or token that a template asks for. `ca` is set to the cluster's, which verifies an APIService. */
+const credentials = new Proxy<Record<PropertyKey, unknown>>(
+  {},
+  { get: (real, name) => real[name] ?? `the ${String(name)} of a test` },
+)
 
 export function viewOfLab({ name = 'demo', systems = [], vars = {}, pruneData = false, app }: Lab): RoleView {
   const facts = {
@@ -108,6 +111,7 @@ export class Cluster {
     const disabled = 'TaintNodesByCondition,MutatingAdmissionWebhook,ValidatingAdmissionWebhook'
     const cluster = new Cluster(await startControlPlane('demo', [`--disable-admission-plugins=${disabled}`]))
     const { api, client, controlPlane } = cluster
+    credentials.ca = String(client.endpoint.ca)
     await api.until('the API server', 300, async () => (await api.readiness()).ready || 'it is starting')
     if (!controllers) return cluster
 
