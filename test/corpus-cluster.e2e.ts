@@ -54,6 +54,9 @@ const passes = (path: string): Promise<boolean> =>
 await proof(
   'public applications on a control plane',
   async () => {
+    let installed = 0
+    for (const path of listInstalls()) if (await passes(path)) installed++
+    figure('install files and charts installed and removed', installed, { atLeast: 2 }, '')
     const results: boolean[] = []
     for (const folder of listFolders()) {
       if (results.length === sampleSize) break
@@ -63,9 +66,6 @@ await proof(
       else results.push(await passes(folder))
     }
     figure('folders installed and removed', results.filter(Boolean).length, { atLeast: sampleSize }, '')
-    let installed = 0
-    for (const path of listInstalls()) if (await passes(path)) installed++
-    figure('install files and charts installed and removed', installed, { atLeast: 2 }, '')
   },
   () => cluster.stop(),
 )
