@@ -1,19 +1,33 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 
 const project = new URL('../', import.meta.url)
-const filesIn = (folder: string, end: string) =>
-  readdirSync(new URL(folder, project)).filter(name => name.endsWith(end))
+const list = (folder: string, recursive = false) =>
+  readdirSync(new URL(folder, project), { recursive, encoding: 'utf8' })
+const pages = [...list('.'), ...list('docs/', true).map(name => `docs/${name}`)].filter(name => name.endsWith('.md'))
+const read = (page: string | URL) => readFileSync(new URL(page, project), 'utf8')
 
-test('the documentation mentions every playbook', () => {
-  const documents = [
-    'README.md',
-    ...['docs/', 'docs/guides/', 'docs/reference/'].flatMap(folder =>
-      filesIn(folder, '.md').map(name => folder + name),
-    ),
-  ]
-  const text = documents.map(path => readFileSync(new URL(path, project), 'utf8')).join('\n')
-  const playbooks = filesIn('playbooks/', '.mjs')
-  expect(playbooks).toContain('up.mjs')
-  expect(playbooks.filter(name => !text.includes(`playbooks/${name}`))).toEqual([])
+test('the guide for new users mentions every playbook', () => {
+  const guide = read('docs/getting-started.md')
+  const playbooks = list('playbooks/').flatMap(name => /^(.*)\.mjs$/.exec(name)?.[1] ?? [])
+  expect(playbooks).toContain('up')
+  expect(playbooks.filter(name => !new RegExp(`(andamio |\`)${name}\\b`).test(guide))).toEqual([])
+})
+
+test('every link between pages leads to a file and a heading that exist', () => {
+  const anchorsOf = (page: URL) =>
+    (read(page).match(/(?<=^#+ ).*/gm) ?? []).map(
+      heading =>
+        `#${heading
+          .toLowerCase()
+          .replace(/[^\w -]/g, '')
+          .replaceAll(' ', '-')}`,
+    )
+  const broken = pages.flatMap(page =>
+    (read(page).match(/(?<=\]\()[\w./#-]+(?=\))/g) ?? []).flatMap(link => {
+      const target = new URL(link, new URL(page, project))
+      return existsSync(target) && (!target.hash || anchorsOf(target).includes(target.hash)) ? [] : `${page}: ${link}`
+    }),
+  )
+  expect(broken).toEqual([])
 })
