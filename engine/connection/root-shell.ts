@@ -124,8 +124,8 @@ class Marked {
     if (this.content.writableEnded) return
     const bytes = Buffer.concat([this.#held, chunk])
     const at = bytes.indexOf(this.#mark)
-    // Hold back the last bytes, which may be the beginning of a marker.
-    const sure = at >= 0 ? at : Math.max(0, bytes.length - this.#mark.length + 1)
+    // Hold back the last bytes of an incomplete line, which may be the beginning of a marker.
+    const sure = at >= 0 ? at : Math.max(bytes.lastIndexOf('\n') + 1, bytes.length - this.#mark.length + 1)
     this.content.write(bytes.subarray(0, sure))
     this.#held = bytes.subarray(sure)
     const lineEnd = at < 0 ? -1 : this.#held.indexOf('\n')
