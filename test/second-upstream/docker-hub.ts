@@ -49,7 +49,7 @@ export async function addStores(store: string, cacheFolder: string, steps: reado
 
 const onHub = (name: string): string => `docker.io/${name.includes('/') ? '' : 'library/'}${name}`
 const machineCas = '/etc/ssl/certs/ca-certificates.crt'
-const caVariables = ['SSL_CERT_FILE', 'CURL_CA_BUNDLE', 'PIP_CERT', 'NODE_EXTRA_CA_CERTS']
+const caVariables = ['SSL_CERT_FILE', 'CURL_CA_BUNDLE', 'PIP_CERT', 'NODE_EXTRA_CA_CERTS', 'MAMBA_SSL_VERIFY']
 
 function stepFor(standIn: StandIn): MirrorStep {
   const { name, like } = typeof standIn === 'string' ? { name: standIn, like: standIn } : standIn
@@ -61,7 +61,7 @@ function stepFor(standIn: StandIn): MirrorStep {
     needs: [base, registryProgram],
     debianPackages: [],
     coldSeconds: 15,
-    inputs: async () => ['revision 1', await readFile(machineCas, 'utf8')],
+    inputs: async () => ['revision 2', await readFile(machineCas, 'utf8')],
     async build(work) {
       const root = join(work.scratch, 'root')
       await cp(machineCas, join(root, 'etc/stand-in-ca.crt'))
@@ -73,6 +73,8 @@ function stepFor(standIn: StandIn): MirrorStep {
       config.config.Env.push(...caVariables.map(variable => `${variable}=/etc/stand-in-ca.crt`))
       config.rootfs.diff_ids.push(layer.diffId)
       config.history.push({ created_by: 'stand-in' })
+      // Official images have dates. Without them, buildah finds no cached layer of an image in Docker's format.
+      for (const entry of config.history) entry.created ??= '2026-01-01T00:00:00Z'
       const layers = manifest.layers.map((one: Layer) => ({ ...one, file: blobFile(work.of(base), one.digest) }))
       await storeImage(work, name, config, [...layers, layer])
     },
