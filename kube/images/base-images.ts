@@ -40,7 +40,7 @@ const made = (recipe: Recipe): MadeImage => {
 /** Python of each Debian release. */
 const pythons = { bookworm: '3.11', trixie: '3.13' } as const
 
-/** `24`, `24.21`, `24.21.0`. */
+/** `24`, `24.16`, `24.16.0`. */
 const allOf = (version: string): readonly string[] =>
   version.split('.').map((_, index, parts) => parts.slice(0, index + 1).join('.'))
 
