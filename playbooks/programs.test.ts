@@ -5,8 +5,11 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { RunEnd, RunStart } from '../engine/report/events.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { eventsOf } from './lib/testing/events-of.ts'
 import { ownInventory } from './lib/testing/own-inventory.ts'
+
+suiteNeeds('linux')
 
 const project = fileURLToPath(new URL('..', import.meta.url))
 const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')
@@ -77,17 +80,16 @@ describe('the first run on a bare machine', () => {
 
     // The plan must match the run that the README shows.
     const readme = await readFile(join(project, 'README.md'), 'utf8')
-    const shown = [...readme.matchAll(/^(\S+) +: ok=(\d+) +changed=(\d+)/gm)]
+    const shown = [...readme.matchAll(/^(\S+) +: ok=(\d+) +would-change=(\d+)/gm)]
     expect(shown.length).toBeGreaterThan(3)
     for (const [, target = '', ok, changed] of shown) {
       const count = counts[target]
-      const wouldBeOk = (count?.ok ?? 0) + (count?.assumed ?? 0)
-      expect([target, wouldBeOk, count?.changed]).toEqual([target, Number(ok), Number(changed)])
+      expect([target, count?.ok, count?.changed]).toEqual([target, Number(ok), Number(changed)])
     }
-    const shownLines = readme.split('\n').filter(line => line.startsWith('  changed '))
+    const shownLines = readme.split('\n').filter(line => line.startsWith('  would change '))
     expect(shownLines.length).toBeGreaterThan(3)
-    const plain = (line: string) => line.replaceAll(/ +/g, ' ').replace(/, [^,]+ s$| \(known after create\)$/, '')
-    const printed = stderr.split('\n').map(line => plain(line).replace(' would change', ' changed'))
+    const plain = (line: string) => line.replaceAll(/ +/g, ' ')
+    const printed = stderr.split('\n').map(plain)
     for (const line of shownLines) expect(printed).toContain(plain(line))
 
     // The warning says who can run it.
