@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
 import { absent, present, unknown } from '../engine/resource/resource.ts'
 import { fingerprints } from '../engine/resources/openpgp.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { parsePackages } from './package-lists.ts'
 import {
   type Offer,
@@ -18,6 +19,8 @@ import {
   upstreamVars,
   versionsFrom,
 } from './upstream.ts'
+
+suiteNeeds('gpg')
 
 const key = '-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nbody\n-----END PGP PUBLIC KEY BLOCK-----\n'
 const never = new AbortController().signal

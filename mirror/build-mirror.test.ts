@@ -1,10 +1,13 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { buildSteps, installPackages, missingPackages, stepsToBuild, whileLocked } from './build-mirror.ts'
 import { runCommand } from './command.ts'
 import type { MirrorStep } from './step.ts'
 import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+
+suiteNeeds('linux')
 
 const cache = scratchFolder()
 

@@ -1,9 +1,12 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { buildStep } from './build-step.ts'
 import { folderOf } from './step-key.ts'
 import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+
+suiteNeeds('linux')
 
 const cache = scratchFolder()
 

@@ -1,6 +1,7 @@
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { versions } from '../kube/versions.ts'
 import { runCommand } from './command.ts'
 import type { openSuite } from './debian-archive.ts'
@@ -9,6 +10,8 @@ import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
 import type { ChoiceWork } from './step.ts'
 import { keyOf } from './step-key.ts'
 import { scratchFolder } from './testing/fixtures.ts'
+
+suiteNeeds('dpkg-deb')
 
 const cache = scratchFolder()
 const tested = versions.linux.version

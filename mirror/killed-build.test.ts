@@ -5,9 +5,12 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { buildStep } from './build-step.ts'
 import { folderOf } from './step-key.ts'
 import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+
+suiteNeeds('linux')
 
 const cache = scratchFolder()
 

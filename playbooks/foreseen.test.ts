@@ -4,8 +4,11 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { lackOfNetwork } from '../engine/provider/local/network.ts'
 import type { RunEnd } from '../engine/report/events.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { eventsOf } from './lib/testing/events-of.ts'
 import { type Ended, inProcess } from './lib/testing/in-process.ts'
+
+suiteNeeds('linux')
 
 const foreignLab = vi.hoisted(() => vi.fn<() => Promise<unknown>>(async () => undefined))
 vi.mock('../engine/provider/local/lab-of-another.ts', async original => ({

@@ -4,6 +4,7 @@ import { type AddressInfo, createConnection, createServer, type Socket } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { knownHostLine } from './known-hosts.ts'
@@ -12,6 +13,8 @@ import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { startFakeHost } from './testing/fake-host.ts'
 import { makeKey } from './testing/keys.ts'
+
+suiteNeeds('linux')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-interrupt-'))
 afterAll(() => rmSync(folder, { recursive: true }))

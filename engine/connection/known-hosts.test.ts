@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { SshEndpoint } from './connection.ts'
 import { HostKeyCheck } from './host-key.ts'
 import { addKnownHost, knownHostLine, knownName, readKnownHosts } from './known-hosts.ts'
@@ -11,6 +12,8 @@ import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, startFakeHost } from './testing/fake-host.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
+
+suiteNeeds('linux')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-known-'))
 const file = join(folder, 'known_hosts')

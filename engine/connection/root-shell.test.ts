@@ -2,10 +2,13 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { ExecResult } from './connection.ts'
 import { startHere } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
 import { attend, limited, type Running } from './running-command.ts'
+
+suiteNeeds('linux')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-shell-'))
 const opened: Running[] = []

@@ -2,7 +2,10 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import type { Stretch } from '../report/events.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { startup } from './startup.ts'
+
+suiteNeeds('linux')
 
 const source = new URL('./startup.ts', import.meta.url).href
 const project = fileURLToPath(new URL('../..', import.meta.url))

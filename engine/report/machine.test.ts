@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import type { Event, Reporter } from './events.ts'
 import { annotation } from './failures.ts'
 import { jsonReporter } from './json.ts'
@@ -12,6 +13,8 @@ import { reportersFor } from './reporters.ts'
 import { runs } from './samples/runs.ts'
 import { Script } from './samples/script.ts'
 import { Sink } from './samples/sink.ts'
+
+suiteNeeds('python3')
 
 let folder = ''
 beforeEach(async () => {

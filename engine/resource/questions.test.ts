@@ -3,7 +3,10 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { quote } from '../shell/quote.ts'
 import { anyCharacter } from '../shell/testing/any-character.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { compose, type Fragment } from './questions.ts'
+
+suiteNeeds('linux')
 
 const fragment = (script: string, timeoutSeconds = 30): Fragment => ({ script, timeoutSeconds })
 

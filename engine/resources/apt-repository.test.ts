@@ -3,7 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { listName, renderSource } from './apt-repository.ts'
+
+suiteNeeds('apt-get')
 
 test('lists are named as apt itself names them', () => {
   const places = [

@@ -1,7 +1,10 @@
 import { spawnSync } from 'node:child_process'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { compareVersions } from './dpkg-probe.ts'
+
+suiteNeeds('linux')
 
 const piece = fc.constantFrom('0', '1', '2', '9', '10', '007', '.', '~', '+', 'a', 'rc', 'Z', '-')
 const upstream = fc.array(piece, { maxLength: 6 }).map(pieces => `1${pieces.join('')}`.replace(/-$/, '-0'))

@@ -4,7 +4,10 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { Late } from '../resource/late.ts'
 import type { AnyResource, Present } from '../resource/resource.ts'
+import { suiteNeeds } from '../testing/needs.ts'
 import { hostNames, hostNamesAbsent, namesWithoutHost } from './host-names.ts'
+
+suiteNeeds('linux')
 
 let folder: string
 let path: string

@@ -3,7 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { expiries, fingerprints, lastExpiry } from './openpgp.ts'
+
+suiteNeeds('gpg')
 
 const home = mkdtempSync(join(tmpdir(), 'andamio-gpg-'))
 const gpg = (...args: string[]): Buffer =>

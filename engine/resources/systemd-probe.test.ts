@@ -3,7 +3,10 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { sumInputs, sumsOf } from './systemd-probe.ts'
+
+suiteNeeds('linux')
 
 const folder = mkdtempSync(join(tmpdir(), 'freshness-'))
 afterAll(() => rmSync(folder, { recursive: true }))

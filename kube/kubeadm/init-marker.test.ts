@@ -1,10 +1,13 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { nodePaths } from './config.ts'
 import { evidenceScript, readEvidence } from './init.ts'
 import { initScript } from './init-scripts.ts'
 import { useNodeRoot, write } from './testing/node-root.ts'
+
+suiteNeeds('linux')
 
 const root = useNodeRoot()
 

@@ -4,6 +4,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { HostWriter, RunOptions } from '../../engine/resource/host.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { nodePaths } from './config.ts'
 import {
   type ControlPlane,
@@ -16,6 +17,8 @@ import {
   runInit,
 } from './init.ts'
 import { useNodeRoot, write } from './testing/node-root.ts'
+
+suiteNeeds('linux')
 
 const root = useNodeRoot()
 

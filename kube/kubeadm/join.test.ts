@@ -5,6 +5,7 @@ import { makeAuthority } from '../../engine/pki/x509.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { ApiRefusal } from '../api/errors.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { nodePaths } from './config.ts'
@@ -21,6 +22,8 @@ import {
   withJoinToken,
 } from './join.ts'
 import { useNodeRoot, write } from './testing/node-root.ts'
+
+suiteNeeds('linux')
 
 const authority = await makeAuthority('kubernetes', 1)
 const ca = fingerprint(authority.certificate)

@@ -2,8 +2,11 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import type { Pod } from '../api/objects.ts'
 import { bootOf, bootScript, judgeReports, nodeReported, oldestOf, readBoot } from './node-reported.ts'
+
+suiteNeeds('linux')
 
 const seconds = (time: string) => Date.parse(`2026-05-01T${time}Z`) / 1000
 const boot = { id: 'this-boot', at: seconds('10:00:00') }

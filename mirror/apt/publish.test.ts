@@ -3,12 +3,15 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { aptKeys } from '../apt.ts'
 import { buildStep } from '../build-step.ts'
 import type { MirrorStep } from '../step.ts'
 import { buildOptions, scratchFolder, stepOf } from '../testing/fixtures.ts'
 import { buildPackage, type DebPackage } from './package.ts'
 import { packagesIndex, publish, releaseFile } from './publish.ts'
+
+suiteNeeds('apt-get', 'gpg')
 
 const run = promisify(execFile)
 const cache = scratchFolder()

@@ -2,8 +2,11 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { keys, Terminal } from '../../images/file-manager/testing/terminal.ts'
 import { askSecret, secretFile } from './index.mjs'
+
+suiteNeeds('linux')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-secrets-'))
 afterAll(() => rmSync(folder, { recursive: true }))

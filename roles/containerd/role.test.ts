@@ -1,9 +1,12 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { images, supports, versions } from '../../kube/versions.ts'
 import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
 import { containerd, containerdConfig, schemaOf } from './role.ts'
+
+suiteNeeds('linux')
 
 const run = promisify(execFile)
 const origin = { url: 'http://10.55.0.1:8080/download.docker.com', key: '', fingerprint: '' }

@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { sh } from '../../shell/sh.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { runHere } from './command.ts'
+
+suiteNeeds('linux')
 
 let folder: string
 beforeEach(async () => {

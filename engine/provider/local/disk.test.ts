@@ -5,8 +5,11 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Late } from '../../resource/late.ts'
 import { absent } from '../../resource/resource.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { type HostLayout, labLayout } from '../lab/layout.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
+
+suiteNeeds('linux')
 
 let folder: string
 let image: string

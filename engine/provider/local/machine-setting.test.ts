@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { needs } from '../../testing/needs.ts'
+import { needs, suiteNeeds } from '../../testing/needs, suiteNeeds.ts'
 import {
   currentValue,
   lackOfSetting,
@@ -16,6 +16,8 @@ import {
   raiseSetting,
   releaseSetting,
 } from './machine-setting.ts'
+
+suiteNeeds('linux')
 
 let folder: string
 let setting: MachineSetting

@@ -3,8 +3,11 @@ import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { labNames } from './names.ts'
 import { removeNetwork } from './network.ts'
+
+suiteNeeds('linux')
 
 let folder: string
 beforeEach(async () => {

@@ -5,9 +5,11 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../process/identity.ts'
-import { needs } from '../../testing/needs.ts'
+import { needs, suiteNeeds } from '../../testing/needs, suiteNeeds.ts'
 import { gigabytes, type HostLayout, inBytes, labLayout } from '../lab/layout.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
+
+suiteNeeds('linux')
 
 it.each([
   [{ platform: 'darwin', arch: 'arm64', uid: 501 }, 'need Linux, and this is darwin'],

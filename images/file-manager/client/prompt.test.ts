@@ -2,12 +2,15 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix } from '../protocol/messages.ts'
 import { homeOf } from '../testing/client.ts'
 import { labs } from '../testing/lab.ts'
 import { oneFile } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { keys, Terminal } from '../testing/terminal.ts'
+
+suiteNeeds('linux')
 
 const { lab, folder, made } = labs()
 const program = await oneFile('client', folder())

@@ -1,6 +1,9 @@
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { readFully } from './files.ts'
+
+suiteNeeds('linux')
 
 test('short reads are continued until the buffer is full, or the file ends', async () => {
   // The kernel returns at most a page of this file per read.

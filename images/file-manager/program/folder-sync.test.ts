@@ -6,8 +6,10 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { needs } from '../../../engine/testing/needs.ts'
+import { needs, suiteNeeds } from '../../../engine/testing/needs, suiteNeeds.ts'
 import { FolderSync } from './folder-sync.ts'
+
+suiteNeeds('linux')
 
 let folder = ''
 beforeEach(() => {

@@ -7,7 +7,10 @@ import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { quote } from '../../../engine/shell/quote.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { inProcess } from '../testing/in-process.ts'
+
+suiteNeeds('linux')
 
 const project = fileURLToPath(new URL('../../..', import.meta.url))
 const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')

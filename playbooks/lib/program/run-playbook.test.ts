@@ -10,7 +10,10 @@ import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { freePort } from '../../../engine/connection/testing/sshd.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { optionsOf } from '../../../engine/play/options.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { commandOf, connector } from './run-playbook.ts'
+
+suiteNeeds('linux')
 
 it('the command to resume has every flag, whether zx or node runs the playbook', () => {
   const given = ['--check', '--limit', 'workers']

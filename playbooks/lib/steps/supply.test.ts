@@ -6,9 +6,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { fingerprints } from '../../../engine/resources/openpgp.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { daemonLives, startDaemon, stopDaemon } from '../../../mirror/serve/daemon.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
+
+suiteNeeds('gpg')
 
 let folder: string
 beforeEach(async () => {

@@ -4,6 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('linux')
 
 interface Workflow {
   readonly jobs: { readonly publish: { readonly steps: readonly { readonly run?: string }[] } }
