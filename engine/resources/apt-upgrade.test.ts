@@ -43,6 +43,14 @@ test("upgrade and autoremove obey the laws, and keep apt's marks (ansible#66413,
   expect(await installed()).toBe('')
 })
 
+test("an upgrade does not trust apt's cache, which misses a change of dpkg's status within one second", async () => {
+  await runList(root(), aptUpgrade())
+  await root().sh(`apt-get -qq install demo-lib; touch -d @1 /var/lib/dpkg/status; apt-cache gencaches
+dpkg -i /srv/debs/stable/demo-lib_1.deb; touch -d @1 /var/lib/dpkg/status`)
+  await runList(root(), aptUpgrade())
+  expect(await installed()).toBe('lib 2')
+})
+
 test('a held package is not upgraded', async () => {
   await installOld()
   await root().sh('apt-mark hold demo-tool')

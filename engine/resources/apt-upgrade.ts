@@ -58,7 +58,15 @@ export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): 
         what: "read apt's marks",
       })
       const versions = upgrades.map(({ attribute, after }) => `${attribute}=${after}`)
-      const args = ['install', '--only-upgrade', '--no-install-recommends', '--no-remove', '--', ...versions]
+      const args = [
+        'install',
+        ...uncached,
+        '--only-upgrade',
+        '--no-install-recommends',
+        '--no-remove',
+        '--',
+        ...versions,
+      ]
       const result = await aptGet(on, args, `upgrade ${versions.length} packages`)
       if (automatic) await on.run(sh`apt-mark auto ${automatic.split('\n')}`, { what: "restore apt's marks" })
       failIfBad(on, result, 'apt-get upgrade')
@@ -82,7 +90,11 @@ export function aptAutoremove(): Resource<SimulationState> {
     apply: async (on, is) => {
       const names = changesOf(is).map(({ attribute }) => attribute)
       await repairDpkg(on)
-      failIfBad(on, await aptGet(on, ['remove', '--', ...names], `remove ${names.join(' ')}`), 'apt-get remove')
+      failIfBad(
+        on,
+        await aptGet(on, ['remove', ...uncached, '--', ...names], `remove ${names.join(' ')}`),
+        'apt-get remove',
+      )
     },
   }
 }
@@ -94,9 +106,11 @@ const changesOf = (is: Present<SimulationState> | Absent): readonly Change[] =>
 
 const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies Partial<HostProbe<SimulationState>>
 
-/** Even a simulation would write apt's caches and a log. */
+/** Even a simulation would write apt's caches. The run does without them too, so that both see the same packages. */
+const uncached = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
+
 const simulate = (...args: readonly string[]): string =>
-  sh`apt-get --simulate --no-install-recommends -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o Dir::Log::Planner= ${args}`
+  sh`apt-get --simulate --no-install-recommends ${uncached} -o Dir::Log::Planner= ${args}`
 
 /** Reads `Inst name [old] (new ...)` and `Remv name [old]`. */
 function readSimulation(output: string, only?: readonly string[]): SimulationState {
