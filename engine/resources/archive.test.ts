@@ -59,6 +59,8 @@ test.each<[string, Partial<ArchiveOptions>, string]>([
   ['zip -qr ../a.pack ../from', {}, 'its path ../from/ leaves'],
   [`ln -s /srv tool-1/out; ${tar}`, {}, 'its link ./out leaves'],
   [`ln -s .. tool-1/out; ${tar}`, {}, 'its link ./out leaves'],
+  [`ln -s ../tool-1/bin tool-1/out; ${tar}`, {}, 'its link ./out leaves'],
+  ['ln -s /srv/to out; tar -cf ../a.pack --transform s/tool-1/out/ out tool-1/bin/tool', {}, 'status 2'],
   [`mkfifo tool-1/pipe; ${tar}`, {}, 'a device or a pipe'],
   [tar, { strip: 2 }, 'no single enclosing folder'],
   [tar, { only: ['none'] }, 'does not contain ./none'],

@@ -136,6 +136,8 @@ for level in $(seq ${strip}); do
   [ -d "$top" ] && [ ! -L "$top" ] || refuse "it has no single enclosing folder to strip at level $level"
   cd "$top"
 done
+# Under a new name, a link that leaves the folder cannot find its way back in.
+top=$(mktemp -d -p "$stage"); mv -T "$PWD" "$top"; cd "$top"
 for name in ${only}; do
   [ -n "$(find . -path "$name" -print -quit)" ] || refuse "it does not contain $name"
 done

@@ -45,6 +45,12 @@ test('a copy obeys the laws, is as private as its source, and shows no checksum'
   expect(await root().sh('stat -c %a /srv/bin/tool')).toBe('600')
 })
 
+test('a copy of a link is a file with the content of its target', async () => {
+  await given('ln -s ../source /srv/bin/link')
+  await runAsPredicted(root(), copy({ from: '/srv/bin/link', path: tool.path }))
+  expect(await root().sh('rm /srv/source; cat /srv/bin/tool')).toBe('new')
+})
+
 test('a copy follows a source that changes in the same run, and refuses a missing one', async () => {
   await given('cp /srv/source /srv/bin/tool')
   const list = [file({ path: '/srv/source', content: 'newer' }), fileAbsent('/srv/none'), copied()]

@@ -8,7 +8,7 @@ import { checkDownload, type Download, fetchAndRun, stageScript } from './fetch.
 import { pathProbe } from './file.ts'
 import { attributesOf, occupied, permissionsScript } from './file-part.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
-import { type PathState, readPath } from './path-state.ts'
+import { heading, type PathState, section } from './path-state.ts'
 import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
 import { renameScript } from './replace-file.ts'
 
@@ -50,7 +50,7 @@ export function download(options: DownloadOptions): Resource<PathState> {
 }
 
 export interface CopyOptions {
-  /** A regular file on the same host, not a link. */
+  /** A file on the same host, or a link to one. */
   readonly from: string
   readonly path: string
   /** Default: that of `from` whenever it is copied. */
@@ -98,17 +98,19 @@ ${raw(renameScript(path, backup))}`
 }
 
 function copyProbe(from: string, path: string, owner: string): HostProbe<CopyState> {
-  const destination = pathProbe(path, owner)
+  const destination = pathProbe(path, owner, [`file ${from}`])
   return {
-    ...destination,
-    keys: [...destination.keys, from],
+    of: 'host',
+    keys: destination.keys,
     timeoutSeconds,
+    script: keys => sh`${raw(heading('path'))}
+${raw(destination.script(keys))}
+${raw(heading('content'))}
+if [ -f ${from} ] && [ -f ${path} ] && [ ! -L ${path} ] && cmp -s -- ${from} ${path}; then echo same; fi`,
     parse: output => {
-      const [answer, sum] = [destination.parse(output), readPath(output, from)?.sha256]
-      if (answer.is === 'unknown') return answer
-      const lacks = [...(answer.lacks ?? []), ...(sum ? [] : [{ kind: 'file', id: from }])]
-      if (answer.is === 'absent') return { ...answer, lacks }
-      return { ...answer, lacks, state: { ...answer.state, isCopy: sum !== undefined && sum === answer.state.sha256 } }
+      const answer = destination.parse(section(output, 'path'))
+      if (answer.is !== 'present') return answer
+      return { ...answer, state: { ...answer.state, isCopy: section(output, 'content') === 'same' } }
     },
   }
 }

@@ -45,7 +45,7 @@ export function renderReference(): string {
     .sort()
     .flatMap(name => lookUp(name) ?? [])
   return `# Resources
-<!-- Generated from engine/resources: npx vitest run --update engine/resources/reference.test.ts -->
+<!-- Generated from engine/resources: npx vitest run engine/resources/reference.test.ts --update -->
 Everything that a role can list, from \`import { resources } from 'andamio'\`.
 
 ${functions.map(({ name }) => `[${name}](#${name.toLowerCase()})`).join(' · ')}
