@@ -109,7 +109,10 @@ export function compose(
   nonce = randomBytes(8).toString('hex'),
 ): Batch {
   const frames = fragments.map(({ script, timeoutSeconds }, number) => {
-    const body = guarded ? `timeout -k 1 ${timeoutSeconds} sh -c ${quote(script)}` : script
+    // Through stdin, because an argument has at most 128 KiB.
+    const body = guarded
+      ? `printf %s ${quote(`{ :\n${script}\n} </dev/null`)} | timeout -k 1 ${timeoutSeconds} sh -s`
+      : script
     return [
       `printf '%s %d\\n' ${nonce} ${number} >&2`,
       `out=$(exec </dev/null\n${body}\n)`,

@@ -4,7 +4,7 @@ import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Resource } from '../resource/resource.ts'
 import { directory, symlink } from './directory.ts'
-import { fileOf } from './file.ts'
+import { fileOf, pathProbe } from './file.ts'
 import type { FilePart } from './file-part.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
@@ -21,6 +21,9 @@ export interface FolderOptions {
   /** Mode of files. Default `0644`; `0755` for a file that is executable locally. */
   readonly fileMode?: string
 }
+
+/** One fragment hashes all files of a play, with the longest timeout of its probes. */
+const timeoutSeconds = 300
 
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
@@ -44,8 +47,9 @@ export function folder({ path, from, owner = 'root', mode = '0755', fileMode }: 
       ? folder({ path: there, from: here, owner, mode, ...(fileMode !== undefined && { fileMode }) })
       : [],
   )
+  const top = directory({ path, owner, mode })
   // Files of one directory follow each other, so that they are sent together.
-  return [directory({ path, owner, mode }), ...files, ...folders]
+  return [{ ...top, probe: { ...pathProbe(path, ownerPair(owner)), timeoutSeconds } }, ...files, ...folders]
 }
 
 /** Keeps only the checksum in memory, and reads the content again when it is sent. */
