@@ -5,8 +5,11 @@
  * npm run e2e -- dry-run [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER] [--in FOLDER]
  * Defaults: 180 and 20. The same seed repeats the same states; --only runs one state of a host. With a folder, the
  * cluster is kept, and later runs reuse it. Needs root; two hosts of 1 GiB, then three.
+ * --application N sets the number of states of a native host with the resources for applications; default 20.
  */
 import { parseArgs } from 'node:util'
+import { startApplicationBed } from './e2e/dry-run/application.ts'
+import { applicationStates } from './e2e/dry-run/application-states.ts'
 import { Bed, type Host } from './e2e/dry-run/bed.ts'
 import { clusterStates } from './e2e/dry-run/cluster-states.ts'
 import { hostState } from './e2e/dry-run/host-states.ts'
@@ -17,7 +20,7 @@ import { SmallLab } from './e2e/small-lab.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { only: { type: 'string' }, in: { type: 'string' } },
+  options: { only: { type: 'string' }, in: { type: 'string' }, application: { type: 'string', default: '20' } },
 })
 const [ofHosts = 180, ofCluster = 20, seed = Date.now() % 100_000] = positionals.map(Number)
 holds(
@@ -43,6 +46,11 @@ async function walk(at: Bed): Promise<void> {
 }
 
 async function steps(): Promise<void> {
+  if (Number(values.application) > 0 && !values.only)
+    await prove(`${values.application} states of an application`, async () => {
+      const native = await startApplicationBed()
+      await applicationStates(native, Number(values.application), seed).finally(native.remove)
+    })
   if (ofHosts > 0) {
     await prove(`${values.only ? `state ${values.only}` : `${ofHosts} states`} of one host`, async () => {
       bed = await Bed.boot()

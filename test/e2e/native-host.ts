@@ -80,6 +80,20 @@ export async function startNativeHosts(names: readonly string[], options: Native
   }
 }
 
+export const servedPort = 8000
+
+/** Serves a folder of a host over HTTP. `download` returns the URL and the checksum of a file in it. */
+export async function serveFolder(host: Pick<NativeHost, 'sh'>, folder: string) {
+  const url = `http://127.0.0.1:${servedPort}`
+  await host.sh(sh`systemd-run --quiet python3 -m http.server --directory ${folder} ${servedPort}
+curl --silent --retry 30 --retry-delay 1 --retry-connrefused ${url}`)
+  const download = async (name: string) => ({
+    url: `${url}/${name}`,
+    sha256: (await host.sh(sh`openssl dgst -sha256 -r ${join(folder, name)}`)).slice(0, 64),
+  })
+  return { url, download }
+}
+
 /** What the hosts of one call share. */
 interface Site {
   readonly root: string

@@ -26,26 +26,54 @@ export async function hostState(bed: Bed, host: Host, number: number, seed: numb
   // Does not restart a host that could not boot, or whose services would crash repeatedly and differ at every look.
   const odd = chosen.some(({ what, becomes }) => becomes === 'refused' || /pipe|registry|containerd/.test(what))
   const restarts = random() < 0.15 && !odd
-  const whats = [...chosen.map(({ what }) => what), ...(restarts ? ['power cut'] : [])]
-  const state = `state ${number}, ${host} (${whats.join('; ')})`
+  await injectedState(
+    subjectOf(bed, host),
+    `state ${number}, ${host}`,
+    chosen,
+    score,
+    restarts ? () => bed.restart(host) : undefined,
+  )
+}
 
-  const sound = readLooks(await bed.on(host, lookAt(chosen)))
-  await bed.on(host, chosen.map(({ script }) => script).join('\n'))
-  if (restarts) await bed.restart(host)
-  const spoilt = readLooks(await bed.on(host, `${lookAt(chosen)}\n(${noteState}\n)`))
-  const predicted = await bed.account(host, 'check')
-  for (const line of linesOf(await bed.on(host, `(${differsFromNoted}\n) || :`)))
+/** One host with its roles. */
+interface Subject {
+  on(script: string): Promise<string>
+  account(how: 'check' | 'run'): Promise<Account>
+}
+
+const subjectOf = (bed: Bed, host: Host): Subject => ({
+  on: script => bed.on(host, script),
+  account: how => bed.account(host, how),
+})
+
+/** Injects faults into a converged host, and scores the check against the run. */
+export async function injectedState(
+  subject: Subject,
+  name: string,
+  chosen: readonly Injection[],
+  score: Score,
+  restart?: () => Promise<void>,
+): Promise<void> {
+  const whats = [...chosen.map(({ what }) => what), ...(restart ? ['power cut'] : [])]
+  const state = `${name} (${whats.join('; ')})`
+
+  const sound = readLooks(await subject.on(lookAt(chosen)))
+  await subject.on(chosen.map(({ script }) => script).join('\n'))
+  await restart?.()
+  const spoilt = readLooks(await subject.on(`${lookAt(chosen)}\n(${noteState}\n)`))
+  const predicted = await subject.account('check')
+  for (const line of linesOf(await subject.on(`(${differsFromNoted}\n) || :`)))
     score.fault(state, `the check changed something: ${line}`)
-  const happened = await bed.account(host, 'run')
+  const happened = await subject.account('run')
   const differs = score.add(state, predicted, happened)
-  const after = readLooks(await bed.on(host, lookAt(chosen)))
+  const after = readLooks(await subject.on(lookAt(chosen)))
   chosen.forEach((one, at) => {
     const wrong = wrongAbout(one, at, { sound, spoilt, after })
     if (wrong) score.fault(state, wrong)
   })
   const undo = chosen.flatMap(({ undo = [] }) => undo)
-  if (undo.length > 0) await bed.on(host, undo.join('\n'))
-  await settled(bed, host, state, score)
+  if (undo.length > 0) await subject.on(undo.join('\n'))
+  await settled(subject, state, score)
   const outcome = predicted.failed ? `refused: ${predicted.failed}` : `${happened.changes.length} changes`
   say(`${state}: ${outcome}${notKnown(predicted)}${differs.length > 0 ? `, ${differs.length} DIFFER` : ''}`)
   for (const difference of differs) say(`  ${difference}`)
@@ -62,7 +90,7 @@ async function blankState(bed: Bed, host: Host, number: number, random: () => nu
     score.fault(state, `the check changed something: ${line}`)
   const happened = await bed.account(host, 'run')
   const differs = score.add(state, predicted, happened)
-  await settled(bed, host, state, score)
+  await settled(subjectOf(bed, host), state, score)
   const outcome = `${happened.changes.length} changes${notKnown(predicted)}`
   say(`${state}: ${outcome}${differs.length > 0 ? `, ${differs.length} DIFFER` : ''}`)
   for (const difference of differs) say(`  ${difference}`)
@@ -93,11 +121,11 @@ function wrongAbout(
 }
 
 /** Applies the changes that are left after a run or after an `undo`, and reports them. */
-async function settled(bed: Bed, host: Host, state: string, score: Score): Promise<void> {
-  const left = await bed.account(host, 'check')
+async function settled(subject: Subject, state: string, score: Score): Promise<void> {
+  const left = await subject.account('check')
   if (left.changes.length === 0 && left.unknown.length === 0 && left.failed === undefined) return
   for (const change of left.changes) score.fault(state, `still differs after the run: ${change}`)
   for (const one of left.unknown) score.fault(state, `still unknown after the run: ${one}`)
-  const again = await bed.account(host, 'run')
-  if (left.failed || again.failed) throw new Error(`${state}: ${host} cannot be repaired: ${again.why ?? left.why}`)
+  const again = await subject.account('run')
+  if (left.failed || again.failed) throw new Error(`${state}: the host cannot be repaired: ${again.why ?? left.why}`)
 }
