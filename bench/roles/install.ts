@@ -1,0 +1,55 @@
+/** Five roles of a typical server, in a user's project with andamio as an installed package. */
+import { cp, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { stringify } from 'yaml'
+import { makeKey } from '../../engine/connection/testing/keys.ts'
+import { runHere } from '../../engine/provider/local/command.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { type NativeHost, type NativeHosts, serveFolder } from '../../test/e2e/native-host.ts'
+import { say } from '../../test/e2e/proof.ts'
+import { project as checkout } from '../../test/e2e/run-playbook.ts'
+
+const roles = ['nginx', 'docker', 'postgresql', 'node-exporter', 'ssh-hardening']
+
+/** Writes `project/` with its `lab.yaml` into `folder`, and the same work for the other tools beside it. */
+export async function installRoles(folder: string, { hosts, sshConfig }: NativeHosts): Promise<string> {
+  say('installing andamio into a project')
+  for (const name of ['project', 'ansible', 'pyinfra'])
+    await cp(new URL(name, import.meta.url), join(folder, name), { recursive: true })
+  const project = join(folder, 'project')
+  const install = sh`cd ${project}; echo '{ "private": true }' >package.json
+npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack --silent ${checkout})"`
+  const [, release] = await Promise.all([
+    runHere('npm install', install, { timeoutSeconds: 600 }),
+    ...hosts.map(serveRelease),
+  ])
+  const key = makeKey(project, 'admin').publicLine
+  const inventory = {
+    lab: 'server',
+    provider: 'static',
+    static: { sshConfig },
+    hosts: Object.fromEntries(hosts.map(({ name }) => [name, {}])),
+    roles: roles.map(name => `./roles/${name}.mjs`),
+    vars: { 'node-exporter': release, 'ssh-hardening': { key } },
+  }
+  await writeFile(join(project, 'lab.yaml'), stringify(inventory))
+  await writeFile(join(project, 'inputs.json'), JSON.stringify({ ...release, key }))
+  return project
+}
+
+/** The hosts have no internet, so each serves Debian's build of the exporter as a release archive, the same on all. */
+async function serveRelease(host: NativeHost) {
+  await host.sh(`mkdir -p /srv/www/node-exporter; cd /srv/www
+apt-get -qq update; apt-get -qq download prometheus-node-exporter
+dpkg-deb -x *.deb package; mv package/usr/bin/prometheus-node-exporter node-exporter/node_exporter
+tar --mtime=@1 -czf node-exporter.tgz node-exporter`)
+  return (await serveFolder(host, '/srv/www')).download('node-exporter.tgz')
+}
+
+/** Shell text that fails unless each service answers with the declared settings. */
+export const servicesWork = `set -eux
+curl -fsS http://127.0.0.1/ | grep 'It works'
+runuser -u debian -- docker info --format '{{.LoggingDriver}}' | grep -x local
+runuser -u postgres -- psql -At app -c 'show max_connections' | grep -x 50
+curl -fsS 'http://127.0.0.1:9100/metrics?collect%5B%5D=loadavg' | grep '^node_load1 '
+sshd -T | grep -x 'passwordauthentication no'`
