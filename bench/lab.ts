@@ -16,7 +16,6 @@ import { nameOfThisRun } from '../test/e2e/lab-name.ts'
 import { checkOut, runPlaybookOf } from '../test/e2e/release.ts'
 import { type PlaybookResult, project } from '../test/e2e/run-playbook.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
-import { labSection } from './lab-section.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { commitNow, type FirstUp, keep, type LabFigures, median } from './results.ts'
 
@@ -113,6 +112,6 @@ async function measureReleases(): Promise<void> {
   }
   const labs: LabFigures[] = []
   for (const { name, folder } of releases) labs.push(await measure(folder, name, scratch))
-  say(`\n${labSection(labs, { date: new Date().toISOString().slice(0, 10) })}`)
+  console.table(labs)
   if (labs.length > 1) say(`kept in ${await keep({ labs })}`)
 }

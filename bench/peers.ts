@@ -1,12 +1,14 @@
 /**
  * Compares andamio with other tools that do the same work on the same freshly booted hosts: ansible-core, ansible-core
  * with Mitogen, pyinfra, and as a limit one hand-written script through ssh. The result of every run is checked; a run
- * is invalid if a tool has failed or the result is wrong. Needs root and the mirror's host image and kernel; writes to
- * bench/results and docs/performance.md.
- * npm run bench                                  all cells that have a name, five rounds each   npm run bench --
- * converged-20-5 blank-20-5     only these   npm run bench -- --resources 100 --hosts 1 --delay 80 --from converged
- * any other one, whose result is not saved   npm run bench -- --rounds 1 --hosts 1 --only andamio,limit converged-20-5
- * a quick test, whose result is not saved
+ * is invalid if a tool has failed or the result is wrong. Needs root, and for hosts that are not native the mirror's
+ * host image and kernel. Writes to bench/results and docs/performance.md.
+ *
+ *   npm run bench                                       all named cells, five rounds each
+ *   npm run bench -- --native                           those on hosts of native speed, three rounds each
+ *   npm run bench -- converged-20-5 blank-20-5          only these
+ *   npm run bench -- --resources 100 --delay 80         another one, which is not saved
+ *   npm run bench -- --hosts 5 --rounds 1 native-20     a variation, which is not saved
  */
 import { parseArgs } from 'node:util'
 import { say } from '../test/e2e/proof.ts'
@@ -24,13 +26,14 @@ import { contenders } from './peers/contenders.ts'
 import { peersEnvironment } from './peers/environment.ts'
 import { measure } from './peers/measure.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, keep, type Measured, medianSeconds } from './results.ts'
+import { commitNow, enoughRounds, keep, type Measured, medianSeconds } from './results.ts'
 
 const text = { type: 'string' } as const
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    rounds: { ...text, default: '5' },
+    native: { type: 'boolean' },
+    rounds: text,
     hosts: text,
     only: text,
     resources: text,
@@ -39,7 +42,11 @@ const { values, positionals } = parseArgs({
   },
 })
 const number = (value: string | undefined): number | undefined => (value === undefined ? undefined : Number(value))
-const [rounds, hosts, delay = 0] = [Number(values.rounds), number(values.hosts), number(values.delay)]
+const [rounds, hosts, delay = 0] = [
+  Number(values.rounds ?? (values.native ? enoughRounds : 5)),
+  number(values.hosts),
+  number(values.delay),
+]
 const [resources, from] = [values.resources ?? '20', values.from ?? 'converged']
 const only = values.only?.split(',')
 const isOnDemand = [values.resources, values.delay, values.from].some(value => value !== undefined)
@@ -52,10 +59,10 @@ if (
   !whole(delay, 0) ||
   (resources !== '20' && resources !== '100') ||
   start === undefined ||
-  (isOnDemand && positionals.length > 0)
+  [isOnDemand, values.native, positionals.length > 0].filter(Boolean).length > 1
 ) {
   process.stderr.write(
-    'usage: npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] [CELL...]\n' +
+    'usage: npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] [--native | CELL...]\n' +
       '       npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] --resources 20|100 --delay MILLISECONDS --from START\n' +
       `cells: ${cellNames.join(' ')}\ncontenders: ${Object.keys(contenders).join(' ')}\nstarts: ${starts.join(', ')}\n`,
   )
@@ -67,7 +74,10 @@ const demanded: OnDemand = {
   delayMilliseconds: delay,
   from: start,
 }
-const names = positionals.length > 0 ? (positionals as CellName[]) : cellNames
+const names =
+  positionals.length > 0
+    ? (positionals as CellName[])
+    : cellNames.filter(name => !values.native || 'native' in cells[name])
 const chosen: readonly (readonly [string, Cell | OwnCell])[] = isOnDemand
   ? [['on demand', onDemand(demanded)]]
   : names.map(name => [name, cells[name]])

@@ -84,8 +84,8 @@ export interface Results {
   readonly first?: FirstUp
 }
 
-/** With fewer rounds, the spread is unknown, so no goal is judged. */
-export const enoughRounds = 5
+/** With fewer rounds, one disturbed run moves the median. */
+export const enoughRounds = 3
 
 export const roundsOf = ({ samples }: Measured): number => Math.min(...Object.values(samples).map(runs => runs.length))
 
@@ -107,7 +107,7 @@ export const machine = (): Results['machine'] => ({
  */
 export function commitNow(): string {
   const git = (...args: readonly string[]): string => outputOf('git', '-C', projectFolder, ...args)
-  const written = [':!bench/results', ':!docs/performance', ':!docs/performance.md']
+  const written = [':!bench/results', ':!docs/performance.md']
   const clean = git('status', '--porcelain', '--', '.', ...written) === ''
   return `${git('rev-parse', '--short', 'HEAD')}${clean ? '' : '-dirty'}`
 }

@@ -14,13 +14,14 @@ import { renderAndamio } from './peers/render/andamio.ts'
 import { writeFiles } from './peers/render/files.ts'
 import { workOf } from './peers/work.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, enoughRounds, keep, median, type Scaled } from './results.ts'
+import { commitNow, keep, median, type Scaled } from './results.ts'
 import type { Answer } from './scale/answers.ts'
 import { record } from './scale/record.ts'
 import { runWork, type WorkRun } from './scale/run-work.ts'
 import { simulateHosts } from './scale/simulated-hosts.ts'
 
 const recorded = fileURLToPath(new URL('./scale/answers.json', import.meta.url))
+const rounds = 5
 const given = process.argv.slice(2)
 const sizes = given.map(Number)
 
@@ -47,7 +48,7 @@ async function measure(count: number): Promise<Scaled> {
   try {
     await writeFiles(folder, renderAndamio(workOf(20), [], ''))
     const taken: WorkRun[] = []
-    for (let round = 0; round < enoughRounds; round++)
+    for (let round = 0; round < rounds; round++)
       taken.push(await runWork(hosts.inventory, { home: folder, playbook: join(folder, 'andamio/work.mjs') }))
     const most = (of: (run: WorkRun) => number): number => Math.max(...taken.map(of))
     const scaled = {

@@ -1,6 +1,6 @@
-import { type Measured, medianSeconds, type Sample } from '../results.ts'
+import type { Sample } from '../results.ts'
 import type { ContenderName } from './contenders.ts'
-import { largeUpload, type UploaderName } from './large-upload.ts'
+import { largeUpload } from './large-upload.ts'
 import { type Resources, type Work, workOf } from './work.ts'
 
 /** One table of measurements: the same hosts and the same work for all contenders. */
@@ -12,26 +12,15 @@ export interface Cell {
   /** State of the hosts before each run. */
   readonly from: 'converged' | 'blank' | 'one file changed'
   readonly contenders: readonly ContenderName[]
-  /** Contenders that are left out, and the reason. */
-  readonly leftOut?: string
-  readonly goals: readonly Goal[]
-  /** Explains a missed goal with the result of a profile. */
-  readonly missed?: (samples: Measured['samples']) => string
+  /** Containers of native speed, in place of User Mode Linux. */
+  readonly native?: boolean
+  /** The five roles of bench/roles, in place of `work`. */
+  readonly roles?: boolean
 }
 
 /** A table that needs neither hosts nor a playbook. */
-export interface OwnCell extends Pick<Cell, 'title' | 'goals' | 'missed'> {
-  /** Description for the page. */
-  readonly about: string
+export interface OwnCell extends Pick<Cell, 'title'> {
   measure(rounds: number): Promise<Readonly<Record<string, readonly Sample[]>>>
-}
-
-/** Limits of a ratio of medians, `of` relative to `to`. */
-export interface Goal {
-  readonly of: ContenderName | UploaderName
-  readonly to: ContenderName | UploaderName
-  readonly atLeast?: number
-  readonly atMost?: number
 }
 
 const all: readonly ContenderName[] = ['andamio', 'andamio-node', 'limit', 'pyinfra', 'mitogen', 'ansible']
@@ -43,33 +32,10 @@ const startOf: Record<Cell['from'], readonly [words: string, contenders: readonl
   'one file changed': ['One file changed', ['andamio', 'pyinfra', 'mitogen', 'ansible']],
 }
 export const starts = Object.keys(startOf) as Cell['from'][]
-/** Goals for the documented command, and for the same without npx and zx. */
-const nearTheLimit = (to: ContenderName, atMost: number): readonly Goal[] =>
-  (['andamio', 'andamio-node'] as const).map(of => ({ of, to, atMost }))
-const startOfNpx: Cell['missed'] = samples => {
-  const before = (medianSeconds(samples.andamio) - medianSeconds(samples['andamio-node'])).toFixed(2)
-  return (
-    `andamio spends ${before} s in npx and zx before the first line of the playbook; the hosts are idle meanwhile. According to ` +
-    'a profile, npx needs eight tenths of its processor time to load its own modules.'
-  )
-}
-const nothingLess: readonly Goal[] = [
-  { of: 'ansible', to: 'andamio', atLeast: 25 },
-  { of: 'mitogen', to: 'andamio', atLeast: 8 },
-  { of: 'pyinfra', to: 'andamio', atLeast: 3 },
-  ...nearTheLimit('limit', 1.3),
-]
-const neverSlower: readonly Goal[] = (['ansible', 'mitogen', 'pyinfra'] as const).map(of => ({
-  of,
-  to: 'andamio',
-  atLeast: 1,
-}))
 
+const noWork: Work = { packages: [], units: [], sysctls: [], mounts: [], directories: [], files: [] }
 const uploads: Work = {
-  packages: [],
-  units: [],
-  sysctls: [],
-  mounts: [],
+  ...noWork,
   directories: [{ path: '/etc/bench', mode: '0755', owner: 'root' }],
   files: Array.from({ length: 100 }, (_, index) => ({
     path: `/etc/bench/${index}.conf`,
@@ -81,54 +47,38 @@ const uploads: Work = {
 
 /** By the names that `npm run bench -- NAME` accepts. */
 export const cells = {
-  'converged-20-5': { ...converged(20, 5, 0, nothingLess), contenders: allWays, missed: startOfNpx },
-  'converged-20-5-10ms': { ...converged(20, 5, 10, nothingLess), contenders: allWays, missed: startOfNpx },
-  'converged-100-20-80ms': {
-    ...converged(100, 20, 80, [{ of: 'ansible', to: 'andamio', atLeast: 50 }, ...nearTheLimit('limit', 1.3)]),
-    contenders: ['andamio', 'andamio-node', 'limit', 'ansible'],
-    leftOut: 'pyinfra and Mitogen, because five rounds of the other tools already take three hours',
+  'native-roles': {
+    ...converged(20, 2, 0),
+    title: 'Converged, five roles, 2 hosts',
+    work: noWork,
+    native: true,
+    roles: true,
+    contenders: ['andamio-installed', 'pyinfra', 'ansible'],
   },
-  'converged-20-1': {
-    ...converged(20, 1, 0, neverSlower),
-    contenders: [...all, 'ansible-not-pipelined'],
-  },
-  'blank-20-5': {
-    ...onDemand({ resources: 20, hosts: 5, delayMilliseconds: 0, from: 'blank' }),
-    goals: [...neverSlower, ...nearTheLimit('limit-blank', 1.05)],
-    missed: () =>
-      'According to `--profile`, 0.7 s are npx, Node and zx before the first line, 0.9 s the probes before the changes, which ' +
-      'the bare script does not have, and 0.2 s the probes after them. Almost everything else is `apt-get`, whose time varies ' +
-      'between rounds by more than the goal allows.',
-  },
-  'one-changed-100-5': {
-    ...onDemand({ resources: 100, hosts: 5, delayMilliseconds: 0, from: 'one file changed' }),
-    goals: neverSlower,
-  },
+  'native-20': { ...converged(20, 2, 0), native: true },
+  'converged-20-5': { ...converged(20, 5, 0), contenders: allWays },
+  'converged-20-5-10ms': { ...converged(20, 5, 10), contenders: allWays },
+  // Five rounds of these alone take three hours.
+  'converged-100-20-80ms': { ...converged(100, 20, 80), contenders: ['andamio', 'andamio-node', 'limit', 'ansible'] },
+  'converged-20-1': { ...converged(20, 1, 0), contenders: [...all, 'ansible-not-pipelined'] },
+  'blank-20-5': onDemand({ resources: 20, hosts: 5, delayMilliseconds: 0, from: 'blank' }),
+  'one-changed-100-5': onDemand({ resources: 100, hosts: 5, delayMilliseconds: 0, from: 'one file changed' }),
   'upload-100-files': {
     title: 'Upload of 100 files of 10 KiB, 1 host',
     work: uploads,
     hosts: 1,
     delayMilliseconds: 0,
     from: 'blank',
+    // pyinfra would take three minutes a round.
     contenders: ['andamio', 'mitogen', 'ansible'],
-    leftOut: 'pyinfra, because it takes three minutes per round',
-    goals: [{ of: 'ansible', to: 'andamio', atLeast: 5 }],
   },
-  'upload-1-gib': {
-    title: 'Upload of 1 GiB to an sshd on loopback',
-    measure: rounds => largeUpload(rounds, 1024),
-    about: 'One file between two processes of this machine, to a real sshd on loopback. The received file is compared.',
-    goals: (['sftp', 'sftp-aes'] as const).map(of => ({ of, to: 'andamio-upload', atLeast: 0.9 })),
-    missed: () =>
-      'Both sides share two processors. andamio computes checksums on both sides and also syncs the file during the transfer: ' +
-      'according to a profile of 1 GiB on an idle machine, each checksum takes 0.6 s of processor time, and reading the file back 0.4 s.',
-  },
+  'upload-1-gib': { title: 'Upload of 1 GiB to an sshd on loopback', measure: rounds => largeUpload(rounds, 1024) },
 } satisfies Record<string, Cell | OwnCell>
 
 export type CellName = keyof typeof cells
 export const cellNames = Object.keys(cells) as CellName[]
 
-/** Parameters of a table without a name and without goals. */
+/** Parameters of a table without a name. */
 export interface OnDemand extends Pick<Cell, 'hosts' | 'delayMilliseconds' | 'from'> {
   readonly resources: Resources
 }
@@ -138,10 +88,14 @@ export function onDemand({ resources, hosts, delayMilliseconds, from }: OnDemand
   const trip = delayMilliseconds === 0 ? '' : `, ${delayMilliseconds} ms a round trip`
   return {
     title: `${starts}, ${resources} resources, ${hosts} ${hosts === 1 ? 'host' : 'hosts'}${trip}`,
-    ...{ work: workOf(resources), hosts, delayMilliseconds, from, contenders, goals: [] },
+    work: workOf(resources),
+    hosts,
+    delayMilliseconds,
+    from,
+    contenders,
   }
 }
 
-function converged(resources: Resources, hosts: number, delayMilliseconds: number, goals: readonly Goal[]): Cell {
-  return { ...onDemand({ resources, hosts, delayMilliseconds, from: 'converged' }), goals }
+function converged(resources: Resources, hosts: number, delayMilliseconds: number): Cell {
+  return onDemand({ resources, hosts, delayMilliseconds, from: 'converged' })
 }

@@ -93,25 +93,33 @@ const limit = (script: string): Contender['command'] => {
 
 /** All contenders, by their names in the results. */
 export const contenders = {
+  'andamio-installed': {
+    label: 'andamio, with the five roles',
+    settings: '`andamio up` of the installed package, without npx',
+    command: (stage, peers) => ({
+      program: 'node_modules/.bin/andamio',
+      args: ['up', '--inventory', 'lab.yaml'],
+      cwd: join(stage.folder, 'project'),
+      env: environment(stage, peers),
+    }),
+    refuse: refuseRecap,
+  },
   andamio: {
-    label: 'andamio',
-    settings: '`npx zx`, as documented; `--forks` for all hosts, so that all are processed at once',
+    label: 'andamio, by `npx zx`',
+    settings: 'the same playbook, after the start of npx and zx',
     command: ours('npx', 'zx'),
     refuse: refuseRecap,
   },
   'andamio-node': {
-    label: 'andamio, by `node`',
-    settings: 'the same playbook without npx and zx, whose startup we cannot shorten',
+    label: 'andamio, otherwise',
+    settings: 'a playbook run by `node`, on all hosts at once',
     command: ours('node'),
     refuse: refuseRecap,
   },
   ansible: {
     label: 'ansible-core, pipelined',
     settings:
-      'pipelining, which saves a login and a copy per task; ControlPersist for one login per host; forks for all hosts, so that ' +
-      'all are processed at once; no facts, because the work needs none; an explicit interpreter and a single collection, which ' +
-      'saves searching for them. A task starts when all hosts have finished the previous one, which is the default, and which ' +
-      'roles of a cluster rely on',
+      'pipelining, ControlPersist, forks for all hosts, no facts, an explicit interpreter, the default strategy',
     command: ansible('pipelined'),
     refuse: refuseRecap,
   },
@@ -141,8 +149,7 @@ export const contenders = {
   },
   pyinfra: {
     label: 'pyinfra',
-    settings:
-      'all hosts at once, which is the default; no confirmation prompt; it requests facts once per ' + 'run by default',
+    settings: 'all hosts at once, with `-y`, which skips its dry run',
     command: (stage, peers) => ({
       program: 'pyinfra',
       args: ['-y', '--sudo', 'inventory.py', 'deploy.py'],
@@ -152,13 +159,13 @@ export const contenders = {
     refuse: refuseGrandTotal,
   },
   limit: {
-    label: 'the limit: one script a host by `ssh`',
+    label: 'bare `ssh`, converged',
     settings: 'OpenSSH, one new connection per host, all at once; a script that checks exactly this work',
     command: limit('look'),
     refuse: refuseLook,
   },
   'limit-blank': {
-    label: 'the limit: a script of bare commands by `ssh`',
+    label: 'bare `ssh`, from blank',
     settings:
       'OpenSSH, one new connection per host, all at once; apt-get and other commands, with few processes and no checks',
     command: limit('apply'),

@@ -1,7 +1,7 @@
 import { say } from '../../test/e2e/proof.ts'
-import { guestCpuSeconds } from '../guest-cpu.ts'
 import { machineSeconds } from '../processor.ts'
 import type { Measured, Sample } from '../results.ts'
+import { installRoles, servicesWork } from '../roles/install.ts'
 import type { Cell } from './cells.ts'
 import { type Contender, type ContenderName, contenders } from './contenders.ts'
 import type { PeersEnvironment } from './environment.ts'
@@ -24,6 +24,7 @@ export async function measure(
   const stage = await Stage.open(cell, peers)
   try {
     signal.throwIfAborted()
+    if (cell.roles && stage.machines.native) await installRoles(stage.folder, stage.machines.native)
     if (cell.from !== 'blank') await converge(cell, stage, peers, signal)
     const whole: ReadonlyMap<ContenderName, Sample>[] = []
     for (let round = 1; round <= rounds && !signal.aborted; round++) {
@@ -61,16 +62,18 @@ async function takeRound(
 
 /**
  * Applies the work with each tool, because each may still find differences after another one. andamio comes last,
- * because it replaces whole files.
+ * because it replaces whole files. The five roles need no such turns.
  */
 async function converge(cell: Cell, stage: Stage, peers: PeersEnvironment, signal: AbortSignal): Promise<void> {
-  for (const name of (['ansible', 'pyinfra', 'andamio'] as const).filter(each => cell.contenders.includes(each))) {
+  const turns = (['ansible', 'pyinfra', 'andamio'] as const).filter(each => cell.contenders.includes(each))
+  for (const name of cell.roles ? (['andamio-installed'] as const) : turns) {
     say(`${name} applies the work`)
     const contender: Contender = contenders[name]
     contender.refuse(await timedRun(contender.command(stage, peers), stage.folder, signal), stage, 'any')
     await stage.cool()
   }
   await refuseDifferences(stage, 'all of them')
+  await stage.settle()
 }
 
 async function take(
@@ -82,17 +85,16 @@ async function take(
 ): Promise<Sample> {
   if (cell.from === 'blank') await stage.makeBlank()
   if (cell.from === 'one file changed') await stage.spoil()
-  await stage.settle()
-  const hosts = stage.hosts.map(host => host.name)
-  const before = await guestCpuSeconds(stage.stateFolder, hosts)
+  if (cell.from !== 'converged') await stage.settle()
+  const before = await stage.machines.cpuSeconds()
   const machineBefore = machineSeconds()
   const contender: Contender = contenders[name]
   const run = await timedRun(contender.command(stage, peers), stage.folder, signal)
   const machineCpuSeconds = machineSeconds() - machineBefore
-  const hostCpuSeconds = (await guestCpuSeconds(stage.stateFolder, hosts)) - before
+  const hostCpuSeconds = (await stage.machines.cpuSeconds()) - before
   await stage.cool()
   contender.refuse(run, stage, cell.from === 'converged' ? 0 : cell.from === 'blank' ? 'any' : 1)
-  await refuseDifferences(stage, name)
+  await (cell.roles ? stage.onAll(servicesWork) : refuseDifferences(stage, name))
   const apt = [...run.output.matchAll(new RegExp(`^${aptTook} (\\d+) ms$`, 'gm'))].map(([, ms]) => Number(ms) / 1000)
   return {
     seconds: run.seconds,

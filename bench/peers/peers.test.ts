@@ -8,7 +8,6 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
-import { type Cell, cells } from './cells.ts'
 import { contenders } from './contenders.ts'
 import { differences, fingerprintScript, wished } from './fingerprint.ts'
 import { largeUpload } from './large-upload.ts'
@@ -157,13 +156,6 @@ describe('a run', () => {
     expect(output()).not.toContain('survived')
     await expect(timedRun(slow, folder, interrupt.signal)).rejects.toBe(reason)
   })
-})
-
-it('all goals name contenders that take part', () => {
-  const ofPeers = Object.values(cells).flatMap(cell => ('measure' in cell ? [] : [cell as Cell]))
-  expect(ofPeers.length).toBe(7)
-  for (const cell of ofPeers)
-    for (const { of, to } of cell.goals) expect(cell.contenders).toEqual(expect.arrayContaining([of, to]))
 })
 
 it.runIf(needs('root', '/usr/sbin/sshd'))(

@@ -4,14 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Found } from '../../engine/provider/provider.ts'
 import { outputOf } from '../../test/e2e/child-output.ts'
-import { convergePlan } from '../../test/e2e/converge-plan.ts'
 import { say } from '../../test/e2e/proof.ts'
-import { type ScratchLab, scratchLab } from '../../test/e2e/scratch-lab.ts'
 import { runOn } from '../../test/e2e/system-ssh.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
 import type { PeersEnvironment } from './environment.ts'
 import { fingerprintScript } from './fingerprint.ts'
+import { bootNative, bootUserModeLinux, type Machines } from './machines.ts'
 import { renderAndamio } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
 import { writeFiles } from './render/files.ts'
@@ -24,6 +23,7 @@ export interface StageWish {
   readonly hosts: number
   /** Added to every round trip by the kernel of each host (netem). */
   readonly delayMilliseconds: number
+  readonly native?: boolean
 }
 
 /**
@@ -35,48 +35,29 @@ apt-get -qq update
 apt-get -qq install -y --no-install-recommends python3-apt >/dev/null 2>&1
 apt-get clean`
 
-/** Blank local hosts for one cell, and a folder with the input of all contenders. */
+/** Blank hosts for one cell, and a folder with the input of all contenders. */
 export class Stage {
   readonly folder: string
   readonly hosts: readonly BenchHost[]
-  readonly stateFolder: string
   readonly work: Work
-  readonly #lab: ScratchLab
-  readonly #found: ReadonlyMap<string, Found>
+  readonly machines: Machines
   #blank = new Map<string, string>()
 
-  private constructor(
-    folder: string,
-    work: Work,
-    lab: ScratchLab,
-    found: ReadonlyMap<string, Found>,
-    hosts: readonly BenchHost[],
-  ) {
+  private constructor(folder: string, work: Work, machines: Machines) {
     this.folder = folder
     this.work = work
-    this.stateFolder = lab.stateFolder
-    this.hosts = hosts
-    this.#lab = lab
-    this.#found = found
+    this.machines = machines
+    this.hosts = [...machines.found].map(([name, host]) => benchHost(name, host))
   }
 
   static async open(wish: StageWish, peers: PeersEnvironment): Promise<Stage> {
     const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
     const names = Array.from({ length: wish.hosts }, (_, index) => `h${index + 1}`)
-    const size = { memory: '512M', cpus: 1 }
-    const sizes = Object.fromEntries(names.map(name => [name, size]))
-    const lab = await scratchLab({
-      name: `bench-${process.pid % 10_000}`,
-      stateFolder: join(folder, 'lab'),
-      hosts: sizes,
-    })
+    let machines: Machines | undefined
     try {
       say(`booting ${wish.hosts} hosts`)
-      await lab.provider.preflight()
-      await convergePlan(lab.provider.create(), 'shared-first')
-      const found = await lab.provider.find()
-      const hosts = [...found].map(([name, host]) => benchHost(name, host))
-      const stage = new Stage(folder, wish.work, lab, found, hosts)
+      machines = await (wish.native ? bootNative(names) : bootUserModeLinux(names, folder))
+      const stage = new Stage(folder, wish.work, machines)
       await stage.#write(peers)
       say('preparing them')
       await stage.onAll(prepare)
@@ -85,7 +66,7 @@ export class Stage {
         await stage.onAll(`tc qdisc replace dev vec0 root netem delay ${wish.delayMilliseconds}ms`)
       return stage
     } catch (error) {
-      await convergePlan(lab.provider.destroy(), 'hosts-first')
+      await machines?.remove()
       await rm(folder, { recursive: true, force: true })
       throw error
     }
@@ -106,7 +87,7 @@ export class Stage {
   }
 
   #endpoint(host: BenchHost | undefined) {
-    const found = this.#found.get(host?.name ?? '')
+    const found = this.machines.found.get(host?.name ?? '')
     if (found?.is !== 'running') throw new Error(`${host?.name} is not running`)
     return found.endpoint
   }
@@ -114,7 +95,7 @@ export class Stage {
   /** Copies the host's key from its name to its address, which the contenders use. */
   async #knownHost(host: BenchHost): Promise<string> {
     const line = await readFile(this.#endpoint(host).knownHostsFile, 'utf8')
-    return line.replaceAll(/^\S+/gm, host.address)
+    return this.machines.native ? line : line.replaceAll(/^\S+/gm, host.address)
   }
 
   /** Runs a script as root on all hosts, and returns their outputs. */
@@ -122,7 +103,7 @@ export class Stage {
     const outputs = await Promise.all(
       this.hosts.map(async ({ name }) => {
         const output = await runOn(
-          this.#found.get(name),
+          this.machines.found.get(name),
           `sudo -n sh <<'end of script'\n${script}\nend of script\n`,
           600,
         )
@@ -135,10 +116,9 @@ export class Stage {
   /** Runs a script as root on the first host. */
   async say(script: string): Promise<{ readonly stdout: string; readonly stderr: string }> {
     const { address, user, identityFiles, knownHostsFile, hostKeyAlias } = this.#endpoint(this.hosts[0])
-    const options = [`UserKnownHostsFile=${knownHostsFile}`, `HostKeyAlias=${hostKeyAlias}`].flatMap(each => [
-      '-o',
-      each,
-    ])
+    const options = [`UserKnownHostsFile=${knownHostsFile}`, `HostKeyAlias=${hostKeyAlias ?? address}`].flatMap(
+      each => ['-o', each],
+    )
     const child = spawn('ssh', [
       '-F',
       'none',
@@ -178,7 +158,7 @@ export class Stage {
 
   async close(): Promise<void> {
     await this.cool()
-    await convergePlan(this.#lab.provider.destroy(), 'hosts-first')
+    await this.machines.remove()
     await rm(this.folder, { recursive: true, force: true })
   }
 }

@@ -47,11 +47,11 @@ export type Resources = keyof typeof sizes
 
 const packages = ['cron', 'logrotate', 'tree', 'at', 'rsyslog']
 const units = ['cron.service', 'logrotate.timer', 'atd.service', 'rsyslog.service']
-/** Harmless settings. */
+/** Harmless settings. The first two belong to a network namespace, so native hosts can set them. */
 const sysctls = [
-  ['vm.swappiness', 17],
   ['net.ipv4.tcp_fin_timeout', 31],
   ['net.ipv4.tcp_keepalive_time', 1234],
+  ['vm.swappiness', 17],
   ['vm.dirty_ratio', 21],
   ['fs.inotify.max_user_watches', 65432],
   ['kernel.panic', 13],

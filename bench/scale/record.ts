@@ -16,7 +16,7 @@ import { startSshServer } from './ssh-server.ts'
  */
 export async function record(file: string): Promise<void> {
   const peers = await peersEnvironment()
-  const stage = await Stage.open({ work: workOf(20), hosts: 1, delayMilliseconds: 0 }, peers)
+  const stage = await Stage.open({ work: workOf(20), hosts: 1, delayMilliseconds: 0, native: true }, peers)
   try {
     const { andamio } = contenders
     andamio.refuse(await timedRun(andamio.command(stage, peers), stage.folder), stage, 'any')
