@@ -14,6 +14,8 @@ const sampleSize = 30
 
 await isolate()
 const cluster = await Cluster.start()
+// An init container of Argo CD creates this Secret, and simulated pods run nothing. No file names it, so it stays.
+await cluster.api.create({ apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'argocd-redis' } })
 const empty = await cluster.listAll()
 
 /** Why a folder cannot run by itself, whichever tool applies it. */
