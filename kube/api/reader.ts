@@ -7,6 +7,9 @@ import type { AnyObject, KindRef, KubeObject, ObjectRef } from './objects.ts'
 /** Field manager of the fields that we apply. */
 export const fieldManager = 'andamio'
 
+/** The API server's own limit. A small host may need most of it to validate a CRD of a megabyte. */
+export const applyTimeoutSeconds = 60
+
 export interface Where {
   readonly namespace?: string | undefined
   readonly labelSelector?: string
@@ -118,6 +121,7 @@ export class ClusterReader {
         query: { fieldManager, force: 'true', fieldValidation: 'Strict', dryRun: 'All' },
         contentType: 'application/apply-patch+yaml',
         body: object,
+        timeoutSeconds: applyTimeoutSeconds,
       })
     } catch (error) {
       if (isNotFound(error)) return undefined
@@ -130,7 +134,7 @@ export class ClusterReader {
     const path = pathOf(await this.client.servedKind(object), { namespace: object.metadata.namespace })
     const query = { fieldManager, fieldValidation: 'Strict', dryRun: 'All' }
     try {
-      await this.client.call({ method: 'POST', path, query, body: object })
+      await this.client.call({ method: 'POST', path, query, body: object, timeoutSeconds: applyTimeoutSeconds })
     } catch (error) {
       // The name is checked last, after validation and admission.
       if (!isAlreadyThere(error)) throw error

@@ -8,7 +8,7 @@ import type { ApiClient } from './client.ts'
 import { ApiRefusal, isAlreadyThere, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
 import { pathOf } from './kinds.ts'
 import type { AnyObject, ObjectRef } from './objects.ts'
-import { ClusterReader, fieldManager } from './reader.ts'
+import { applyTimeoutSeconds, ClusterReader, fieldManager } from './reader.ts'
 
 export type Waiting = (what: string, limitSeconds: number, detail?: string) => void
 
@@ -88,7 +88,7 @@ export class ClusterWriter extends ClusterReader {
       query: { fieldManager, force: 'true', fieldValidation: 'Strict' },
       contentType: 'application/apply-patch+yaml',
       body: object,
-      timeoutSeconds: 30,
+      timeoutSeconds: applyTimeoutSeconds,
     })
   }
 
