@@ -4,7 +4,7 @@ import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podStanding } from '../nodes/readiness.ts'
 import { fieldAt } from './read/reading.ts'
-import { podTemplatePath, stringsAt } from './references.ts'
+import { podTemplatePath, referencesOf, stringsAt } from './references.ts'
 import { isObserved } from './status.ts'
 
 interface Selector {
@@ -73,6 +73,10 @@ export interface Fault {
   readonly seconds?: number
   /** It may pass once something else has started, so its time counts only while nothing else is starting. */
   readonly mayPass?: true
+  /** It is usual for a moment, and is shown only after this time. */
+  readonly quietSeconds?: number
+  /** Other pods are in the way. */
+  readonly needsRoom?: true
   readonly next: string
 }
 
@@ -101,22 +105,33 @@ const faults: readonly Fault[] = [
   },
   {
     pattern: /^Unschedulable:.*Insufficient/,
+    needsRoom: true,
     seconds: 60,
     mayPass: true,
     next: "Lower the pod's resource requests, or give the lab more or larger workers.",
   },
   {
-    pattern: /^Unschedulable:(?!.*(free ports|anti-affinity|unschedulable)).*didn't match Pod's node affinity/,
+    pattern: /^Unschedulable:.*(free ports|anti-affinity|Too many pods|ReadWriteOncePod)/,
+    needsRoom: true,
+    quietSeconds: 30,
+    next: 'Lower the number of replicas, or add a worker.',
+  },
+  {
+    pattern:
+      /^Unschedulable:(?!.*(unschedulable|topology spread|pod affinity|volume)).*didn't match Pod's node affinity/,
     seconds: 20,
     next: "Correct the pod's node selector or affinity, or label a node.",
   },
-  { pattern: /^Unschedulable:/, next: 'Provide what the scheduler names.' },
+  { pattern: /^Unschedulable:/, quietSeconds: 10, next: 'Provide what the scheduler names.' },
 ]
 
 export function faultOf(pod: Pod): Fault | undefined {
   const { ready, reason, message = '' } = podStanding(pod)
   return ready ? undefined : faults.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
 }
+
+/** Matches events about something missing that no container's state shows: a volume, a ServiceAccount, a quota. */
+export const obstacle = /MountVolume.* not found|is forbidden(?!.*"default" not found)|ProvisioningFailed/
 
 const shownEvents = 3
 const shownLogLines = 10
@@ -128,6 +143,14 @@ export async function readWarnings(reader: ClusterReader, { metadata }: KubeObje
   const timeOf = (event: AnyObject): string => stringsAt(event, 'lastTimestamp', 'eventTime')[0] ?? ''
   const sorted = events.toSorted((one, other) => timeOf(one).localeCompare(timeOf(other)))
   return [...new Set(sorted.map(({ reason, message }) => `event ${reason}: ${message}`))].slice(-shownEvents)
+}
+
+/** The last warnings about the claims that keep a pod from being scheduled. */
+export async function readClaimWarnings(reader: ClusterReader, pod: Pod): Promise<readonly string[]> {
+  if (pod.spec.nodeName) return []
+  const refs = referencesOf(pod as unknown as AnyObject).filter(({ kind }) => kind === 'PersistentVolumeClaim')
+  const claims = await Promise.all(refs.map(ref => reader.find(ref)))
+  return (await Promise.all(claims.map(claim => (claim ? readWarnings(reader, claim) : [])))).flat()
 }
 
 /** A pod's last warnings, and the end of the log of its failing container. */

@@ -80,9 +80,8 @@ export function manifest(declared: Declared, catalog: Catalog): Resource<Compari
     const isOutdated = !(next instanceof Error) && next.metadata.resourceVersion !== live.metadata.resourceVersion
     if (isOutdated && reads < mostReads) return read(reader, reads + 1)
     const comparison = await compare(reader, live, desired.object, next, file)
-    const hasFailed = ['Job', 'Pod'].includes(kindOf(ref)) && isAwaited(live) && statusOf(live).failed
-    const runsAgain = hasFailed && !wasWritten && !comparison.refusal && !comparison.replace
-    return present(runsAgain ? replacing(comparison, 'failed') : comparison)
+    const ending = !wasWritten && !comparison.refusal && !comparison.replace && endingOf(live)
+    return present(ending ? replacing(comparison, ending) : comparison)
   }
 
   async function validate(reader: ClusterReader, object: AnyObject): Promise<Answer<Comparison>> {
@@ -129,6 +128,8 @@ export function manifest(declared: Declared, catalog: Catalog): Resource<Compari
       else if (live) await adoptStaleFields(on, live, desired.object)
       await makeRoom(on, catalog, desired)
       await write(on, desired.object, place)
+      // An apply that removes the last key of a mapping removes the mapping, too, even if the manifest has it.
+      if (live && /:(\{\}|\[\])/.test(JSON.stringify(desired.object))) await write(on, desired.object, place)
     },
   }
 }
@@ -203,6 +204,13 @@ async function compare(
     next,
     `It may hold data, so it is not replaced. Undo the change, or delete it with its data: kubectl delete ${kubectlName(refOf(live))}`,
   )
+}
+
+/** Why an object that equals its manifest would never become ready. */
+function endingOf(live: AnyObject): string | undefined {
+  if (!isAwaited(live)) return undefined
+  if (live.metadata.deletionTimestamp) return 'terminating'
+  return ['Job', 'Pod'].includes(kindOf(live)) && statusOf(live).failed ? 'failed' : undefined
 }
 
 const replacing = (comparison: Comparison, before: string): Comparison => ({

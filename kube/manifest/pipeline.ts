@@ -3,9 +3,12 @@
  * apply (manifest.ts), wait (ready.ts), prune (prune.ts).
  */
 import type { AnyResource } from '../../engine/resource/resource.ts'
+import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog, Declared } from './catalog.ts'
+import type { PruneOptions } from './leftovers.ts'
 import { manifest } from './manifest.ts'
 import { orderSteps } from './order.ts'
+import { pruned, pruneWorkloads } from './prune.ts'
 import { refuseMistakes } from './read/reading.ts'
 import { manifestReady } from './ready.ts'
 import { isAwaited } from './status.ts'
@@ -15,10 +18,12 @@ interface Options {
   readonly readySeconds?: number
   /** Limits the resources to this system, and to the objects of others that it refers to. */
   readonly only?: string | undefined
+  /** Without it nothing is pruned. */
+  readonly prune?: PruneOptions | undefined
 }
 
-/** The resources that apply the objects and wait for them, in order. Throws if the manifests have mistakes. */
-export function applied(catalog: Catalog, { readySeconds, only }: Options = {}): readonly AnyResource[] {
+/** The resources that apply the objects, wait for them and prune, in order. Throws if there are mistakes. */
+export function applied(catalog: Catalog, { readySeconds, only, prune }: Options = {}): readonly AnyResource[] {
   refuseMistakes(catalog.mistakes)
   const isSelected = ({ bundle }: Declared): boolean => only === undefined || bundle.system === only
   const included = new Set(catalog.objects.filter(isSelected))
@@ -26,7 +31,8 @@ export function applied(catalog: Catalog, { readySeconds, only }: Options = {}):
     for (const declared of included) for (const needed of catalog.needsOf(declared)) included.add(needed)
 
   const names = new Set<string>()
-  return orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
+  const makeRoom = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
+  const resources = orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
     if ('apply' in step)
       return included.has(step.apply) ? [{ ...manifest(step.apply, catalog), batch: step.batch }] : []
     const { name, bundle, objects } = step.wait
@@ -35,6 +41,7 @@ export function applied(catalog: Catalog, { readySeconds, only }: Options = {}):
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    return [manifestReady(id, awaited, readySeconds)]
+    return [manifestReady(id, awaited, { limitSeconds: readySeconds, makeRoom })]
   })
+  return prune ? [...resources, pruned(catalog, prune)] : resources
 }

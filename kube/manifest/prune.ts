@@ -1,7 +1,7 @@
 import { shortened } from '../../engine/report/text.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { kindOf } from '../api/kinds.ts'
+import { isCustom, kindOf } from '../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -56,6 +56,12 @@ export function pruned(catalog: Catalog, options: PruneOptions): Resource<readon
   }
 }
 
+/** Prunes workloads ahead of their turn, unless custom resources may still need them as their controllers. */
+export async function pruneWorkloads(on: ClusterWriter, catalog: Catalog, options: PruneOptions): Promise<void> {
+  const { objects } = await findLeftovers(on, catalog, options)
+  if (!objects.some(isCustom)) await deleteAll(on, objects.filter(podTemplatePath))
+}
+
 async function deleteInWaves(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
   for (const wave of waves)
     await deleteAll(
@@ -69,7 +75,7 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
   await Promise.all(
     objects.map(async object => {
       if (kindOf(object) === 'StatefulSet') await labelClaims(on, object)
-      await on.delete(refOf(object), object.metadata.uid)
+      if (!object.metadata.deletionTimestamp) await on.delete(refOf(object), object.metadata.uid)
       if (kindOf(object) === 'PersistentVolume')
         on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${locationOf(object)}`)
     }),

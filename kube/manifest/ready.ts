@@ -1,14 +1,24 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
-import { podReadiness, readiness } from '../nodes/readiness.ts'
+import { podReadiness, podStanding } from '../nodes/readiness.ts'
 import type { Declared } from './catalog.ts'
-import { type Fault, faultOf, isOwnedBy, readEvidence, readPods, readWarnings } from './diagnosis.ts'
+import {
+  type Fault,
+  faultOf,
+  isOwnedBy,
+  obstacle,
+  readClaimWarnings,
+  readEvidence,
+  readPods,
+  readWarnings,
+} from './diagnosis.ts'
 import { fieldAt } from './read/reading.ts'
+import { stringsAt } from './references.ts'
 import { type Status, statusOf } from './status.ts'
 
 /** Objects that are not ready, with the reason. */
@@ -28,11 +38,17 @@ async function findUnready(reader: ClusterReader, objects: readonly Declared[]):
   return (await Promise.all(all)).filter(({ status }) => !status.ready)
 }
 
+interface Wait {
+  readonly limitSeconds: number
+  /** Called once if a pod finds no room, which a workload that has left the files may still take. */
+  makeRoom(on: ClusterWriter): Promise<void>
+}
+
 /** Waits until the objects of one stage are ready. */
 export function manifestReady(
   stage: string,
   objects: readonly Declared[],
-  limitSeconds: number,
+  { limitSeconds, makeRoom }: Wait,
 ): Resource<Reasons, ClusterWriter> {
   return {
     kind: 'manifest-ready',
@@ -53,7 +69,7 @@ export function manifestReady(
         .filter(({ id }) => is.is === 'absent' || id in is.state || will.change({ kind: 'manifest', id }))
         .map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' })),
     async apply(on) {
-      const rollout = new Rollout(on, objects)
+      const rollout = new Rollout(on, objects, makeRoom)
       await on.until(`${stage} to be ready`, limitSeconds, () => rollout.poll())
     },
   }
@@ -70,8 +86,12 @@ class Rollout {
   readonly #faults = new Map<Declared, { readonly fault: Fault; readonly since: number }>()
   /** When an object was last seen starting without any fault. */
   #lastProgress = performance.now()
+  readonly #shown = new Set<string>()
+  readonly #makeRoom: Wait['makeRoom']
+  #hasMadeRoom = false
 
-  constructor(on: ClusterWriter, objects: readonly Declared[]) {
+  constructor(on: ClusterWriter, objects: readonly Declared[], makeRoom: Wait['makeRoom']) {
+    this.#makeRoom = makeRoom
     this.#on = on
     this.#objects = objects
   }
@@ -98,9 +118,16 @@ class Rollout {
     await this.#unblockStatefulSet(live, outdated)
     const faulty = current.find(faultOf)
     if (faulty) await this.#judge(declared, faulty)
+    else if (current.every(pod => podStanding(pod).restarts === 0)) this.#faults.delete(declared)
+
     const pods = [...current, ...outdated]
-    const details = await (pods.length > 0 ? podTroubles(this.#on, pods) : readWarnings(this.#on, live))
-    return `${declared.id}: ${[status.why, ...details].join('; ')}`
+    const details = await Promise.all([
+      pods.length > 0 ? podTroubles(this.#on, pods) : readWarnings(this.#on, live),
+      ...current.slice(-1).map(pod => readClaimWarnings(this.#on, pod)),
+    ])
+    const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
+    if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#on.notify('warning', reason)
+    return reason
   }
 
   async #judge(declared: Declared, pod: Pod): Promise<void> {
@@ -111,16 +138,31 @@ class Rollout {
     this.#faults.set(declared, { fault, since })
     if (await this.#isFinal(declared, fault, since))
       throw failure(declared, why, await readEvidence(this.#on, pod), fault.next)
-    if (known?.fault !== fault)
-      this.#on.notify('warning', [`${declared.id}: ${why}`, ...(await readEvidence(this.#on, pod))].join('\n'))
+    if (fault.needsRoom && !this.#hasMadeRoom) {
+      this.#hasMadeRoom = true
+      await this.#makeRoom(this.#on)
+    }
+    if (performance.now() - since >= (fault.quietSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
+      this.#on.notify(
+        'warning',
+        [`${declared.id}: ${why}`, ...(await readEvidence(this.#on, pod)), fault.next].join('\n'),
+      )
+  }
+
+  #isNew({ id }: Declared, pattern: RegExp): boolean {
+    const key = `${id} ${pattern}`
+    const isNew = !this.#shown.has(key)
+    this.#shown.add(key)
+    return isNew
   }
 
   async #isFinal({ bundle, ref }: Declared, { seconds, mayPass }: Fault, since: number): Promise<boolean> {
     // A numbered file may depend on anything outside its wait, and a Job has its own limit of retries.
     if (seconds === undefined || (mayPass && (bundle.numbered || ref.kind === 'Job'))) return false
     if (performance.now() - Math.max(since, mayPass ? this.#lastProgress : 0) < seconds * 1000) return false
-    const nodes = await this.#on.list<Node>({ apiVersion: 'v1', kind: 'Node' })
-    return nodes.every(node => readiness(node).ready)
+    const nodes = await this.#on.list({ apiVersion: 'v1', kind: 'Node' })
+    // The cluster taints a node that is not ready yet, cordoned, or short of memory or disk.
+    return !nodes.some(node => stringsAt(node, 'spec.taints.key').some(key => key.startsWith('node.kubernetes.io/')))
   }
 
   /** A StatefulSet waits for a broken pod to become ready before it replaces it, even by a corrected one. */

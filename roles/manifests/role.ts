@@ -7,9 +7,9 @@ import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
+import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
 import { ownerOf } from '../../kube/manifest/ownership.ts'
 import { applied } from '../../kube/manifest/pipeline.ts'
-import { pruned } from '../../kube/manifest/prune.ts'
 import { mapNodePorts } from '../../kube/manifest/update.ts'
 import { type Credentials, credentialsFact } from '../credentials.ts'
 import { platformOf, referenceOf } from '../images/role.ts'
@@ -40,19 +40,16 @@ export const manifests = defineRole({
         ? imagesOfSystem(systems, system, platformOf(view), context => referenceOf(view, context))
         : withoutImages,
     )
-    const resources = applied(catalog, { readySeconds: vars.readySeconds, only })
-    // With --limit, some of the objects to keep may be unknown.
-    if (view.asked.limited) return resources
-
     const owner = (folder: string): string => ownerOf(view.lab.name, folder)
     const selected = catalog.bundles.filter(({ system }) => system === only).map(({ name }) => owner(name))
-    const pruning = pruned(catalog, {
+    const prune: PruneOptions = {
       // The role flannel applies its own folder, because the nodes depend on it.
       includes: label => label !== owner('flannel') && (only === undefined || selected.includes(label)),
       data: view.asked.pruneData,
       storage: { owner: owner('volumes'), provisioner: 'andamio.dev/' },
-    })
-    return [...resources, pruning]
+    }
+    // With --limit, some of the objects to keep may be unknown.
+    return applied(catalog, { readySeconds: vars.readySeconds, only, prune: view.asked.limited ? undefined : prune })
   },
 })
 

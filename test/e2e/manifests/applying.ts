@@ -166,6 +166,14 @@ export const changing: Cases = {
     holds((await uidOf(cluster, job('migrate'))) !== first, 'the Job is new')
   },
 
+  async 'a renamed workload gets the host port of its predecessor'(cluster) {
+    const agent = (name: string) =>
+      workload('DaemonSet', name, { container: { ports: [{ containerPort: 80, hostPort: 80 }] } })
+    await cluster.up(shop(agent('old')))
+    await cluster.converge(shop(agent('new')))
+    equal(await liveField(cluster, agent('new'), 'status.numberReady'), 3, 'ready pods')
+  },
+
   async 'a claim is not replaced'(cluster) {
     await cluster.up(shop(claim('data')))
     const changed = { ...shop(claim('data', { accessModes: ['ReadWriteMany'] })), pruneData: true }

@@ -1,5 +1,13 @@
-import { deployment, job, namespace, note, withMetadata, workload } from '../../../kube/manifest/testing/objects.ts'
-import { equal } from '../proof.ts'
+import {
+  claim,
+  deployment,
+  job,
+  namespace,
+  note,
+  withMetadata,
+  workload,
+} from '../../../kube/manifest/testing/objects.ts'
+import { equal, holds } from '../proof.ts'
 import { type Cases, expectFailure, shop, writeSystem } from './trial.ts'
 
 export const failing: Cases = {
@@ -40,6 +48,25 @@ export const failing: Cases = {
     )
     equal(shown.length, 1, `warnings in ${cluster.notices}`)
     await cluster.converge(lab('web:1'))
+  },
+
+  async 'a missing Secret ends the wait when nothing is left that could create it'(cluster) {
+    const web = deployment('web', { container: { envFrom: [{ secretRef: { name: 'db' } }] } })
+    await expectFailure(cluster.up(shop(web)), 'workload-failed', /secret "db" not found/)
+  },
+
+  async 'a missing storage class or ServiceAccount is shown'(cluster) {
+    const store = deployment('store', {
+      pod: { volumes: [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }] },
+    })
+    const lab = shop(
+      claim('data', { storageClassName: 'fast' }),
+      store,
+      deployment('web', { pod: { serviceAccountName: 'web' } }),
+    )
+    await expectFailure(cluster.up({ ...lab, vars: { manifests: { readySeconds: 8 } } }), 'wait-timeout')
+    for (const name of ['fast', 'web'])
+      holds(cluster.notices.join().includes(`"${name}" not found`), `${name} is in ${cluster.notices}`)
   },
 
   async 'check refuses an unknown field and an unknown kind'(cluster) {
