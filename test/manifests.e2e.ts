@@ -8,11 +8,12 @@ import { changing, installing } from './e2e/manifests/applying.ts'
 import { Cluster, isolate } from './e2e/manifests/cluster.ts'
 import { failing } from './e2e/manifests/failing.ts'
 import { pruning } from './e2e/manifests/pruning.ts'
+import { upgrading } from './e2e/manifests/upgrading.ts'
 import { proof, prove } from './e2e/proof.ts'
 
 await isolate()
 const chosen = new RegExp(process.argv[2] ?? '')
-const cases = Object.entries({ ...installing, ...changing, ...failing, ...pruning }).filter(([title]) =>
+const cases = Object.entries({ ...installing, ...changing, ...failing, ...pruning, ...upgrading }).filter(([title]) =>
   chosen.test(title),
 )
 const cluster = await Cluster.start()

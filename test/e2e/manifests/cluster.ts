@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
+import { AndamioError } from '../../../engine/errors.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { ask } from '../../../engine/resource/ask.ts'
@@ -12,7 +13,7 @@ import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { ApiClient } from '../../../kube/api/client.ts'
 import { readAdminConf, serverName } from '../../../kube/api/cluster.ts'
 import { builtIn, rareCoreKinds } from '../../../kube/api/kinds.ts'
-import { refOf, showRef } from '../../../kube/api/objects.ts'
+import { type KubeObject, refOf, showRef } from '../../../kube/api/objects.ts'
 import { Wire } from '../../../kube/api/wire.ts'
 import { ClusterWriter } from '../../../kube/api/writer.ts'
 import type { ReadObject } from '../../../kube/manifest/read/reading.ts'
@@ -28,11 +29,14 @@ import { type RunPod, simulateProvisioner, startKubelets } from './kubelet.ts'
 /**
  * Runs this program again in namespaces of its own, and exits with its status; returns only in there. The API server
  * connects to addresses in objects, which must lead nowhere. No process outlives the program. Needs root.
+ * `prepare` runs before, with the machine's network.
  */
-export async function isolate(): Promise<void> {
+export async function isolate(prepare?: () => Promise<void>): Promise<void> {
   if (process.env.ANDAMIO_ISOLATED) return
   await findPrograms()
-  const script = 'ip link set lo up && ip route add local 10.0.0.0/8 dev lo && ip route add default dev lo && "$@"'
+  await prepare?.()
+  const script =
+    'mount -t tmpfs none /run && ip link set lo up && ip route add local 10.0.0.0/8 dev lo && ip route add default dev lo && "$@"'
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
   const flags = ['--net', '--pid', '--mount-proc', '--kill-child']
   const env = { ...process.env, ANDAMIO_ISOLATED: '1' }
@@ -62,8 +66,15 @@ export const appOf = (
   { requires = [], ...use }: { readonly namespace?: string; readonly requires?: readonly string[] } = {},
 ): AnySystem => ({ name, summary: name, vars: {}, requires, use: () => ({ documents, ...use }) })
 
+/** The variables that install a shipped system. */
+export function switchOn({ name, vars }: AnySystem): NonNullable<Lab['vars']> {
+  if (name === 'probe') return { manifests: { folders: ['probe'] } }
+  const switches = Object.entries({ installed: true, replicas: 3, data: 2, variant: 'advanced2' })
+  return { [name]: Object.fromEntries(switches.filter(([key]) => key in vars)) }
+}
+
 /** Any certificate or token that a template asks for. `ca` is set to the cluster's, which verifies an APIService. */
-const credentials = new Proxy<Record<PropertyKey, unknown>>(
+export const credentials = new Proxy<Record<PropertyKey, unknown>>(
   {},
   { get: (real, name) => real[name] ?? `the ${String(name)} of a test` },
 )
@@ -93,6 +104,7 @@ interface Options {
 
 export class Cluster {
   readonly controlPlane: ControlPlane
+  readonly wire: Wire
   readonly client: ApiClient
   readonly api: ClusterWriter
   /** What runs have printed besides their changes. */
@@ -101,7 +113,8 @@ export class Cluster {
 
   private constructor(controlPlane: ControlPlane) {
     this.controlPlane = controlPlane
-    this.client = new ApiClient(new Wire({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName }))
+    this.wire = new Wire({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName })
+    this.client = new ApiClient(this.wire)
     const notify = (_: string, text: string) => this.notices.push(text)
     this.api = new ClusterWriter(this.client, () => undefined, this.#stopped.signal, undefined, notify)
   }
@@ -149,7 +162,11 @@ export class Cluster {
             lines.push(`${kind} ${id}: ${attribute} ${JSON.stringify(before)} -> ${JSON.stringify(after)}`)
         },
       },
-    )
+    ).catch((error: unknown) => {
+      // A proof prints only the stack.
+      if (error instanceof AndamioError) error.stack += `\ncause: ${error.failure.cause}`
+      throw error
+    })
     return lines
   }
 
@@ -171,11 +188,15 @@ export class Cluster {
     return changes
   }
 
-  /** The names of all objects but events. */
-  async listAll(): Promise<readonly string[]> {
+  /** The metadata of all objects but events. */
+  async listObjects(): Promise<readonly KubeObject[]> {
     const kinds = [...builtIn, ...rareCoreKinds, ...(await this.api.otherKinds())]
     const objects = await Promise.all(kinds.map(kind => this.api.listMetadata(kind, {})))
-    return objects.flat().map(object => showRef(refOf(object)))
+    return objects.flat()
+  }
+
+  async listAll(): Promise<readonly string[]> {
+    return (await this.listObjects()).map(object => showRef(refOf(object)))
   }
 
   /** Waits for the garbage collector, and throws if anything stays that `listAll` did not find before. */

@@ -5,18 +5,18 @@
  */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer, get } from 'node:https'
+import { get } from 'node:https'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Worker } from 'node:worker_threads'
 import type { ApiClient } from '../../../kube/api/client.ts'
 import { ApiRefusal } from '../../../kube/api/errors.ts'
 import { type AnyObject, type ObjectRef, refOf } from '../../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { configsOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 
-export const nodeNames = ['cp', 'worker1', 'worker2', 'worker3']
-export const crashLog = 'connecting to the database\npanic: no such table: orders\n'
+const nodeNames = ['cp', 'worker1', 'worker2', 'worker3']
 
 export interface Connection {
   readonly client: ApiClient
@@ -25,7 +25,7 @@ export interface Connection {
 }
 
 /** Calls `handle` for each object of a core collection, now and at each change. Objects may vanish meanwhile. */
-export function watch(connection: Connection, resource: string, handle: (object: AnyObject) => Promise<void>): void {
+function watch(connection: Connection, resource: string, handle: (object: AnyObject) => Promise<void>): void {
   const { client, signal } = connection
   const { host, port, ca, cert, key } = client.endpoint
   const fail = (error: unknown): void => {
@@ -43,21 +43,17 @@ export function watch(connection: Connection, resource: string, handle: (object:
 }
 
 /** Starts a real program for a pod if it wants to, and returns what ends it. */
-export type RunPod = (pod: AnyObject) => Promise<(() => void) | undefined>
+export type RunPod = (pod: AnyObject, connection: Connection) => Promise<(() => void) | undefined>
 
 export async function startKubelets(connection: Connection, pki: string, runPod?: RunPod): Promise<void> {
-  const { api, client, signal } = connection
-  const tls = { cert: readFileSync(join(pki, 'apiserver.crt')), key: readFileSync(join(pki, 'apiserver.key')) }
-  // Logs at the kubelet's port; at 443, the answer by which an APIService counts as available.
-  for (const port of [10250, 443]) {
-    const server = createServer(tls, ({ url = '' }, response) => {
-      if (url.startsWith('/containerLogs/')) return response.end(crashLog)
-      const groupVersion = /^\/apis\/([^/]+\/[^/?]+)(\?|$)/.exec(url)?.[1]
-      response.writeHead(groupVersion ? 200 : 404, { 'content-type': 'application/json' })
-      return response.end(JSON.stringify({ apiVersion: 'v1', kind: 'APIResourceList', groupVersion, resources: [] }))
-    })
-    await once(server.listen({ port, signal }), 'listening')
-  }
+  const { api, client } = connection
+  const [cert, key] = ['apiserver.crt', 'apiserver.key'].map(name => readFileSync(join(pki, name), 'utf8'))
+  const servers = new Worker(new URL('./node-servers.mjs', import.meta.url), {
+    workerData: { cert, key },
+    execArgv: [],
+  })
+  await once(servers, 'message')
+  connection.signal.addEventListener('abort', () => servers.terminate())
   for (const name of nodeNames) await api.create(nodeOf(name))
 
   /** By uid: the images that were started, and what ends the pod's program. */
@@ -76,7 +72,7 @@ export async function startKubelets(connection: Connection, pki: string, runPod?
     const images = stringsAt(pod, 'spec.containers.image').join(' ')
     if (started.get(uid) === images) return
     started.set(uid, images)
-    if (!programs.has(uid)) programs.set(uid, runPod?.(pod))
+    if (!programs.has(uid)) programs.set(uid, runPod?.(pod, connection))
     await startPod(connection, pod, `10.244.${(started.size >> 7) % 256}.${(started.size % 128) + 1}`)
   })
 }
@@ -190,6 +186,13 @@ export function simulateProvisioner(connection: Connection): void {
   })
   watch(connection, 'persistentvolumes', async volume => {
     const state = stringsAt(volume, 'status.phase', 'spec.persistentVolumeReclaimPolicy').join(' ')
-    if (state === 'Released Delete' && volume.metadata.annotations?.[provisionedBy]) await api.delete(refOf(volume))
+    if (state !== 'Released Delete' || !volume.metadata.annotations?.[provisionedBy]) return
+    const installed = await api.get({
+      apiVersion: 'apps/v1',
+      kind: 'DaemonSet',
+      namespace: 'kube-system',
+      name: 'volumes-local',
+    })
+    if (installed) await api.delete(refOf(volume))
   })
 }
