@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { cacheFolder } from '../../engine/play/folders.ts'
 import { docker, podman } from '../../engine/provider/docker/client.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { readRecord } from '../../engine/provider/lab/subnet.ts'
@@ -9,6 +10,7 @@ import { sourcesFor } from '../../engine/provider/local/apt-sources.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { askTool } from '../../engine/provider/tool/call-tool.ts'
+import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import type { SecondUpstream } from '../second-upstream/second-upstream.ts'
 import { convergePlan } from './converge-plan.ts'
@@ -120,22 +122,50 @@ async function startEngine(
   holds(found?.is === 'running', 'the local host is running')
   if (upstream) await runOn(found, sh`echo nameserver ${upstream.address} | sudo -n tee /etc/resolv.conf`)
   const place = `tcp://${found.address}:2375`
-  const [root, sources] = [join(scratch, 'debian.tar'), join(scratch, 'debian.sources')]
-  await writeFile(sources, sourcesFor(await machineArchives(), 'bookworm'))
-  const bootstrap = sh`unshare --mount mmdebstrap --quiet --variant=minbase --dpkgopt=force-unsafe-io bookworm ${root} ${sources}`
-  await Promise.all([
+  const [root] = await Promise.all([
+    upstream ? debianTrusting(upstream.ca, scratch) : bootstrapDebian([]),
     runOn(found, install(found.address), 1200),
-    runHere('building the image debian:12', bootstrap, { timeoutSeconds: 1200 }),
   ])
-  if (upstream) {
-    const certificates = 'usr/local/share/ca-certificates'
-    await mkdir(join(scratch, certificates), { recursive: true })
-    await writeFile(join(scratch, certificates, 'upstream.crt'), upstream.ca)
-    await runHere("adding the stand-in's CA", sh`tar -C ${scratch} -rf ${root} ./${certificates}`)
-  }
   const args = ['import', root, 'docker.io/library/debian:12']
   await askTool(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
   return place
+}
+
+/** Returns the path of a cached root file system of Debian 12 with these packages. */
+async function bootstrapDebian(packages: readonly string[]): Promise<string> {
+  const sources = sourcesFor(await machineArchives(), 'bookworm')
+  const root = join(cacheFolder(), `debian-12-${sha256(sources + packages).slice(-12)}.tar`)
+  if (existsSync(root)) return root
+  const options = [
+    '--quiet',
+    '--variant=minbase',
+    '--dpkgopt=force-unsafe-io',
+    ...packages.map(name => `--include=${name}`),
+  ]
+  await writeFile(`${root}.sources`, sources)
+  const script = sh`unshare --mount mmdebstrap ${options} bookworm ${root}.new.tar ${root}.sources && mv ${root}.new.tar ${root}`
+  await runHere('building the image debian:12', script, { timeoutSeconds: 1200 })
+  return root
+}
+
+/** For a whole lab. It has the larger packages of the hosts' image already, which take minutes in a local host. */
+async function debianTrusting(ca: string, scratch: string): Promise<string> {
+  const cached = await bootstrapDebian([
+    'systemd-sysv',
+    'openssh-server',
+    'python3',
+    'nfs-ganesha-vfs',
+    'iptables',
+    'iproute2',
+    'curl',
+    'gpg',
+    'sudo',
+  ])
+  const [root, certificates] = [join(scratch, 'debian.tar'), 'usr/local/share/ca-certificates']
+  await mkdir(join(scratch, certificates), { recursive: true })
+  await writeFile(join(scratch, certificates, 'upstream.crt'), ca)
+  await runHere("adding the stand-in's CA", sh`cp ${cached} ${root} && tar -C ${scratch} -rf ${root} ./${certificates}`)
+  return root
 }
 
 function installDocker(address: string): string {
