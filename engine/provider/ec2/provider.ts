@@ -150,7 +150,8 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       announced = true
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
     },
-    async foresee() {
+    // Several steps ask, and the notices must appear once.
+    foresee: () => lab.once('foreseen', async () => {
       for (const text of letInByNobody(settings)) warn(text)
       const missing = await missingHosts()
       const failures = (await against(missing)).map(({ failure }) => failure)
@@ -163,7 +164,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       const data = { usdPerHour: cost.wished.hourly, usdPerHourAtMost: cost.upperBound }
       context.emit({ type: 'notice', level: 'info', text, data })
       return failures
-    },
+    }),
     async spends() {
       if ((await missingHosts()).length > 0) checkedCost()
       return spending(lab, wishes.filter(takesPart))
