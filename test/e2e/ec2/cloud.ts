@@ -126,8 +126,8 @@ async function cacheWith(folder: string): Promise<string> {
 /** Settings that a network of AWS and an image of Canonical would have: DNS server, trusted CAs, login user. */
 const inThisWorld = ({ address, ca }: SecondUpstream): string => sh`
 if ! id ubuntu >/dev/null 2>&1; then
-  printf '%s' ${ca} >/usr/local/share/ca-certificates/upstream.crt
-  update-ca-certificates >/dev/null 2>&1
+  # update-ca-certificates would take a busy host minutes.
+  printf '%s\n' ${ca} | tee /usr/local/share/ca-certificates/upstream.crt >>/etc/ssl/certs/ca-certificates.crt
   useradd --create-home --shell /bin/bash ubuntu
   cp -R /home/debian/.ssh /home/ubuntu/
   chown -R ubuntu: /home/ubuntu

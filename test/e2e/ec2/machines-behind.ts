@@ -34,6 +34,7 @@ export async function showMachines(machines: Machines, action: string, answer: E
       const state = child(item, 'instanceState', 'name')
       if (state && machines.isStopping(id)) state.text = 'stopping'
       const addresses = await machines.addressesOf(id)
+      if (state?.text === 'running' && !addresses) state.text = 'pending'
       for (const [name, side] of [
         ['privateIpAddress', 'inside'],
         ['ipAddress', 'outside'],
