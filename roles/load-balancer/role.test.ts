@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { Late } from '../../engine/resource/late.ts'
 import { template } from '../../engine/resources/template.ts'
 import { nameServer } from '../name-server/role.ts'
 import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
@@ -48,4 +49,9 @@ test('all names of the domain lead to the load balancer, or else to a worker', (
     )
   expect(unit({})).toBe(leadingTo('10.55.0.15'))
   expect(unit({ 'load-balancer': {} })).toBe(leadingTo('10.55.0.12'))
+
+  const view = viewOf(lab)
+  const inCloud = { ...view, lab: { ...view.lab, publicAddressOf: () => new Late('address', () => '203.0.113.9') } }
+  const resources = nameServer.resources({ installed: true }, inCloud)
+  expect(onNothing(resources, 'systemd-unit name-server.service').file).toBe(leadingTo('203.0.113.9'))
 })
