@@ -10,6 +10,8 @@ import { adminConf } from '../../../kube/api/cluster.ts'
 import { readServer, serverOf, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 
 const title = 'Update the kubeconfig'
+/** The port of `andamio forward`, which does not change. */
+const forwardedServer = 'https://127.0.0.1:6443'
 
 /**
  * Points the kubeconfig in the lab's folder at the control plane, whose public address or published port changes when it
@@ -21,7 +23,8 @@ export const updateKubeconfig = (): Step => ({
   groups: [],
   async perform(run: Run): Promise<void> {
     const path = join(run.stateFolder, 'kubeconfig')
-    if (run.limited || (await readServer(path, run.lab.name)) === undefined) return
+    const server = await readServer(path, run.lab.name)
+    if (run.limited || server === undefined || server === forwardedServer) return
     const began = performance.now()
     run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
     await playList(run, title, sharedTarget, false, async () => [{ role: 'clients', resource: kubeconfig(run, path) }])
