@@ -67,7 +67,11 @@ async function testRole(
     vars: { [role.name]: Object.fromEntries(variables.map(parseVariable)) },
   })
   // Refuse a wrong variable before a host is created.
-  parseInventory('--var', withRole, { roleVars: { [role.name]: role.vars } })
+  try {
+    parseInventory('--var', withRole, { roleVars: { [role.name]: role.vars } })
+  } catch (error) {
+    throw error instanceof AndamioError ? usageError({ ...error.failure, place: '--var' }) : error
+  }
 
   const inventory = join(cacheFolder(), 'role-tests', `${lab}.yaml`)
   const up = (title: string, ...flags: string[]) => runPlaybook(title, 'up', inventory, flags)
