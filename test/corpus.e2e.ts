@@ -3,6 +3,7 @@
  * server, without a route to other machines. Needs root, the mirror's programs, and kustomize or kubectl in the PATH.
  * npm run e2e -- corpus FOLDER [PATTERN]; e2e/corpus.ts describes the folder.
  */
+import { dirname } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyObject, refOf, showRef } from '../kube/api/objects.ts'
 import { readManifests } from '../kube/manifest/read/sources.ts'
@@ -21,23 +22,23 @@ async function countDifferences(folder: string, expected: readonly AnyObject[]):
   return different.length
 }
 
-async function isPlanned(folder: string, expected: readonly AnyObject[]): Promise<boolean> {
+async function isPlanned(folder: string, expected: readonly AnyObject[], project?: string): Promise<boolean> {
   try {
-    const plan = await cluster.check(await labWith(folder))
+    const plan = await cluster.check(await labWith(folder, project))
     for (const { kind, metadata } of expected) {
       const isListed = plan.some(line => line.startsWith(`manifest ${kind} `) && line.includes(`${metadata.name}: `))
       holds(isListed, `the plan has ${kind} ${metadata.name}`)
     }
     return true
   } catch (error) {
-    say(`NOT PLANNED: ${nameOf(folder)}: ${explain(error)}`)
+    say(`NOT PLANNED ${project ? 'with its project' : 'alone'}: ${nameOf(folder)}: ${explain(error)}`)
     return false
   }
 }
 
 async function measure(): Promise<void> {
   const folders = listFolders()
-  const count = { accepted: 0, ofCourses: 0, planned: 0, objects: 0, different: 0 }
+  const count = { accepted: 0, ofCourses: 0, alone: 0, withProject: 0, objects: 0, different: 0 }
   for (const folder of folders) {
     const expected = await readWithKubectl(cluster, folder)
     say(`${nameOf(folder)}: ${expected ? `${expected.length} objects` : 'kubectl refuses it'}`)
@@ -46,11 +47,16 @@ async function measure(): Promise<void> {
     count.objects += expected.length
     count.different += await countDifferences(folder, expected)
     if (nameOf(folder).startsWith('course/')) count.ofCourses++
-    if (await isPlanned(folder, expected)) count.planned++
+    if (await isPlanned(folder, expected)) count.alone++
+    // A placeholder such as PROJECT/IMAGE needs the Dockerfile beside the folder.
+    else if (await isPlanned(folder, expected, dirname(folder))) count.withProject++
   }
+  say(
+    `${count.alone} are planned with \`manifests:\` alone, ${count.withProject} more with their parent as \`folder:\``,
+  )
   figure(`folders that kubectl accepts, of ${folders.length}`, count.accepted, { atLeast: 150 }, '')
   figure('from course projects', (100 * count.ofCourses) / count.accepted, { atLeast: 50 }, '%')
-  figure('planned unchanged', (100 * count.planned) / count.accepted, { atLeast: 98 }, '%')
+  figure('planned unchanged', (100 * (count.alone + count.withProject)) / count.accepted, { atLeast: 98 }, '%')
   figure(`objects that differ from kubectl's reading, of ${count.objects}`, count.different, { atMost: 0 }, '')
 }
 

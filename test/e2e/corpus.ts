@@ -74,9 +74,9 @@ export async function readWithKubectl(
   return read.stdout.split(/^(?=\{)/m).map(text => JSON.parse(text))
 }
 
-/** A lab whose inventory has one app, which names only this path. */
-export async function labWith(path: string): Promise<Lab> {
-  const trial = folderType(path) === 'chart' ? { chart: path } : { manifests: [path] }
+/** A lab whose inventory has one app, which names this path, and perhaps a project to search for Dockerfiles. */
+export async function labWith(path: string, project?: string): Promise<Lab> {
+  const trial = folderType(path) === 'chart' ? { chart: path } : { manifests: [path], folder: project }
   const apps = await readApps({ apps: { trial }, file: 'lab.yaml', groups: new Map([['storage', ['nfs']]]) })
   refuseMistakes(apps.flatMap(({ mistakes }) => mistakes))
   return { systems: apps.map(({ system }) => system) }
