@@ -175,7 +175,7 @@ describe('the source tree', () => {
     const unnamed = sources.flatMap(source => {
       const known =
         isTest(source) || around.some(folder => source.path.startsWith(folder))
-          ? { ...dependencies, ...devDependencies }
+          ? { ...dependencies, ...devDependencies, andamio: 'itself' }
           : dependencies
       // An application in images/ lists its own packages.
       const own = join(root, dirname(source.path), 'package.json')

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { identify } from '../../process/identity.ts'
-import { needs, suiteNeeds } from '../../testing/needs, suiteNeeds.ts'
+import { needs, suiteNeeds } from '../../testing/needs.ts'
 import { type HostLayout, labLayout } from '../lab/layout.ts'
 import { endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { needs, suiteNeeds } from '../../testing/needs, suiteNeeds.ts'
+import { needs, suiteNeeds } from '../../testing/needs.ts'
 import {
   currentValue,
   lackOfSetting,

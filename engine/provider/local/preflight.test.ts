@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../process/identity.ts'
-import { needs, suiteNeeds } from '../../testing/needs, suiteNeeds.ts'
+import { needs, suiteNeeds } from '../../testing/needs.ts'
 import { gigabytes, type HostLayout, inBytes, labLayout } from '../lab/layout.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
 

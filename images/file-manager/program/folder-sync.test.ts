@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { needs, suiteNeeds } from '../../../engine/testing/needs, suiteNeeds.ts'
+import { needs, suiteNeeds } from '../../../engine/testing/needs.ts'
 import { FolderSync } from './folder-sync.ts'
 
 suiteNeeds('linux')

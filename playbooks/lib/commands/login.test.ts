@@ -20,7 +20,7 @@ import { kubeconfig, login } from './login.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
-const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.meta.url))
+const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../ssh.mjs', import.meta.url))
 /** Paths in which a shell or ssh would misread characters without quotes. */
 const home = mkdtempSync(join(tmpdir(), "andamio it's 100%h "))

@@ -17,7 +17,7 @@ import { inProcess } from '../testing/in-process.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
 
-const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.meta.url))
+const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../status.mjs', import.meta.url))
 const home = mkdtempSync(join(tmpdir(), 'andamio-status-'))
 let sshd: Sshd
