@@ -24,6 +24,8 @@ import { proxyFiles } from './proxy.ts'
 export interface Needs {
   /** Ports that this machine uses, besides SSH. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
+  /** Services of systemd that download, and so need this machine's proxies. */
+  readonly proxied?: readonly string[]
   /** Groups whose folders other hosts mount. */
   readonly exports?: readonly string[]
 }
@@ -53,7 +55,7 @@ export async function dockerProvider(
     return known
   })
   const files = once(async () => [
-    ...(lab.source === 'upstream' ? proxyFiles(process.env) : []),
+    ...(lab.source === 'upstream' ? proxyFiles(process.env, needs.proxied ?? []) : []),
     ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
   ])
   const needsImage = async () => {

@@ -12,19 +12,22 @@ export function usableProxies(env: NodeJS.ProcessEnv): Readonly<Record<string, s
   return Object.fromEntries(usable)
 }
 
-/** Files that pass the proxies on to containerd and to all commands of root. A proxy's URL may contain a password. */
-export function proxyFiles(env: NodeJS.ProcessEnv): readonly TarEntry[] {
+/** Files that pass the proxies on to these services and to all commands of root. A proxy's URL may contain a password. */
+export function proxyFiles(env: NodeJS.ProcessEnv, services: readonly string[]): readonly TarEntry[] {
   const proxies = Object.entries(usableProxies(env))
   if (proxies.length === 0) return []
   const exceptions = [unproxied, env.no_proxy || env.NO_PROXY].filter(Boolean).join(',')
   const lines = [...proxies, ['no_proxy', exceptions] as const].flatMap(([name, value]) =>
     [name.toLowerCase(), name.toUpperCase()].map(spelling => `${spelling}=${value}\n`),
   )
-  const [file, dropIns] = ['etc/lab-host/proxy.env', 'etc/systemd/system/containerd.service.d/']
+  const file = 'etc/lab-host/proxy.env'
+  const dropIns = services.map(name => `etc/systemd/system/${name}.service.d/`)
   return [
     { path: file, mode: 0o600, content: [...new Set(lines)].join('') },
     { path: 'etc/sudoers.d/80-proxy', mode: 0o440, content: `Defaults env_file=/${file}\n` },
-    { path: dropIns, mode: 0o755 },
-    { path: `${dropIns}proxy.conf`, mode: 0o644, content: `[Service]\nEnvironmentFile=/${file}\n` },
+    ...dropIns.flatMap(path => [
+      { path, mode: 0o755 },
+      { path: `${path}proxy.conf`, mode: 0o644, content: `[Service]\nEnvironmentFile=/${file}\n` },
+    ]),
   ]
 }

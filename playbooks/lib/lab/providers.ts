@@ -55,7 +55,7 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
 async function dockerProvider(context: ProviderContext): Promise<Provider> {
   const { dockerProvider: make } = await import('../../../engine/provider/docker/provider.ts')
   // The API is published for kubectl.
-  return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'] })
+  return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'], proxied: ['containerd'] })
 }
 
 async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {
