@@ -1,7 +1,7 @@
 /**
  * The default lab's images are built for arm64 hosts without a setting, and their programs start under qemu-user; mixed
- * hosts are refused. Simulated: the host's `uname`, and the base images, which have Debian's and conda-forge's arm64
- * packages and a Go that cross-compiles. Needs root, micromamba, and qemu-user-static.
+ * hosts are refused. Simulated: the host's `uname`, and the base images, which have Debian's arm64
+ * packages and a Go that cross-compiles. Needs root and qemu-user-static.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,18 +33,14 @@ const baseImages: MirrorStep = {
     const options = [
       '--variant=extract',
       '--arch=arm64',
-      '--include=base-files,bash,coreutils,dash,findutils,grep,libc-bin',
+      '--include=base-files,bash,coreutils,dash,findutils,grep,libc-bin,nodejs',
     ]
     await bootstrapDebian({ release: 'trixie', options, into: root }, work)
     await copyGo(work, root)
-    const addNode = sh`
-cd ${root}
-CONDA_OVERRIDE_GLIBC=2.41 micromamba create --yes --prefix "$PWD/opt/node" --platform linux-aarch64 \
-  --override-channels --channel conda-forge 'nodejs>=20'
-rm -rf opt/node/include opt/node/lib/node_modules opt/node/lib/*.a usr/share dev/*
-ln -s /opt/node/bin/node usr/local/bin/node
-: >usr/local/LICENSE`
-    await work.run('sh', ['-ec', addNode])
+    await work.run('sh', [
+      '-ec',
+      sh`cd ${root}; cp usr/share/doc/nodejs/copyright usr/local/LICENSE; rm -rf usr/share/doc usr/share/locale dev/*`,
+    ])
     const layers = [await packLayer(work, { root })]
     const config = JSON.parse(configOf({ reference: '', layers: [], entrypoint: [] }, layers).toString())
     config.config.Env.push('GOARCH=arm64')
@@ -85,7 +81,9 @@ printf '#!/bin/sh\nreal-uname "$@" | sed s/x86_64/aarch64/\n' >/usr/bin/uname; c
   await prove('the images are built', async () => equal((await push(vars)).exit, 0, 'exit status'))
 
   await prove('their programs start, and are for arm64', async () => {
-    await startPrograms(host)
+    // Unlike the official Node, Debian's loads some of its built-in modules from /usr/share.
+    const share = await host.sh('dirname /var/lib/andamio/builder/store/overlay/*/diff/usr/share/nodejs')
+    await startPrograms(host, ['--volume', `${share}:/usr/share:ro`])
     // Byte 18 of an ELF file names the machine: 183 is AArch64.
     const seen = await host.sh(`for container in $(buildah containers --quiet); do
   program=$(find "$(buildah mount "$container")" -type f -name probe -o -type f -name node)

@@ -69,21 +69,26 @@ export function failureWith(code: string, { exit, events }: PlaybookResult): Fai
 }
 
 /** Script for the registry's host: runs a command in the image that was pushed last, as a node would pull it. */
-export const runInImage = (address: string, name: string, command: readonly string[]): string => sh`
+export const runInImage = (
+  address: string,
+  name: string,
+  command: readonly string[],
+  options: readonly string[] = [],
+): string => sh`
 tag=$(ls -t /var/lib/docker-registry/docker/registry/v2/repositories/${name}/_manifests/tags | head -n 1)
 export BUILDAH_ISOLATION=chroot
 container=$(buildah from --quiet --tls-verify=false ${address}:5000/${name}:"$tag")
-buildah run "$container" -- ${command} </dev/null`
+buildah run ${options} "$container" -- ${command} </dev/null`
 
 /** Starts the programs of the default lab's images with an unknown option, which each must refuse in its own words. */
-export async function startPrograms(host: NativeHost): Promise<void> {
+export async function startPrograms(host: NativeHost, options?: readonly string[]): Promise<void> {
   const commands = {
     probe: ['/probe'],
     'file-manager-broker': ['/usr/bin/node', '/app/broker.mjs'],
     'file-manager-server': ['/usr/bin/node', '/app/server.mjs'],
   }
   for (const [name, command] of Object.entries(commands)) {
-    const output = await host.sh(`${runInImage(host.address, name, [...command, '--odd'])} 2>&1 || :`)
+    const output = await host.sh(`${runInImage(host.address, name, [...command, '--odd'], options)} 2>&1 || :`)
     holds(/Unknown option '--odd'|not defined: -odd/.test(output), `${name} starts: ${output}`)
   }
 }
