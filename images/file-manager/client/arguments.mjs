@@ -66,7 +66,7 @@ export function readArguments(argv) {
     .helpOption('-h, --help', 'show this')
     .exitOverride()
     .configureOutput({ writeOut: () => undefined, writeErr: () => undefined })
-    .configureHelp({ helpWidth: columns })
+    .configureHelp({ helpWidth: columns, minWidthToWrap: 10 })
   try {
     command.parse([...argv], { from: 'user' })
   } catch (error) {
