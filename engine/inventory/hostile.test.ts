@@ -52,7 +52,7 @@ describe('a hostile inventory', () => {
   // INVENTORY_MUTATIONS=10000 for the long test.
   it('never gets past the checks: mutated inventories', async () => {
     const whole = await readFile(new URL('../../inventory/static.yaml', import.meta.url), 'utf8')
-    const seed = `${whole}vars:\n  base: { swap: true, servers: [a.example, "b"] }\n`
+    const seed = `${whole}  base: { swap: true, servers: [a.example, "b"] }\n`
     expect(refusal(seed)).toBeUndefined()
     const lines = seed.split('\n')
     const tokens = [

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { askSecret, defineRole, resources, Secret, secretFile } from './index.mjs'
+import { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './index.mjs'
 import * as library from './program/library.ts'
 import * as vocabulary from './program/vocabulary.ts'
 
 test('the package exports the same as the sources', () => {
-  expect({ askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })
+  expect({ ageSecrets, askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })
 })
 
 test('its types have every word, role and resource; if one is missing, run `npm run types`', () => {
