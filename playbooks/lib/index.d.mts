@@ -1135,7 +1135,7 @@ interface DownloadOptions extends Download {
  */
 declare function download(options: DownloadOptions): Resource<PathState>;
 interface CopyOptions {
-  /** A regular file on the same host, not a link. */
+  /** A file on the same host, or a link to one. */
   readonly from: string;
   readonly path: string;
   /** Default: that of `from` whenever it is copied. */

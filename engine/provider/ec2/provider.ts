@@ -151,20 +151,21 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
     },
     // Several steps ask, and the notices must appear once.
-    foresee: () => lab.once('foreseen', async () => {
-      for (const text of letInByNobody(settings)) warn(text)
-      const missing = await missingHosts()
-      const failures = (await against(missing)).map(({ failure }) => failure)
-      if (missing.length === 0) return failures
-      const cost = checkedCost()
-      // With an image that was used before, the plan shows more.
-      if (record.some) newest = (await imageToTake(lab).catch(unlessStopped(context.signal)))?.ImageId
-      const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
-      const text = `${where} lab costs ${priceWords(cost)}`
-      const data = { usdPerHour: cost.wished.hourly, usdPerHourAtMost: cost.upperBound }
-      context.emit({ type: 'notice', level: 'info', text, data })
-      return failures
-    }),
+    foresee: () =>
+      lab.once('foreseen', async () => {
+        for (const text of letInByNobody(settings)) warn(text)
+        const missing = await missingHosts()
+        const failures = (await against(missing)).map(({ failure }) => failure)
+        if (missing.length === 0) return failures
+        const cost = checkedCost()
+        // With an image that was used before, the plan shows more.
+        if (record.some) newest = (await imageToTake(lab).catch(unlessStopped(context.signal)))?.ImageId
+        const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
+        const text = `${where} lab costs ${priceWords(cost)}`
+        const data = { usdPerHour: cost.wished.hourly, usdPerHourAtMost: cost.upperBound }
+        context.emit({ type: 'notice', level: 'info', text, data })
+        return failures
+      }),
     async spends() {
       if ((await missingHosts()).length > 0) checkedCost()
       return spending(lab, wishes.filter(takesPart))
