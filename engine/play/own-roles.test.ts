@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event, ResourceEnd } from '../report/events.ts'
 import type { ResourceList } from '../resource/resource.ts'
@@ -16,8 +16,11 @@ import { labOf, strictProvider } from './testing/lab.ts'
 
 const { attempt, command, directory, file, fileAbsent, folder, read, symlink, text } = resources
 const root = usePrivateRoot()
-const state = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
-vi.stubEnv('XDG_STATE_HOME', state)
+let state: string
+beforeAll(() => {
+  state = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
+  vi.stubEnv('XDG_STATE_HOME', state)
+})
 afterAll(() => {
   vi.unstubAllEnvs()
   rmSync(state, { recursive: true })
