@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
-import { refOf } from '../../../kube/api/objects.ts'
+import { refOf, showRef } from '../../../kube/api/objects.ts'
 import { holdsData, labelOf } from '../../../kube/manifest/ownership.ts'
 import {
   claim,
@@ -82,6 +82,9 @@ async function takeOverSystem(cluster: Cluster, commit: string): Promise<void> {
   )
 }
 
+/** Their manifests differ from the release's: Helm's image names are variables now, and the search indexes this manual. */
+const isIntended = (text: string): boolean => /(ConfigMap default\/charts|Deployment search\/page:)( |$)/.test(text)
+
 async function takeOverShipped(cluster: Cluster, commit: string, names: readonly string[]): Promise<void> {
   const { load, play } = await openRelease(cluster, commit)
   const [{ resourcesOf }, { manifests }, { Secret }] = await Promise.all(
@@ -100,9 +103,17 @@ async function takeOverShipped(cluster: Cluster, commit: string, names: readonly
   const changes = await cluster.converge({ vars, pruneData: true })
   const after = new Set((await cluster.listObjects()).map(({ metadata }) => metadata.uid))
   say([`${before.length} objects, ${changes.length} changes`, ...changes].join('\n        '))
-  equal(before.filter(({ metadata }) => !after.has(metadata.uid)).map(refOf), [], 'objects that lost their uid')
+  const lost = before.filter(({ metadata }) => !after.has(metadata.uid)).map(object => showRef(refOf(object)))
   equal(
-    changes.filter(line => /^manifests-pruned|"replaced"$|^manifest (Secret|Persistent)|config-revisions/.test(line)),
+    lost.filter(name => !isIntended(name)),
+    [],
+    'objects that lost their uid',
+  )
+  equal(
+    changes.filter(
+      line =>
+        !isIntended(line) && /^manifests-pruned|"replaced"$|^manifest (Secret|Persistent)|config-revisions/.test(line),
+    ),
     [],
     'losses and restarts',
   )
