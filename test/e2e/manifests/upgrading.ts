@@ -83,7 +83,8 @@ async function takeOverSystem(cluster: Cluster, commit: string): Promise<void> {
 }
 
 /** Their manifests differ from the release's: Helm's image names are variables now, and the search indexes this manual. */
-const isIntended = (text: string): boolean => /(ConfigMap default\/charts|Deployment search\/page:)( |$)/.test(text)
+const isIntended = (text: string): boolean =>
+  /(ConfigMap default\/charts|ConfigMap search\/manual:|Deployment search\/page:)( |$)/.test(text)
 
 async function takeOverShipped(cluster: Cluster, commit: string, names: readonly string[]): Promise<void> {
   const { load, play } = await openRelease(cluster, commit)
