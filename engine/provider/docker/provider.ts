@@ -260,7 +260,7 @@ const removal = (name: string, lab: string): string =>
     .map(([list, remove]) => `${name} ${remove} $(${name} ${list} --quiet --filter label=${labels.lab}=${lab})`)
     .join('; ')
 
-/** Limits reserve nothing: hosts use at most this share of them (docs/guides/docker.md has the measurement). */
+/** Limits reserve nothing. This share of them is an estimate, taken from what local hosts use. */
 const usedShare = 0.55
 
 function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: readonly Wanted[]): readonly Failure[] {
