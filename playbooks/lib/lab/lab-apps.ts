@@ -79,6 +79,8 @@ interface Files {
   readonly apps: readonly App[]
   /** With those of the apps. */
   readonly known: readonly AnySystem[]
+  /** Of `up --app`, which need not hash the sources of other apps. */
+  readonly app: string | undefined
 }
 
 /**
@@ -96,12 +98,12 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   return [describeApps(apps, notes), checkMemory(objects.map(({ object }) => object)), ...steps]
 }
 
-function checkSystems({ lab, known }: Files): Partial<Reading> {
+function checkSystems({ lab, known, app }: Files): Partial<Reading> {
   const view = inventoryView(lab, 'lab', { [systemsFact]: known })
   const used = systemsOf(view)
   const ofImages = used.flatMap(({ system }) => {
     try {
-      if (!systems.includes(system)) systemImages(used, platformOf(view), system.name)
+      if (app ? system.name === app : !systems.includes(system)) systemImages(used, platformOf(view), system.name)
       return []
     } catch (error) {
       return failedReading(fileTrouble(error) ?? error).mistakes

@@ -110,7 +110,7 @@ export async function runPlaybook(
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
   const only = onlyRoles(options.only, roles)
-  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known }, only)
+  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
   const { patienceSeconds = 30, actsWith } = about
   const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
   const { inventory, source, limit } = options
