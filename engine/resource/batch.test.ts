@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { AndamioError } from '../errors.ts'
 import { convergeList } from './converge.ts'
 import { type AnyResource, absent, onOperator, present } from './resource.ts'
 
@@ -7,6 +8,8 @@ import { type AnyResource, absent, onOperator, present } from './resource.ts'
 async function run(...names: readonly string[]): Promise<string> {
   const log: string[] = []
   const made = new Set<string>()
+  const interrupt = new AbortController()
+  let current = ''
   const list = names.map(
     (id): AnyResource => ({
       kind: 'thing',
@@ -18,7 +21,8 @@ async function run(...names: readonly string[]): Promise<string> {
       async apply() {
         log.push(`apply ${id}`)
         await nextTurn()
-        if (id.endsWith('broken')) throw new Error(id)
+        if (id.endsWith('broken')) throw new AndamioError({ code: 'manifest-refused', message: id })
+        if (id.endsWith('interrupts')) interrupt.abort(new Error('interrupt'))
         made.add(id)
       },
     }),
@@ -29,9 +33,14 @@ async function run(...names: readonly string[]): Promise<string> {
   }
   await convergeList(
     list,
-    { check: false, ask, writerFor: async () => undefined, changed: new Set() },
-    { starts: () => undefined, ends: ({ id }, { outcome }) => log.push(`${outcome} ${id}`) },
-  ).catch(error => log.push(`failed ${error.message}`))
+    { check: false, ask, writerFor: async () => undefined, changed: new Set(), signal: interrupt.signal },
+    {
+      starts({ id }) {
+        current = id
+      },
+      ends: ({ id }, { outcome }) => log.push(`${outcome} ${id}`),
+    },
+  ).catch(error => log.push(error instanceof AndamioError ? `failed ${current}` : error.message))
   return log.join(', ')
 }
 
@@ -47,4 +56,14 @@ test('nothing is applied after a refused member', async () => {
 
 test('a failing member does not block the others', async () => {
   expect(await run('a1', 'a-broken', 'b1')).toBe('probe, apply a1, apply a-broken, probe, changed a1, failed a-broken')
+})
+
+test('members after a failed one are reported, and the error stays with the first', async () => {
+  expect(await run('a-broken', 'a2', 'a3-broken', 'b1')).toMatch(
+    /probe, changed a2, failed a3-broken, failed a-broken$/,
+  )
+})
+
+test('an interrupt leaves no applied member unreported', async () => {
+  expect(await run('a-interrupts', 'a2', 'b1')).toMatch(/probe, changed a-interrupts, changed a2, interrupt$/)
 })

@@ -206,8 +206,8 @@ class ListRun {
   /** Keys of the resources that a `freshAfter` names. */
   readonly #watched = new Set<string>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
-  /** Outcomes of the last batch, which are reported in the order of the list. */
-  #batch: ReadonlyMap<AnyResource, Promise<Verdict>> = new Map()
+  /** Outcomes of the members of a batch that wait for their turn in the list to be reported. */
+  readonly #batch = new Map<AnyResource, Promise<Verdict>>()
   #hasApplied = false
 
   constructor(target: ListTarget, listener: ListListener) {
@@ -225,22 +225,50 @@ class ListRun {
     // The list grows when a resource expands.
     for (let index = 0; index < this.#list.length; index++) {
       const resource = this.#list[index] as AnyResource
-      this.#target.signal?.throwIfAborted()
+      if (this.#target.signal?.aborted) {
+        await this.#reportRestOfBatch()
+        throw this.#target.signal.reason
+      }
       if (this.#isSkipped(resource)) continue
       const began = performance.now()
       this.#listener.starts(resource)
-      const verdict = await this.#attempt(resource, index)
+      const verdict = await this.#attempt(resource, index).catch(async (error: unknown) => {
+        this.#batch.delete(resource)
+        // The listener attributes the error to the resource that started last.
+        if (await this.#reportRestOfBatch()) this.#listener.starts(resource)
+        throw error
+      })
+      this.#batch.delete(resource)
       if (verdict.outcome === 'unknown') this.#unknown.push(resource)
       else if (verdict.outcome !== 'failed' && !verdict.ignored) {
         await this.#followUp(resource, index, verdict)
         if (!resource.expand) reached.push(resource)
       }
-      const changes = this.#explain.get(resource)?.(resource, verdict.changes) ?? verdict.changes
-      this.#listener.ends(resource, { ...verdict, changes }, (performance.now() - began) / 1000)
+      this.#report(resource, verdict, (performance.now() - began) / 1000)
     }
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
     if (this.#hasApplied) await confirm(lasting, this.#target)
+  }
+
+  #report(resource: AnyResource, verdict: Verdict, seconds: number): void {
+    const changes = this.#explain.get(resource)?.(resource, verdict.changes) ?? verdict.changes
+    this.#listener.ends(resource, { ...verdict, changes }, seconds)
+  }
+
+  /** For a list that ends early: later members of its batch have been applied already. Returns whether there were any. */
+  async #reportRestOfBatch(): Promise<boolean> {
+    let hasReported = false
+    for (const [member, result] of this.#batch) {
+      const verdict = await result.catch((error: unknown): Verdict | undefined =>
+        isRescuable(error) ? { outcome: 'failed', failure: error.failure, changes: [] } : undefined,
+      )
+      if (!verdict) continue
+      this.#listener.starts(member)
+      this.#report(member, verdict, 0)
+      hasReported = true
+    }
+    return hasReported
   }
 
   /** Adds resources to the list, and probes them in one round trip. */
@@ -327,7 +355,8 @@ class ListRun {
         alteredBy: other => this.#alteredBy.get(keyOf(other)),
         writerFor: () => this.#target.writerFor(member, []),
       })
-    this.#batch = await runBatch(changing, convergeMember, () => this.#probeAfterApply(index, [first, ...changing]))
+    const results = await runBatch(changing, convergeMember, () => this.#probeAfterApply(index, [first, ...changing]))
+    for (const [member, result] of results) this.#batch.set(member, result)
   }
 
   /** A dependency whose outcome is unknown, or a command that declares that it alters the resource. */
