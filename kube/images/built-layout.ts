@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs'
-import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { copyFile, link, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createGunzip } from 'node:zlib'
 import { AndamioError } from '../../engine/errors.ts'
@@ -61,7 +61,10 @@ export async function finish(folder: string, names: readonly string[], shared: S
   const layers = manifest.layers.map(layer => shared.get(layer.digest)?.layer ?? layer)
   for (const { digest } of manifest.layers) {
     const base = shared.get(digest)
-    if (base) await copyFile(base.file, blobFile(folder, base.layer.digest))
+    if (!base) continue
+    const file = blobFile(folder, base.layer.digest)
+    await rm(file, { force: true })
+    await link(base.file, file).catch(() => copyFile(base.file, file))
   }
   for (const diffId of shared.keys()) await rm(blobFile(folder, diffId), { force: true })
   const replace = async (old: Descriptor, content: object): Promise<Descriptor> => {
@@ -92,11 +95,18 @@ export function withoutArgs(command: string, names: readonly string[]): string {
   return [...(kept.length > 0 ? [`|${kept.length}`] : []), ...kept, ...words.slice(args.length)].join(' ')
 }
 
-/** Throws `image-holds-secret` if a password of this machine's package sources is in one of the layers. */
-export async function refuseSecrets(folder: string, secrets: readonly string[], file: string): Promise<void> {
+/** Throws `image-holds-secret` if a password of this machine's package sources is in a layer that is not `shared`. */
+export async function refuseSecrets(
+  folder: string,
+  secrets: readonly string[],
+  file: string,
+  shared: SharedLayers,
+): Promise<void> {
   if (secrets.length === 0) return
   const { manifest } = await readLayout(folder)
+  const ofBases = [...shared.values()].map(({ layer }) => layer.digest)
   for (const { digest, mediaType } of [manifest.config, ...manifest.layers]) {
+    if (ofBases.includes(digest)) continue
     const content = createReadStream(blobFile(folder, digest))
     const plain = mediaType.endsWith('gzip') ? content.pipe(createGunzip()) : content
     if (await holds(plain, secrets)) throw secretInside(file)

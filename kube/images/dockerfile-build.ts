@@ -1,5 +1,7 @@
-import { rm, symlink } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { readFile, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { sha256 } from '../../engine/resources/content.ts'
 import { madeImage, mirrorAdvice } from './base-images.ts'
 import { outputOf, pullFailed } from './build-failures.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces, put } from './buildah.ts'
@@ -55,13 +57,13 @@ export async function buildDockerfile(
     for (const [name, content] of Object.entries(sources.files)) await put(join(settings, name), content)
     const { buildah, cacheKey } = await openStore(order, run)
     const images = baseImages(readDockerfile(order.text, file), file, order.platform, order.args, order.target)
-    await takeBases(buildah, images, order)
+    await takeBases(buildah, images, order, cacheKey === undefined ? undefined : order.layerCache?.folder)
     await build(buildah, order, { images, sources, cacheKey }, onStep)
     const shared = await layersOf(bases)
     await leaveOut(into, shared)
     await buildah(['push', '--quiet', nameInStore(order), `oci:${into}`])
     await finish(into, [...Object.keys(sources.variables), ...Object.keys(order.args ?? {})], shared)
-    await refuseSecrets(into, sources.secrets, file)
+    await refuseSecrets(into, sources.secrets, file, shared)
   } finally {
     await rm(settings, { recursive: true, force: true })
   }
@@ -73,28 +75,46 @@ const nameInStore = ({ layerCache }: DockerfileOrder): string =>
 
 /**
  * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would complete
- * a short name in another way than Docker does.
+ * a short name in another way than Docker does. A `lastingStore` gets each of them once, as Docker's does.
  */
 async function takeBases(
   buildah: Buildah,
   images: readonly BaseImage[],
-  { bases, scratch, platform, file }: DockerfileOrder,
+  order: DockerfileOrder,
+  lastingStore: string | undefined,
 ): Promise<void> {
   for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
-    const folder = bases?.get(reference)
-    if (folder === undefined) {
-      await buildah(['pull', '--quiet', '--platform', platform, reference]).catch(error => {
-        const alternative = mirrorAdvice(reference)
-        throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
-      })
-      continue
-    }
-    // buildah makes a name from the path, and refuses a path with capitals or `/.`.
-    await rm(join(scratch, 'base'), { force: true })
-    await symlink(folder, join(scratch, 'base'))
-    const id = await buildah(['pull', '--quiet', 'oci:base'], { cwd: scratch })
-    await buildah(['tag', id.trim(), reference])
+    const origin = `${order.platform} ${order.bases?.get(reference) ?? reference}`
+    const record = lastingStore && join(lastingStore, baseRecords, sha256(reference))
+    if (record && (await readFile(record, 'utf8').catch(() => '')) === origin) continue
+    if (record) await rm(record, { force: true })
+    await takeBase(buildah, base, order)
+    if (record) await put(record, origin)
   }
+}
+
+/** Folder in a store that says where its base images came from. */
+const baseRecords = 'andamio-bases'
+
+async function takeBase(
+  buildah: Buildah,
+  base: BaseImage,
+  { bases, scratch, platform, file }: DockerfileOrder,
+): Promise<void> {
+  const { reference } = base
+  const folder = bases?.get(reference)
+  if (folder === undefined) {
+    await buildah(['pull', '--quiet', '--platform', platform, reference]).catch(error => {
+      const alternative = mirrorAdvice(reference)
+      throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
+    })
+    return
+  }
+  // buildah makes a name from the path, and refuses a path with capitals or `/.`.
+  await rm(join(scratch, 'base'), { force: true })
+  await symlink(folder, join(scratch, 'base'))
+  const id = await buildah(['pull', '--quiet', 'oci:base'], { cwd: scratch })
+  await buildah(['tag', id.trim(), reference])
 }
 
 async function build(
@@ -152,7 +172,8 @@ async function openStore(
       return run(program, rest, { ...options, env: { BUILDAH_ISOLATION: 'chroot' } })
     }
   const overlay = withStore('overlay', layerCache?.folder ?? temporary)
-  const works = isRoot && (await overlay(['containers']).catch(() => undefined)) !== undefined
+  const hasWorked = layerCache !== undefined && existsSync(join(layerCache.folder, baseRecords))
+  const works = isRoot && (hasWorked || (await overlay(['containers']).catch(() => undefined)) !== undefined)
   if (works) return { buildah: overlay, cacheKey: layerCache?.tag }
   await rm(temporary, { recursive: true, force: true })
   return { buildah: withStore('vfs', temporary) }

@@ -43,10 +43,11 @@ export class ImageCache {
   async keep(image: Named, { manifest, blobs }: Image): Promise<void> {
     const { mediaType, digest, content } = manifest
     await mkdir(dirname(blobFile(this.#folder, digest)), { recursive: true, mode: 0o700 })
-    for (const blob of blobs)
-      await this.#put(blobFile(this.#folder, blob.digest), file =>
-        'file' in blob ? copyFile(blob.file, file) : writeFile(file, blob.content),
-      )
+    for (const blob of blobs) {
+      const path = blobFile(this.#folder, blob.digest)
+      if (await this.#renew(path, blob.bytes)) continue
+      await this.#put(path, file => ('file' in blob ? copyFile(blob.file, file) : writeFile(file, blob.content)))
+    }
     await this.#put(blobFile(this.#folder, digest), file => writeFile(file, content))
     const descriptor: Descriptor = { mediaType, digest, size: content.length }
     await this.#put(this.#entry(image), file => writeFile(file, JSON.stringify(descriptor)))
@@ -55,6 +56,16 @@ export class ImageCache {
 
   #entry({ name, tag }: Named): string {
     return join(this.#folder, `${name}-${tag}.json`)
+  }
+
+  /** Counts as a use of a blob. False unless it is here, and whole. */
+  async #renew(file: string, bytes: number): Promise<boolean> {
+    try {
+      await utimes(file, new Date(), new Date())
+      return (await stat(file)).size === bytes
+    } catch {
+      return false
+    }
   }
 
   /** Creates the file as a whole or not at all. */
