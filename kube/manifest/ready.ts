@@ -78,6 +78,9 @@ export function manifestReady(
 /** Each object that is examined costs a few requests at each poll. */
 const mostExamined = 12
 
+/** A healthy rollout is often over by then, and those requests would slow a small control plane down. */
+const secondsBeforeExamining = 3
+
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
 class Rollout {
   readonly #on: ClusterWriter
@@ -86,6 +89,7 @@ class Rollout {
   readonly #faults = new Map<Declared, { readonly fault: Fault; readonly since: number }>()
   /** When an object was last seen starting without any fault. */
   #lastProgress = performance.now()
+  readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
   readonly #shown = new Set<string>()
   readonly #makeRoom: Wait['makeRoom']
   #hasMadeRoom = false
@@ -108,7 +112,7 @@ class Rollout {
   }
 
   async #examine({ declared, live, status }: Unready): Promise<string> {
-    if (!live) return `${declared.id}: ${status.why}`
+    if (!live || (!status.failed && performance.now() < this.#examineFrom)) return `${declared.id}: ${status.why}`
     const { current, outdated } = await readPods(this.#on, live)
     if (status.failed) {
       const pod = current.findLast(pod => !podReadiness(pod).ready)
