@@ -31,6 +31,16 @@ describe('manifests', () => {
     expect(notes.join()).toMatch(/leaves out \S+notes/)
   })
 
+  test.each([
+    [{ 'k8s/pod.yaml': pod('redis'), 'trial.yaml': manifest('Secret', 'a') }, ['main'], /leaves out \S+trial.yaml/],
+    [{ 'k8s/pod.yaml': pod('redis'), 'k8s/unused/a.yaml': manifest('Secret', 'a') }, ['main'], /leaves out \S+unused/],
+    [{ 'k8s/a.yaml': manifest('Secret', 'a'), 'pod.yaml': pod('redis') }, ['a', 'main'], /^2 objects/],
+  ])('only files that belong to the app are taken: %#', async (files, names, note) => {
+    const { objects, notes } = await read(files)
+    expect(objects.map(({ metadata }) => metadata.name)).toEqual(names)
+    expect(notes.join()).toMatch(note)
+  })
+
   test('alternatives are listed as entries to copy', async () => {
     const { mistakes } = await read({ 'k8s/pod.yaml': pod('redis:6'), 'k8s/local/pod.yaml': pod('redis:7') })
     const cause = '{ folder: ., manifests: ./k8s/local }\n{ folder: ., manifests: ./k8s/pod.yaml }'
@@ -97,6 +107,36 @@ describe('images', () => {
       'ana/all:pay docker/pay/Dockerfile pay',
       'third z/Dockerfile z',
     ])
+  })
+
+  test('workflows and build commands decide where names do not', async () => {
+    const dockerfiles = ['Dockerfile', 'a/Dockerfile', 'b/Dockerfile', 'c/Dockerfile'].map(path => [path, emptyImage])
+    const { builds } = await read({
+      'pod.yaml': pod('$HUB/one', 'ana/two:1', 'ana/all:a', 'ana/all:b', 'ana/three'),
+      '.github/workflows/ci.yml': `jobs:
+  images:
+    steps:
+      - { uses: docker/build-push-action@v6, with: { tags: '\${{ secrets.HUB }}/one:latest' } }
+      - { uses: docker/build-push-action@v6, with: { tags: 'ana/all:a-1', context: a } }
+      - { uses: docker/build-push-action@v6, with: { tags: 'ana/all:b-1', context: b } }`,
+      'README.md':
+        'docker build --build-arg A=1 \\\n -t "ana/two" -f c/Dockerfile .\ncd x && docker build -t ana/three .',
+      ...Object.fromEntries(dockerfiles),
+    })
+    expect(builds.sort()).toEqual([
+      '$HUB/one Dockerfile .',
+      'ana/all:a a/Dockerfile a',
+      'ana/all:b b/Dockerfile b',
+      'ana/two c/Dockerfile .',
+    ])
+  })
+
+  test.each([
+    ['shop-ui', ['api api/Dockerfile api', 'shop-ui pages/Dockerfile pages']],
+    ['ana/shop-ui', ['api api/Dockerfile api']],
+  ])('the last Dockerfile goes to the last image, unless a registry may have it: %s', async (image, builds) => {
+    const files = { 'pod.yaml': pod('api', image), 'api/Dockerfile': emptyImage, 'pages/Dockerfile': emptyImage }
+    expect((await read(files)).builds).toEqual(builds)
   })
 
   test('all mistakes are found at once', async () => {

@@ -30,10 +30,14 @@ export function discoverImages(
       // Some projects keep all their images in one repository: ana/shop:web, ana/shop:api.
       const tags = containers.map(other => other.image).filter(other => repositoryOf(other) === repositoryOf(image))
       const needsTag = tags.some(other => matches.get(other)?.[0] !== files[0] || keyFor(other, decided))
-      return [needsTag ? image : repositoryOf(image), files.toSorted((one, other) => +one.isVariant - +other.isVariant)]
+      return [needsTag ? image : repositoryOf(image), files.toSorted(byLikelihood)]
     }),
   )
 }
+
+/** A copy of the project may lie inside it. */
+const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): number =>
+  +one.isVariant - +other.isVariant || one.path.split('/').length - other.path.split('/').length
 
 /** Throws if `docker build` would fail before it runs anything. */
 export function checkBuild(key: string, build: ImageBuild): void {

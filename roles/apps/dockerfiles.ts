@@ -1,10 +1,9 @@
 /** Finds the Dockerfiles of a project, and the images of its manifests that they build. */
-import { existsSync, readFileSync } from 'node:fs'
-import { basename, dirname, join, relative, resolve } from 'node:path'
-import { parseAllDocuments } from 'yaml'
+import { existsSync } from 'node:fs'
+import { basename, dirname, join, relative } from 'node:path'
 import { readBuild } from '../../kube/images/context.ts'
-import { fieldAt } from '../../kube/manifest/read/reading.ts'
 import { type Container, repositoryOf } from '../systems/images.ts'
+import { type DeclaredBuild, findDeclaredBuilds } from './declared-builds.ts'
 import { isInside, listProject } from './project.ts'
 
 export interface FoundDockerfile {
@@ -14,14 +13,6 @@ export interface FoundDockerfile {
   /** Such as Dockerfile.dev beside a Dockerfile. */
   readonly isVariant: boolean
   readonly declared: readonly DeclaredBuild[]
-}
-
-/** A build in a Compose file or a skaffold.yaml. */
-interface DeclaredBuild {
-  readonly dockerfile: string
-  readonly context: string
-  readonly image: string | undefined
-  readonly service?: string
 }
 
 const dockerfileName = /^(?:(.+)\.)?(?:docker|container)file(?:[._-](.+))?$/i
@@ -34,7 +25,7 @@ export const isDockerfile = (path: string): boolean =>
 
 export function findDockerfiles(root: string): readonly FoundDockerfile[] {
   const files = listProject(root)
-  const declared = files.filter(file => /(compose|skaffold)[^/]*\.ya?ml$/.test(file)).flatMap(readDeclaredBuilds)
+  const declared = findDeclaredBuilds(root, files)
   return files.filter(isDockerfile).map(path => {
     const [, prefix, suffix = prefix] = dockerfileName.exec(basename(path)) ?? []
     const isVariant = variant.test(suffix ?? '')
@@ -44,40 +35,6 @@ export function findDockerfiles(root: string): readonly FoundDockerfile[] {
     const name = (!isVariant && suffix) || folder || basename(root)
     return { path, name, isVariant, declared: declared.filter(({ dockerfile }) => dockerfile === path) }
   })
-}
-
-/** Their targets and arguments are not taken: in Compose files those are usually for development. */
-function readDeclaredBuilds(file: string): readonly DeclaredBuild[] {
-  const textAt = (value: unknown, ...path: string[]) => {
-    const text = fieldAt(value, path)
-    return typeof text === 'string' ? text : undefined
-  }
-  const locate = (folder = '.', dockerfile = 'Dockerfile') => {
-    const context = resolve(dirname(file), folder)
-    return { context, dockerfile: resolve(context, dockerfile) }
-  }
-  return readHints(file).flatMap(document => [
-    ...Object.entries(fieldAt(document, ['services']) ?? {})
-      .filter(([, entry]) => fieldAt(entry, ['build']))
-      .map(([service, entry]) => ({
-        service,
-        image: textAt(entry, 'image'),
-        ...locate(textAt(entry, 'build') ?? textAt(entry, 'build', 'context'), textAt(entry, 'build', 'dockerfile')),
-      })),
-    ...Object.values(fieldAt(document, ['build', 'artifacts']) ?? {}).map(artifact => ({
-      image: textAt(artifact, 'image'),
-      ...locate(textAt(artifact, 'context'), textAt(artifact, 'docker', 'dockerfile')),
-    })),
-  ])
-}
-
-/** A file of another tool that cannot be read is no mistake of the app. */
-function readHints(file: string): readonly unknown[] {
-  try {
-    return parseAllDocuments(readFileSync(file, 'utf8'), { merge: true, logLevel: 'silent' }).map(each => each.toJS())
-  } catch {
-    return []
-  }
 }
 
 /** A project's folder `postgres` does not make `postgres:16` its own image. */
@@ -124,9 +81,9 @@ const synonyms: Readonly<Record<string, string>> = {
 /** How well a Dockerfile fits the image of a container; 0 if it does not. */
 function score({ name, declared }: FoundDockerfile, container: Container): number {
   const repository = repositoryOf(container.image)
-  if (declared.some(({ image }) => image === container.image)) return 70
+  if (declared.some(({ image, isGuess }) => !isGuess && image === container.image)) return 70
   if (isWellKnown(container.image)) return 0
-  if (declared.some(({ image }) => image && basename(repositoryOf(image)) === basename(repository))) return 60
+  const namesakes = declared.filter(({ image }) => image && basename(repositoryOf(image)) === basename(repository))
   const image = wordsOf(basename(repository))
   const tagged = wordsOf(basename(container.image))
   const same = (one: readonly string[], other: readonly string[]) => one.join('') === other.join('')
@@ -141,7 +98,10 @@ function score({ name, declared }: FoundDockerfile, container: Container): numbe
     if (same(image, words.slice(-image.length))) return 15
     return words.every(word => tagged.map(general).includes(general(word))) ? 10 : 0
   })
-  return Math.max(...scores)
+  const byName = Math.max(...scores)
+  // Where several builds share a repository, as ana/shop:web and ana/shop:api do, the names decide among them.
+  if (namesakes.some(({ isGuess }) => !isGuess)) return 60 + byName / 10
+  return byName + (namesakes.length > 0 ? 5 : 0)
 }
 
 /** The Dockerfiles that fit each image best. Images without any are left out. */
@@ -163,10 +123,13 @@ export function matchDockerfiles(
   }
   const matches = new Map<string, readonly FoundDockerfile[]>()
   for (const { image, file } of taken) matches.set(image, [...new Set([...(matches.get(image) ?? []), file])])
-  // A project with one image of its own and one Dockerfile needs no common name.
-  const own = containers.map(({ image }) => image).filter(image => !isWellKnown(image))
-  const isSingle = new Set(own.map(nameOf)).size === 1 && new Set(dockerfiles.map(({ name }) => name)).size === 1
-  return matches.size === 0 && isSingle ? new Map(own.map(image => [image, dockerfiles])) : matches
+  // The last image and the last Dockerfile need no common name, if they are the only ones or no registry has the image.
+  const images = containers.map(({ image }) => image).filter(image => !isWellKnown(image) && !matches.has(image))
+  const files = dockerfiles.filter(({ name }) => !taken.some(({ file }) => file.name === name))
+  const isLast = new Set(images.map(nameOf)).size === 1 && new Set(files.map(({ name }) => name)).size === 1
+  if (isLast && (matches.size === 0 || images.every(image => !image.includes('/'))))
+    for (const image of images) matches.set(image, files)
+  return matches
 }
 
 /** The paths that a Dockerfile copies and that are not in this folder. A pattern needs only the folder that it is in. */

@@ -73,7 +73,7 @@ function claimsOf(object: AnyObject): readonly ClaimSpec[] {
 
 /** The classes that minikube, kind, k3s, MicroK8s, Docker Desktop and the clouds come with. */
 const commonClass =
-  /^(default|standard(-rw[ox])?|premium-rw[ox]|(microk8s-)?hostpath|csi-hostpath-sc|local-path|longhorn|gp[23]|e[bf]s-sc|managed(-csi)?(-premium)?|azurefile(-csi)?|(do|linode)-block-storage|nfs-(client|csi))$/
+  /^(default|standard(-rw[ox])?|premium-rw[ox]|(microk8s-)?hostpath|csi-hostpath-sc|local-path|longhorn|gp[23]|e[bf]s-sc|managed(-csi)?(-premium)?|azurefile(-csi)?|(do|linode|vultr)-block-storage|hcloud-volumes|oci-bv|csi-disk|csi-cinder-\S+|alicloud-disk-\S+|openebs-hostpath|nfs-(client|csi))$/
 const foreignProvisioner = /aws|gce|gke|azure|digitalocean|minikube|microk8s|docker\.io/
 
 /** Returns whether the system `volumes` serves the claim. One of the apps' own `volumes` that it gets is taken out. */

@@ -7,6 +7,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import { refOf, showRef } from '../../kube/api/objects.ts'
 import { findBases, findSources, manifestFilesIn, readManifestFile } from '../../kube/manifest/read/files.ts'
 import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+import { containersIn } from '../systems/images.ts'
 
 /** Collects what is found while an app is read. */
 export interface Findings {
@@ -55,6 +56,7 @@ export const isInside = (path: string, folder: string): boolean => !/^\.\.(\/|$)
 export type Deployment = { readonly manifests: readonly string[] } | { readonly chart: string }
 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
+const setAside = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
 const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
 /**
@@ -63,8 +65,7 @@ const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
  */
 export function findDeployments(root: string): { choices: readonly Deployment[]; skipped: readonly string[] } {
   const all = findSources(root)
-  const usual = all.filter(({ path }) => path === root || usualFolder.test(relative(root, path)))
-  const sources = usual.some(({ path }) => path !== root) ? usual : all
+  const sources = chooseSources(all, root)
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
   const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
   const folders = combine(pathsOf('plain'), rank, path => definitionsIn(ownFiles(path)))
@@ -89,8 +90,23 @@ export function findDeployments(root: string): { choices: readonly Deployment[];
       ...[...overlays, ...folders.map(spell)].map(manifests => ({ manifests })),
       ...pathsOf('chart').map(chart => ({ chart })),
     ],
-    skipped: all.filter(source => !sources.includes(source)).map(({ path }) => path),
+    skipped: all
+      .filter(source => !sources.includes(source))
+      .flatMap(({ path }) => (path === root ? ownFiles(root).filter(isManifest) : [path])),
   }
+}
+
+type Sources = ReturnType<typeof findSources>
+
+function chooseSources(all: Sources, root: string): Sources {
+  const inUse = all.filter(({ path }) => !setAside.test(relative(root, path)))
+  const usual = inUse.filter(({ path }) => usualFolder.test(relative(root, path)))
+  if (usual.length === 0) return inUse.length > 0 ? inUse : all
+  // Beside a folder that runs the app, manifests at the top are trials and exercises.
+  const runsApp = usual.some(({ type, path }) =>
+    type === 'plain' ? containersIn([...definitionsIn(ownFiles(path)).values()]).length > 0 : type === 'kustomization',
+  )
+  return inUse.filter(source => usual.includes(source) || (source.path === root && !runsApp))
 }
 
 const ownFiles = (folder: string) => manifestFilesIn(folder).filter(file => dirname(file) === folder)
