@@ -6,18 +6,22 @@ import { playbook } from './lib/playbook.mjs'
 const about = {
   summary: 'Removes the lab: hosts, disks, network, and everything on them. What the mirror has built is kept.',
   uses: ['inventory', 'limit', 'check', 'yes', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
-  examples: [
-    '          asks for the name of the lab first',
-    '--yes     does not ask',
-    '--check   what would be removed',
+  extraOptions: [
+    { flags: '--uninstall', help: 'on existing hosts: remove what up has installed, and keep exported data' },
   ],
-  exits: [0, 2, 3, 64, 70, 75, 130],
+  examples: [
+    '              asks for the name of the lab first',
+    '--yes         does not ask',
+    '--check       what would be removed',
+    '--uninstall   with provider: static',
+  ],
+  exits: [0, 2, 3, 64, 65, 69, 70, 75, 130],
 }
 
-await playbook('down', about, ({ confirmName, noSupply, noHosts, noClients, forgetLab }) => [
-  confirmName('This removes every host of the lab with all data on them.'),
-  noSupply(),
-  noHosts(),
+await playbook('down', about, ({ confirmName, uninstall, noSupply, noHosts, noClients, forgetLab }, { extra }) => [
+  ...(extra.uninstall
+    ? [uninstall()]
+    : [confirmName('This removes every host of the lab with all data on them.'), noSupply(), noHosts()]),
   noClients(),
-  forgetLab(),
+  forgetLab({ hostsStay: extra.uninstall === true }),
 ])

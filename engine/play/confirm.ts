@@ -110,8 +110,7 @@ const hostsStay = (provider: string): AndamioError =>
   usageError({
     code: 'hosts-stay',
     message: `Hosts of the provider ${provider} were there before the lab, and are not removed; nothing was changed`,
-    cause: 'down cannot yet uninstall what up has installed on them',
-    next: 'docs/errors.md (hosts-stay) describes how to do that by hand.',
+    next: 'To remove what up has installed on them and keep exported data, add --uninstall.',
   })
 
 /**

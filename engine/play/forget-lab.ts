@@ -5,16 +5,17 @@ import type { Step } from './step.ts'
 
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host. The lock file stays, because this run holds it until the end.
+ * provider still finds a host, unless they are meant to stay. The lock file stays, because this run holds it until the
+ * end.
  */
-export function forgetLab(): Step {
+export function forgetLab({ hostsStay = false } = {}): Step {
   return {
     title: 'Forget the lab',
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
-      const remain = [...run.found].filter(([, found]) => found.is !== 'absent').map(([host]) => host)
-      if (run.options.check || run.limited || remain.length > 0) return
+      const remain = !hostsStay && [...run.found.values()].some(({ is }) => is !== 'absent')
+      if (run.options.check || run.limited || remain) return
       const kept = await keptOf(run)
       await Promise.all(kept.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
     },

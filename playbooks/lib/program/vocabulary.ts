@@ -38,6 +38,7 @@ export { updateKubeconfig } from '../steps/kubeconfig.ts'
 export { mirror } from '../steps/mirror.ts'
 export { askToRetire, retire } from '../steps/retire.ts'
 export { needUpstream, noSupply, supply } from '../steps/supply.ts'
+export { uninstall } from '../steps/uninstall.ts'
 export { whatNow } from '../steps/what-now.ts'
 
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */

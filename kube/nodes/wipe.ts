@@ -1,0 +1,41 @@
+import { AndamioError } from '../../engine/errors.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { criSocket, labLabel, nodePaths } from '../kubeadm/config.ts'
+import { podNetworkGone } from './pod-network.ts'
+
+const { adminConf, kubeletConf, ours } = nodePaths()
+
+/**
+ * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is given up as a
+ * whole. etcd's data stays. Without an admin.conf, kubeadm does not wait for the API; it only warns about containers
+ * that it cannot remove.
+ */
+export const wipeNodeScript = sh`
+if command -v kubeadm >/dev/null; then
+  rm -f ${adminConf}
+  kubeadm reset --force --skip-phases remove-etcd-member --cri-socket ${criSocket} >&2
+fi
+for task in $(ctr --namespace k8s.io tasks list --quiet 2>/dev/null); do
+  ctr --namespace k8s.io tasks delete --force "$task" >&2
+done
+rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
+${raw(podNetworkGone)}`
+
+/** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
+const foreignScript = (lab: string): string => sh`
+if [ -e ${kubeletConf} ] && ! grep -qxF ${`  name: ${lab}`} ${kubeletConf} &&
+  ! grep -qsE ${`${labLabel}=${lab}([ ,"]|$)`} /var/lib/kubelet/kubeadm-flags.env; then echo foreign; fi`
+
+/** Throws `foreign-cluster` if a running host is, or may be, a node of another cluster. */
+export async function refuseForeign({ lab, readOn }: Reach, host: string, next: string): Promise<void> {
+  const answer = await readOn(host, foreignScript(lab))
+  if (answer.is === 'absent' || (answer.is === 'present' && answer.state === '')) return
+  throw new AndamioError({
+    code: 'foreign-cluster',
+    message: `${host} ${answer.is === 'unknown' ? 'may be' : 'is'} a node of another cluster`,
+    place: host,
+    cause: answer.is === 'unknown' ? answer.why : `its kubelet was not set up for the lab ${lab}`,
+    next,
+  })
+}

@@ -1,0 +1,95 @@
+import { type AnyResource, present, type Resource } from '../../engine/resource/resource.ts'
+import { purge, repairDpkg } from '../../engine/resources/apt-get.ts'
+import { heading, section } from '../../engine/resources/path-state.ts'
+
+interface LabPackages {
+  /** Removed if apt's history shows that andamio has installed them. */
+  readonly ifOurs: readonly string[]
+  /** Removed whoever has installed them. */
+  readonly always: readonly string[]
+  /** Read-only script that prints the names of packages that the host uses for something else. */
+  readonly inUse: string
+}
+
+type Verdict = { readonly leaving: readonly string[]; readonly staying: readonly string[] }
+
+/**
+ * Purges the lab's packages and the dependencies that came with them, except those that another package needs. `then`
+ * returns what is removed afterwards, depending on the packages that stay.
+ */
+export function packagesRemoved(
+  packages: LabPackages,
+  then: (staying: readonly string[]) => readonly AnyResource[],
+): Resource<Verdict> {
+  return {
+    kind: 'apt-packages',
+    id: 'of the lab',
+    probe: {
+      of: 'host',
+      keys: [],
+      timeoutSeconds: 60,
+      script: () => `${survey}\n${heading('in use')}\n${packages.inUse}\n:`,
+      parse: output => present(judge(output, packages)),
+    },
+    diff: is =>
+      is.is === 'present' ? is.state.leaving.map(name => ({ attribute: name, before: 'installed', after: null })) : [],
+    expand: is => (is.is === 'present' ? then(is.state.staying) : []),
+    async apply(on, is) {
+      await repairDpkg(on)
+      if (is.is === 'present') await purge(on, is.state.leaving)
+    },
+  }
+}
+
+const survey = `${heading('history')}
+ls -tr /var/log/apt/history.log* 2>/dev/null | xargs -r zcat -f | grep -E '^(Start-Date|Commandline|Install):'
+${heading('packages')}
+dpkg-query -Wf '\${db:Status-Status};\${Package};\${Provides};\${Pre-Depends},\${Depends}\\n' || exit
+${heading('automatic')}
+apt-mark showauto || exit`
+
+/** Options that tell our calls of apt-get from those of other people. */
+const ourCommand = /^Commandline: .*DPkg::Lock::Timeout=0 .*Dpkg::Use-Pty=0/m
+
+function judge(output: string, { ifOurs, always }: LabPackages): Verdict {
+  const automatic = section(output, 'automatic').split('\n')
+  const inUse = section(output, 'in use').split('\n')
+  const brought = broughtWith([...ifOurs, ...always], section(output, 'history'))
+  const ours = brought.filter(name => ifOurs.includes(name) || automatic.includes(name))
+  const leaving = new Set([...always, ...ours].filter(name => !inUse.includes(name)))
+
+  const installed = readPackages(section(output, 'packages'))
+  const staying = installed.filter(({ name }) => !leaving.has(name))
+  // The list grows while it is read.
+  for (const { needs } of staying)
+    for (const other of installed)
+      if (other.provides.some(name => needs.includes(name)) && leaving.delete(other.name)) staying.push(other)
+  return {
+    leaving: installed.map(({ name }) => name).filter(name => leaving.has(name)),
+    staying: staying.filter(({ hasFiles }) => hasFiles).map(({ name }) => name),
+  }
+}
+
+/** Packages that were last installed by one of our commands, together with one of `names`. */
+function broughtWith(names: readonly string[], history: string): readonly string[] {
+  const brought = new Set<string>()
+  for (const entry of history.split(/^Start-Date:/m)) {
+    const installed = namesIn(/^Install: (.*)$/m.exec(entry)?.[1])
+    const isOurs = ourCommand.test(entry) && installed.some(name => names.includes(name))
+    for (const name of installed) isOurs ? brought.add(name) : brought.delete(name)
+  }
+  return [...brought]
+}
+
+function readPackages(list: string) {
+  const rows = list.split('\n').map(line => line.split(';'))
+  return rows
+    .filter(([status]) => status !== 'not-installed')
+    .map(([status, name = '', provides, depends]) => {
+      const hasFiles = status !== 'config-files'
+      return { name, hasFiles, provides: [name, ...namesIn(provides)], needs: hasFiles ? namesIn(depends) : [] }
+    })
+}
+
+/** The names in `libc6:amd64 (2.36, automatic), mawk | awk`. */
+const namesIn = (list = ''): readonly string[] => list.replace(/\([^)]*\)|:\w+/g, '').match(/[^\s,|]+/g) ?? []

@@ -1,0 +1,116 @@
+// The reverse of the lab's roles, for hosts that outlive the lab.
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { aptRepositoryAbsent } from '../../engine/resources/apt-repository.ts'
+import { command } from '../../engine/resources/command.ts'
+import { directoryAbsent } from '../../engine/resources/directory-absent.ts'
+import { fileAbsent } from '../../engine/resources/file.ts'
+import { kernelModulesAbsent } from '../../engine/resources/kernel-modules.ts'
+import { nfsExportAbsent } from '../../engine/resources/nfs-export.ts'
+import { sysctlAbsent } from '../../engine/resources/sysctl.ts'
+import { systemdUnitAbsent } from '../../engine/resources/unit.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { nodePaths } from '../../kube/kubeadm/config.ts'
+import { wipeNodeScript } from '../../kube/nodes/wipe.ts'
+import { loadBalancer } from '../load-balancer/role.ts'
+import { nameServer } from '../name-server/role.ts'
+import { nfsServer } from '../nfs-server/role.ts'
+import { packagesRemoved } from './packages.ts'
+
+const { manifests, etcdMember } = nodePaths()
+const tree = (path: string): AnyResource => directoryAbsent(path, { recursive: true })
+
+/** Removes the chains of the kubelet, kube-proxy, Flannel and the CNI plugins, and the rules that lead to them. */
+const noPacketFilterScript = String.raw`
+for iptables in iptables ip6tables; do
+  command -v $iptables-save >/dev/null || continue
+  $iptables-save | awk '
+    /^\*/ { print; chains = "" }
+    /^:(KUBE|FLANNEL|CNI)-/ { print "-F " substr($1, 2); chains = chains "-X " substr($1, 2) "\n" }
+    /^-A / && $2 !~ /^(KUBE|FLANNEL|CNI)-/ && / -j (KUBE|FLANNEL|CNI)-/ { sub(/^-A/, "-D"); print }
+    /^COMMIT/ { print chains $0 }' | $iptables-restore --noflush
+done
+for table in 'ip kube-proxy' 'ip6 kube-proxy' 'ip flannel-ipv4'; do nft delete table $table 2>/dev/null || :; done`
+
+export const noNode = defineRole({
+  name: 'no-node',
+  summary: "Ends a node's pods, and removes its keys, images and etcd's data.",
+  vars: {},
+  resources: () => [
+    command({
+      id: 'remove the node',
+      reason: 'kubeadm leaves files, network links and packet filter rules',
+      done: '[ ! -e /etc/kubernetes ]',
+      timeoutSeconds: 600,
+      run: sh`data=; if [ -e ${manifests}/etcd.yaml ]; then data=${etcdMember}; fi
+${raw(wipeNodeScript)}
+${raw(noPacketFilterScript)}
+ctr --namespace k8s.io images list --quiet 2>/dev/null | xargs -r ctr --namespace k8s.io images delete >/dev/null
+rm -rf --one-file-system $data /var/log/pods /var/log/containers /opt/cni/bin/flannel /etc/kubernetes
+rmdir /var/lib/etcd /var/lib/kubelet /etc/cni/net.d /etc/cni 2>/dev/null || :`,
+    }),
+  ],
+})
+
+export const noSoftware = defineRole({
+  name: 'no-software',
+  summary: "Removes the lab's services, packages and settings. Exported data and volumes stay.",
+  vars: {},
+  resources(_, view) {
+    const [isNode, isStorage] = [view.groups.includes('cluster'), view.groups.includes('storage')]
+    const packages = {
+      always: isNode ? ['kubeadm', 'kubelet', 'kubectl', 'kubernetes-cni'] : [],
+      ifOurs: [
+        ...['buildah', 'netavark', 'haproxy'],
+        ...(isNode ? ['containerd.io', 'nfs-common', 'open-iscsi'] : []),
+        ...(isStorage ? ['nfs-kernel-server', 'docker-registry', 'dnsmasq-base'] : []),
+      ],
+      inUse: inUseScript(view),
+    }
+    return [
+      isNode && systemdUnitAbsent('api-proxy'),
+      isStorage && noStorageServices(view),
+      packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
+      isNode && noNodeSettings(),
+      isStorage && loadBalancer.resources({ installed: false }, view),
+      tree(builderFolder),
+    ]
+  },
+})
+
+const builderFolder = '/var/lib/andamio/builder'
+
+const inUseScript = (view: RoleView): string => sh`
+grep -hs '^[[:space:]]*[^#[:space:]]' /etc/exports /etc/exports.d/*.exports | cut -d ' ' -f 1 |
+  grep -qvxF -e ${view.varsOf(nfsServer).path} && echo nfs-kernel-server
+grep -qsE '^[^#].*[[:space:]]nfs4?[[:space:]]' /etc/fstab && echo nfs-common
+[ -e /etc/haproxy/lab ] || [ -e /etc/api-proxy ] || echo haproxy
+[ -e ${builderFolder} ] || printf '%s\n' buildah netavark`
+
+const noStorageServices = (view: RoleView): readonly AnyResource[] => [
+  nfsExportAbsent(view.varsOf(nfsServer).path),
+  fileAbsent('/etc/nfs.conf.d/andamio.conf'),
+  ...['docker-registry', 'docker-registry-pull'].map(systemdUnitAbsent),
+  ...['tls.crt', 'tls.key', 'htpasswd', 'push.yml', 'pull.yml'].map(name => fileAbsent(`/etc/docker/registry/${name}`)),
+  ...nameServer.resources({ installed: false }, view),
+]
+
+/** Docker uses containerd too, from the same repository. */
+const noContainerd = (staying: readonly string[]): readonly AnyResource[] =>
+  staying.some(name => name === 'containerd.io' || name === 'containerd')
+    ? []
+    : [aptRepositoryAbsent('docker'), tree('/etc/containerd'), tree('/var/lib/containerd')]
+
+const noNodeSettings = (): readonly AnyResource[] => [
+  aptRepositoryAbsent('kubernetes'),
+  tree('/etc/api-proxy'),
+  fileAbsent('/etc/tmpfiles.d/pod-network.conf'),
+  command({
+    id: 'allow swap from the next boot on',
+    reason: 'swap.target has no file of its own',
+    done: '! { [ -e /etc/sysctl.d/90-kubernetes.conf ] && [ /etc/systemd/system/swap.target -ef /dev/null ]; }',
+    run: 'systemctl unmask swap.target',
+  }),
+  kernelModulesAbsent('kubernetes'),
+  sysctlAbsent('90-kubernetes'),
+]
