@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -24,6 +24,12 @@ it('lets one lab at a time change shared settings', async () => {
   await Promise.all([one('a'), one('b')])
   const [first, second] = order[0]?.startsWith('a') ? ['a', 'b'] : ['b', 'a']
   expect(order).toEqual([`${first} begins`, `${first} ends`, `${second} begins`, `${second} ends`])
+})
+
+it('lets other users read the shared folder, but not take the lock', async () => {
+  await withMachineLock(async () => undefined, { folder })
+  const modes = [folder, join(folder, 'lock')].map(async path => ((await stat(path)).mode & 0o777).toString(8))
+  expect(await Promise.all(modes)).toEqual(['755', '600'])
 })
 
 it('fails if the other lab does not release the lock', async () => {

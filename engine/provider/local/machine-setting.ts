@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { access, constants, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { access, chmod, constants, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { unlessAborted } from '../../connection/failures.ts'
 import { AndamioError, exitCode } from '../../errors.ts'
@@ -32,8 +32,7 @@ export async function withMachineLock<T>(
   work: () => Promise<T>,
   { folder = sharedFolder, limitSeconds = limit, signal, waiting }: LockWish = {},
 ): Promise<T> {
-  await mkdir(folder, { recursive: true, mode: 0o700 })
-  const lock = ['-w', String(limitSeconds), join(folder, 'lock'), 'sh', '-c', 'echo held; cat']
+  const lock = ['-w', String(limitSeconds), await prepareLock(folder), 'sh', '-c', 'echo held; cat']
   // In its own session: an interrupt from the terminal must not release the lock before the work is finished.
   const holder = spawn('flock', lock, { detached: true, stdio: ['pipe', 'pipe', 'ignore'] })
   const ended = once(holder, 'close').then(() => undefined)
@@ -53,6 +52,16 @@ export async function withMachineLock<T>(
     holder.stdin.end()
     await ended
   }
+}
+
+/** Every user may read the folder, so that a check without root has no unknowns. Only its owner may open the lock. */
+async function prepareLock(folder: string): Promise<string> {
+  const file = join(folder, 'lock')
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  await writeFile(file, '', { flag: 'a' })
+  await chmod(file, 0o600)
+  await chmod(folder, 0o755)
+  return file
 }
 
 const lockNotHad = (folder: string, limitSeconds: number): AndamioError =>
