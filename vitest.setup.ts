@@ -13,6 +13,12 @@ for (const name of [
 ])
   delete process.env[name]
 
+// No test reaches a container engine of this machine: a plain `up` without root asks Docker, and so does the search for an
+// image builder. A context or a connection would override the addresses.
+process.env.DOCKER_HOST = process.env.CONTAINER_HOST = 'unix:///dev/null/no-engine-in-tests'
+delete process.env.DOCKER_CONTEXT
+delete process.env.CONTAINER_CONNECTION
+
 // In a new home folder, `go` starts a daemon for its telemetry, which still writes while a test removes that folder. With
 // this value it starts none (golang.org/x/telemetry, start.go).
 process.env.GO_TELEMETRY_CHILD = '2'
