@@ -86,6 +86,8 @@ test.each([
   ['nested more than 200', `${note}a: &a [*a]`],
   ['no kind "configmap" in v1', configMap.replace('ConfigMap', 'configmap')],
   ['no kind "Deployment" in v1', configMap.replace('ConfigMap', 'Deployment')],
+  ['3:19 "my_App" is not a valid name', configMap.replace('name: a', 'name: my_App')],
+  ['"a.b" is not a valid name', configMap.replace('ConfigMap', 'Service').replace('name: a', 'name: a.b')],
   ['1:1 Neither JSON nor YAML has comments', '// web\n{\n"kind": "Pod"\n}'],
   ['Aliases expand', `${note}a: &a [x]\n${aliasBomb}`],
 ])('refuses with "%s"', (message, text) => {

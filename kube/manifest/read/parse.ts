@@ -16,6 +16,7 @@ import {
 import {
   findMisspelling,
   findRemoval,
+  hasInvalidName,
   isBooleanField,
   isBuiltInGroup,
   isTextField,
@@ -172,6 +173,12 @@ function findProblems(value: Json, { system }: ParseOptions): readonly Problem[]
   const unserved = findRemoval(object) ?? findMisspelling(object)
   const problems: Problem[] = unserved ? [{ field: ['apiVersion'], ...unserved }] : []
   if (system) return problems
+  if (hasInvalidName(object))
+    problems.push({
+      field: ['metadata', 'name'],
+      message: `${JSON.stringify(object.metadata.name)} is not a valid name for a ${object.kind}`,
+      next: 'Use up to 63 lower-case letters, digits and dashes, with no dash first or last.',
+    })
   const namespace = fieldAt(value, ['metadata', 'namespace']) ?? ''
   if (typeof namespace !== 'string') problems.push(notText(['metadata', 'namespace'], namespace))
   const hasKnownFields =

@@ -1,6 +1,6 @@
 /** What must be known of the Kubernetes API to read manifests before a cluster exists. */
 import { builtIn, builtInKind, isCustom } from '../../api/kinds.ts'
-import type { KindRef } from '../../api/objects.ts'
+import type { AnyObject, KindRef } from '../../api/objects.ts'
 import type { FieldPath } from './reading.ts'
 
 /** From kubernetes.io/docs/reference/using-api/deprecation-guide. The first row that matches counts. */
@@ -83,4 +83,17 @@ export const isBooleanField = (keys: readonly string[]): boolean =>
 export function isTextField(path: FieldPath): boolean {
   const [grandparent, parent, key] = [path.at(-3), path.at(-2), path.at(-1)]
   return textMaps.has(parent) || parent === 'args' || parent === 'command' || (grandparent === 'env' && key === 'value')
+}
+
+/** The usual kinds whose names are DNS names. Those of RBAC, for one, allow more. */
+const kindsWithDnsNames = words(`
+  ConfigMap CronJob DaemonSet Deployment Ingress Job Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim Pod
+  ReplicaSet Secret Service ServiceAccount StatefulSet StorageClass`)
+
+/** Whether the API server would refuse the name of a built-in object. */
+export function hasInvalidName({ apiVersion, kind, metadata: { name } }: AnyObject): boolean {
+  if (!isBuiltInGroup(apiVersion) || !kindsWithDnsNames.has(kind)) return false
+  const isLabel = kind === 'Service' || kind === 'Namespace'
+  const parts = isLabel ? [name] : name.split('.')
+  return name.length > (isLabel ? 63 : 253) || !parts.every(part => /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/.test(part))
 }
