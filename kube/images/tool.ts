@@ -36,8 +36,8 @@ export function askTool(program: string, args: readonly string[], options: ToolO
   return new Promise(answer => {
     const child = execFile(program, [...args], settings, (error, stdout, stderr) => {
       if (!error) return answer({ code: 0, stdout, stderr })
-      const why = error.killed ? `ended after ${timeoutSeconds} s` : error.message
-      answer({ code: typeof error.code === 'number' ? error.code : null, stdout, stderr: stderr || why })
+      const why = error.killed ? `${stderr}ended after ${timeoutSeconds} s` : stderr || error.message
+      answer({ code: typeof error.code === 'number' ? error.code : null, stdout, stderr: why })
     })
     child.stdin?.end()
     if (!onLine) return
