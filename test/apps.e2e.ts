@@ -1,21 +1,26 @@
 /**
- * Apps on a real lab: unchanged projects answer in a browser, and the edit loop is timed beside the same work by hand.
+ * Apps on a real lab: unchanged projects answer in a browser, the edit loop is timed beside the same work by hand, and
+ * an app brings in the systems for its claims and its Ingress, which go with it again.
  * Needs root and kubectl; with `--projects`, chromium too.
  *
  * --projects FILE   YAML with `apps:` as in an inventory, and `pages: { NAMESPACE/SERVICE:PORT: expected text }`.
  *                   Screenshots are saved beside it.
  * --inventory FILE  a lab to use and keep, in place of a new one; with --state FOLDER, its state folder
+ * --only PART       `loop` or `platform`
  * --enter PROGRAM   runs `andamio` as another user, such as the laptop of ec2-laptop
  */
 import { execFile, spawn } from 'node:child_process'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { get } from 'node:http'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { parse, stringify } from 'yaml'
+import { median } from '../bench/results.ts'
+import { registryAccess } from '../kube/registry/identity.ts'
 import { ByHand, filesOfSample, sourceOf } from './e2e/apps/by-hand.ts'
+import { askShop, filesOfShop } from './e2e/apps/shop.ts'
 import { nameOfThisRun } from './e2e/lab-name.ts'
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from './e2e/run-playbook.ts'
@@ -23,7 +28,7 @@ import { SmallLab } from './e2e/small-lab.ts'
 
 const option = { type: 'string' } as const
 const { values: options } = parseArgs({
-  options: { projects: option, inventory: option, state: option, enter: option },
+  options: { projects: option, inventory: option, state: option, enter: option, only: option },
 })
 const own = options.inventory ? undefined : await SmallLab.make({ name: nameOfThisRun('apps') })
 const original = resolve(own?.inventory ?? options.inventory ?? '')
@@ -67,7 +72,7 @@ async function until(what: string, isTrue: () => boolean | Promise<boolean>): Pr
   const deadline = Date.now() + 300_000
   while (!(await isTrue())) {
     holds(Date.now() < deadline, `${what} within 300 s`)
-    await pause(250)
+    await pause(100)
   }
 }
 
@@ -80,15 +85,26 @@ const ask = (port: number): Promise<string> =>
 
 const ports = { loop: 31701, manual: 31702 }
 const apiPort = 31700
+const httpsPort = 31703
 
-async function writeApps(): Promise<void> {
-  for (const [name, port] of Object.entries(ports)) {
+/** Writes the files of these apps, and an inventory with them and the projects. */
+async function writeApps(apps: Readonly<Record<string, Readonly<Record<string, string>>>>): Promise<void> {
+  for (const [name, files] of Object.entries(apps)) {
     await mkdir(join(folder, name), { recursive: true })
-    for (const [file, content] of Object.entries(filesOfSample(name, port)))
-      await writeFile(join(folder, name, file), content)
+    for (const [file, content] of Object.entries(files)) await writeFile(join(folder, name, file), content)
   }
   const lab = parse(await readFile(original, 'utf8'))
-  await writeFile(inventory, stringify({ ...lab, apps: { loop: './loop', manual: './manual', ...projects.apps } }))
+  const entries = Object.fromEntries(Object.keys(apps).map(name => [name, `./${name}`]))
+  await writeFile(inventory, stringify({ ...lab, apps: { ...entries, ...projects.apps } }))
+}
+
+/** `up`, which must change what `--check` predicts, and leave nothing for a second run. */
+async function converge(...args: readonly string[]): Promise<PlaybookResult> {
+  const plan = await start('up', '--check', ...args).done
+  const result = await up(0, ...args)
+  equal(changedIds(result), changedIds(plan), 'changes')
+  equal(changedIds(await up(0, ...args)), [], 'changes of a second up')
+  return result
 }
 
 async function browse(pages: Readonly<Record<string, string>>, into: string): Promise<void> {
@@ -109,6 +125,8 @@ async function browse(pages: Readonly<Record<string, string>>, into: string): Pr
   figure('projects that answer in a browser', list.length, { atLeast: 3 }, '')
 }
 
+const pairs = 7
+
 /** Seconds from saving a changed line until a new pod answers with it. */
 async function timeEdit(app: keyof typeof ports, deploy: (source: string) => Promise<unknown>): Promise<number> {
   const message = `edit ${Date.now()}`
@@ -119,13 +137,10 @@ async function timeEdit(app: keyof typeof ports, deploy: (source: string) => Pro
   return (ended - began) / 1000
 }
 
-async function steps(): Promise<void> {
+async function proveLoop(): Promise<void> {
   await prove('up installs the apps as predicted, and a second up changes nothing', async () => {
-    if (own) equal((await own.up()).exit, 0, 'exit status for the empty lab')
-    await writeApps()
-    const plan = await start('up', '--check').done
-    equal(changedIds(await up(0)), changedIds(plan), 'changes')
-    figure('changes of a second up', changedIds(await up(0)).length, { atMost: 0 }, '')
+    await writeApps({ loop: filesOfSample('loop', ports.loop), manual: filesOfSample('manual', ports.manual) })
+    await converge()
   })
 
   const { pages } = projects
@@ -176,14 +191,13 @@ async function steps(): Promise<void> {
     })
     stops.add(() => byHand.close())
     const ratios: number[] = []
-    for (let pair = 0; pair < 5; pair++) {
+    for (let pair = 0; pair < pairs; pair++) {
       const ours = await timeEdit('loop', round)
       const manual = await timeEdit('manual', source => byHand.deploy(source))
       say(`  --watch ${ours.toFixed(1)} s, by hand ${manual.toFixed(1)} s`)
       ratios.push(ours / manual)
     }
-    const median = ratios.sort((one, other) => one - other)[2] ?? Number.NaN
-    figure('time of an edit, as a ratio to that by hand (median of 5 pairs)', median, { atMost: 1 }, '')
+    figure(`time of an edit, as a ratio to that by hand (median of ${pairs} pairs)`, median(ratios), { atMost: 1 }, '')
   })
 
   await prove('--watch outlives a mistake, and ends at an interrupt', async () => {
@@ -196,6 +210,52 @@ async function steps(): Promise<void> {
     await Promise.all([round(), writeFile(dockerfile, right)])
     equal((await watch.stop()).exit, 130, 'exit status')
   })
+}
+
+/** Paths of the files that the pod of the shop has written into its volumes. */
+async function findWritten(): Promise<readonly string[]> {
+  const lists = ['worker1', 'nfs'].map(async host => {
+    const paths = await exec(commandOf('ssh', host, '--', 'sudo', 'find', '/srv', '/mnt', '-name', '*.written'))
+    return paths.match(/\S+/g) ?? []
+  })
+  return [...new Set((await Promise.all(lists)).flat())]
+}
+
+const namesOf = (paths: readonly string[]) => paths.map(path => basename(path, '.written')).sort()
+
+async function provePlatform(): Promise<void> {
+  await prove('claims and an Ingress bring in their systems', async () => {
+    await writeApps({ shop: filesOfShop })
+    equal((await up(64, '--app', 'shop')).end?.failure?.code, 'needs-left-out', 'error of --app without the systems')
+    await converge()
+    equal(namesOf(await findWritten()), ['data', 'kept', 'shared'], 'volumes with data')
+    await forward(`${httpsPort}:worker1:443`)
+    const { ca = '' } = (await registryAccess(stateFolder)) ?? {}
+    await until('the Ingress answers', async () => (await askShop(httpsPort, ca)) === 'shop')
+  })
+
+  await prove('--prune-data removes the app, its systems and all data but that of a Retain volume', async () => {
+    await writeApps({})
+    const { events } = await converge('--prune-data')
+    const left = await findWritten()
+    equal(namesOf(left), ['kept'], 'volumes with data')
+    const path = dirname(left[0] ?? '')
+    holds(
+      events.some(event => event.type === 'notice' && event.text.endsWith(`:${path}`)),
+      `${path} is printed`,
+    )
+    const kinds = 'namespaces,persistentvolumes,storageclasses,ingressclasses,clusterroles,pods,pvc,ingresses'
+    const list = () => exec(commandOf('kubectl', 'get', kinds, '--all-namespaces', '--output=name'))
+    const ours = /\/(shop|data|shared|kept|pvc-|volumes|ingress|traefik|local|nfs)/
+    await until('the last pods are collected, and no other object is left', async () => !ours.test(await list()))
+  })
+}
+
+async function steps(): Promise<void> {
+  holds([undefined, 'loop', 'platform'].includes(options.only), '--only names a part')
+  if (own) equal((await own.up()).exit, 0, 'exit status for the empty lab')
+  if (options.only !== 'platform') await proveLoop()
+  if (options.only !== 'loop') await provePlatform()
 }
 
 await proof('apps on a lab', steps, async () => {

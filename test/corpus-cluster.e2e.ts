@@ -4,7 +4,8 @@
  * Runs without a route to other machines. Needs root, the mirror's programs, and Helm and kustomize in the PATH.
  * npm run e2e -- corpus-cluster FOLDER [PATTERN]; e2e/corpus.ts describes the folder.
  */
-import { type AnyObject, showRef } from '../kube/api/objects.ts'
+import { builtInKind } from '../kube/api/kinds.ts'
+import { type AnyObject, type ObjectRef, showRef } from '../kube/api/objects.ts'
 import { podSpecOf, referencesOf, valuesAt } from '../kube/manifest/references.ts'
 import { explain, labWith, listFolders, listInstalls, nameOf, readWithKubectl } from './e2e/corpus.ts'
 import { Cluster, isolate } from './e2e/manifests/cluster.ts'
@@ -18,6 +19,11 @@ const cluster = await Cluster.start()
 await cluster.api.create({ apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'argocd-redis' } })
 const empty = await cluster.listAll()
 
+const isObject = ({ kind, name, namespace = 'default' }: ObjectRef, { metadata, ...object }: AnyObject): boolean =>
+  object.kind === kind &&
+  metadata.name === name &&
+  (builtInKind(object)?.namespaced !== true || (metadata.namespace ?? 'default') === namespace)
+
 /** Why a folder cannot run by itself, whichever tool applies it. */
 function findObstacle(objects: readonly AnyObject[]): string | undefined {
   const workloads = objects.filter(podSpecOf)
@@ -28,7 +34,7 @@ function findObstacle(objects: readonly AnyObject[]): string | undefined {
   const missing = workloads
     .flatMap(referencesOf)
     .filter(({ kind, name }) => !['Namespace', 'StorageClass'].includes(kind) && name !== 'default')
-    .find(ref => !objects.some(({ kind, metadata }) => kind === ref.kind && metadata.name === ref.name))
+    .find(ref => !objects.some(object => isObject(ref, object)))
   return missing && `it lacks ${showRef(missing)}`
 }
 
