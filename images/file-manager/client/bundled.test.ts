@@ -18,11 +18,14 @@ test('the first command bundles the client into one file, and later ones run tha
   expect(await client('127.0.0.1:1', 'lls')).toEqual(refused)
   const [project = ''] = readdirSync(cache)
   const record = JSON.parse(readFileSync(join(cache, project, 'current.json'), 'utf8')) as { folder: string }
-  const main = join(record.folder, 'images/file-manager/client/main.mjs')
   expect(await client('127.0.0.1:1', 'lls')).toEqual(refused)
 
-  writeFileSync(main, 'export const run = async argv => console.log("kept", ...argv)')
-  expect(await client('127.0.0.1:1', 'lls')).toEqual({ exit: 0, out: 'kept 127.0.0.1:1 lls\n', err: '' })
+  for (const name of readdirSync(record.folder, { recursive: true, encoding: 'utf8' })) {
+    const path = join(record.folder, name)
+    if (/\.[cm]?js$/.test(name))
+      writeFileSync(path, readFileSync(path, 'utf8').replaceAll('cannot be reached', 'is kept'))
+  }
+  expect((await client('127.0.0.1:1', 'lls')).err).toContain('127.0.0.1 port 1 is kept')
 })
 
 test('the client runs from its sources if the cache is not writable', async () => {
