@@ -22,10 +22,23 @@ const about = {
 }
 
 /** @type {import('./lib/program/steps.ts').Steps} */
-const appPlays = ({ needPlatform, imageBuilder, mirror, credentials, play, registry, cluster, roles }) => [
-  needPlatform(),
+const appPlays = ({
+  needRunningHosts,
+  imageBuilder,
+  mirror,
+  parallel,
+  needPlatform,
+  buildAhead,
+  credentials,
+  play,
+  registry,
+  cluster,
+  roles,
+}) => [
+  needRunningHosts(),
   imageBuilder(),
   mirror(),
+  parallel(needPlatform(), buildAhead()),
   play('Push images', { on: registry, roles: [roles.images] }),
   credentials(),
   play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),

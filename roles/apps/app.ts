@@ -6,6 +6,7 @@ import { usageError } from '../../engine/errors.ts'
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { counted } from '../../engine/report/text.ts'
+import { refOf } from '../../kube/api/objects.ts'
 import { type ImageBuild, isFolder, listInputs } from '../../kube/images/context.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
 import { readChart } from '../../kube/manifest/read/helm.ts'
@@ -27,6 +28,8 @@ import { type Deployment, type Findings, findDeployments, listProject } from './
 export interface App extends Findings {
   /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
   readonly system: AnySystem
+  /** Changes when an object is added, removed, renamed or moved to another namespace. */
+  readonly objectNames: string
   /** The files that it is made of at this moment. */
   listFiles(): readonly string[]
 }
@@ -53,7 +56,8 @@ export async function readApps(
       requires: [...new Set([...fitToPlatform(objectsOf(documents), lab, findings), ...requires])],
       use: () => use,
     }
-    return { ...findings, system, listFiles: () => listFiles(entry, Object.values(builds)) }
+    const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
+    return { ...findings, system, objectNames, listFiles: () => listFiles(entry, Object.values(builds)) }
   })
 }
 

@@ -17,6 +17,9 @@ import { nfsServer } from '../nfs-server/role.ts'
 import { imagesOfSystem } from '../systems/images.ts'
 import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use } from '../systems/system.ts'
 
+/** Name of the fact that is true if there can be nothing to prune, which saves a request for every kind. */
+export const prunedFact = 'pruned'
+
 export const manifests = defineRole({
   name: 'manifests',
   summary: 'Applies the manifests of systems and apps in order, and removes what they no longer name.',
@@ -49,7 +52,8 @@ export const manifests = defineRole({
       storage: { owner: owner('volumes'), provisioner: 'andamio.dev/' },
     }
     // With --limit, some of the objects to keep may be unknown.
-    return applied(catalog, { readySeconds: vars.readySeconds, only, prune: view.asked.limited ? undefined : prune })
+    const skipsPruning = view.asked.limited || (only !== undefined && view.lab.fact<boolean>(prunedFact).value)
+    return applied(catalog, { readySeconds: vars.readySeconds, only, prune: skipsPruning ? undefined : prune })
   },
 })
 

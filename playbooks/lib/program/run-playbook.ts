@@ -21,6 +21,7 @@ import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { workshopFact } from '../../../kube/images/build.ts'
 import { upstreamVars } from '../../../kube/upstream.ts'
 import { endOfLifeWarnings, versions } from '../../../kube/versions.ts'
+import { prunedFact } from '../../../roles/manifests/role.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../../roles/systems/system.ts'
 import { checkFiles, loadApps } from '../lab/lab-apps.ts'
 import { inventoryNeeds } from '../lab/lab-needs.ts'
@@ -33,7 +34,7 @@ import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKe
 import type { Steps } from './steps.ts'
 import * as vocabulary from './vocabulary.ts'
 import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
-import { filesOfApp, type Round } from './watch.ts'
+import { findApp, type Round } from './watch.ts'
 
 /** Groups that the lab's roles use. */
 const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
@@ -104,7 +105,9 @@ export async function runPlaybook(
   const apps = await loadApps(first, { name, steps: list }, declared, surroundings.stderr)
   const known = [...declared, ...apps.map(({ system }) => system)]
   const app = about.editLoop ? options.values.app : undefined
-  if (app !== undefined) round?.watch(filesOfApp(app, apps, first.file))
+  const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
+  if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
+  const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
   // Again, with the variables of systems that the inventory adds.
   const lab = known.length > systems.length ? await load(known) : first
   refuseUnknownGroups(name, list, lab, labGroups)
@@ -147,10 +150,10 @@ export async function runPlaybook(
         ...(about.quiet ? {} : { unread }),
         leaseOn: ownRoles.hasCluster ? controlPlaneGroup : 'all',
         facts: [...labFacts, ...credentialFacts(known)],
-        known: { [systemsFact]: known, [selectedAppFact]: app },
+        known: { [systemsFact]: known, [selectedAppFact]: app, [prunedFact]: isPruned },
         outdated: round?.outdated,
         provider: context => providerFor(context, known),
-        connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal }),
+        connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal, round }),
         ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
       },
     )
@@ -232,6 +235,8 @@ export interface ConnectorParts {
   /** Logs every command. */
   readonly logged: Wrap
   readonly signal: AbortSignal
+  /** Under `--watch`. */
+  readonly round?: Round | undefined
 }
 
 /**
@@ -239,7 +244,7 @@ export interface ConnectorParts {
  * mode each connection refuses commands that change something.
  */
 export function connector({ emit }: ProviderContext, parts: ConnectorParts): RunParts['connect'] {
-  const { options, patienceSeconds, logged, signal } = parts
+  const { options, patienceSeconds, logged, signal, round } = parts
   const loading = lazily(async () => {
     const [{ connectSsh }, { reconnecting }, { KeyRing }, { ReadOnlyConnection }] = await Promise.all([
       import('../../../engine/connection/ssh.ts'),
@@ -268,7 +273,7 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
         onRetry: detail =>
           emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: patienceSeconds, seconds: 0 }),
       })
-    return wrap(await reconnecting(connect))
+    return wrap(await reconnecting(round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect))
   }
 }
 

@@ -1,5 +1,6 @@
 import { lstatSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Connection } from '../../../engine/connection/connection.ts'
 import { type ExitCode, exitCode, usageError } from '../../../engine/errors.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { showPath } from '../../../kube/manifest/read/reading.ts'
@@ -11,6 +12,41 @@ export interface Round {
   readonly outdated: AbortSignal
   /** Names the files that the run is made of. Until then, those of the round before count. */
   watch(listFiles: () => readonly string[]): void
+  /** The connection to this place that the round before has left open, or else a new one. */
+  reuse(place: string, connect: () => Promise<Connection>): Promise<Connection>
+  /** Whether the round before succeeded with the same objects. It has then pruned all that there is to prune. */
+  isPruned(objects: string): boolean
+}
+
+/** Keeps connections open between rounds: on a small host, a login takes longer than the rest of a round's commands. */
+class ConnectionPool {
+  readonly #idle = new Map<string, Connection>()
+
+  async take(place: string, connect: () => Promise<Connection>): Promise<Connection> {
+    const idle = this.#idle.get(place)
+    this.#idle.delete(place)
+    const connection = idle ?? (await connect())
+    const earlier = connection.roundTrips
+    return {
+      host: connection.host,
+      exec: (command, options) => connection.exec(command, options),
+      forward: (address, port) => connection.forward(address, port),
+      get roundTrips() {
+        return connection.roundTrips - earlier
+      },
+      close: async () => {
+        const replaced = this.#idle.get(place)
+        this.#idle.set(place, connection)
+        if (replaced !== connection) await replaced?.close()
+      },
+    }
+  }
+
+  async close(): Promise<void> {
+    const connections = [...this.#idle.values()]
+    this.#idle.clear()
+    await Promise.allSettled(connections.map(connection => connection.close()))
+  }
 }
 
 /**
@@ -22,6 +58,8 @@ export async function repeatOnChanges(
   say: (text: string) => void,
 ): Promise<ExitCode> {
   let listFiles: (() => readonly string[]) | undefined
+  let pruned: string | undefined
+  const pool = new ConnectionPool()
   const interrupt = new AbortController()
   const stop = () => interrupt.abort()
   process.once('SIGINT', stop).once('SIGTERM', stop)
@@ -38,7 +76,19 @@ export async function repeatOnChanges(
           if (file !== undefined) outdated.abort(`${showPath(file)} has changed.`)
         })
       }
-      const exit = await run({ outdated: outdated.signal, watch })
+      let objects: string | undefined
+      const exit = await run({
+        outdated: outdated.signal,
+        watch,
+        reuse: (place, connect) => pool.take(place, connect),
+        isPruned(current) {
+          objects = current
+          return current === pruned
+        },
+      })
+      pruned = exit === exitCode.done ? objects : undefined
+      // Commands of a round that ended early may still be running.
+      if (exit !== exitCode.done) await pool.close()
       if (!listFiles || (exit === exitCode.interrupted && !outdated.signal.aborted)) return exit
       if (outdated.signal.aborted) continue
       watch(listFiles)
@@ -50,14 +100,15 @@ export async function repeatOnChanges(
   } finally {
     stop()
     process.off('SIGINT', stop).off('SIGTERM', stop)
+    await pool.close()
   }
 }
 
-/** The files that `--app NAME --watch` follows. Throws unless the inventory has that app. */
-export function filesOfApp(name: string, apps: readonly App[], inventory: string): () => readonly string[] {
+/** The app of `--app NAME`. Throws unless the inventory has it. */
+export function findApp(name: string, apps: readonly App[], inventory: string): App {
   const names = apps.map(({ system }) => system.name)
   const app = apps[names.indexOf(name)]
-  if (app) return () => [inventory, ...app.listFiles()]
+  if (app) return app
   throw usageError({
     code: 'system-unknown',
     message: `The inventory has no app ${name}`,
@@ -92,7 +143,7 @@ async function waitForChange(
   let scanMs = 0
   while (!signal.aborted) {
     // At most a tenth of a CPU, however large the app is.
-    await pause(changed ? 50 : Math.max(150, 10 * scanMs), undefined, { signal }).catch(() => undefined)
+    await pause(changed ? 25 : Math.max(50, 10 * scanMs), undefined, { signal }).catch(() => undefined)
     const start = performance.now()
     const current = takeSnapshot(listFiles)
     scanMs = performance.now() - start

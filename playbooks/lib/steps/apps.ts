@@ -7,11 +7,14 @@ import type { Step } from '../../../engine/play/step.ts'
 import { type AnyObject, refOf } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
+import { withBuiltImage } from '../../../kube/images/build.ts'
+import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { selectedApp } from '../../../roles/systems/system.ts'
 import { needCluster } from '../commands/login.ts'
 import { clientPorts, listServices, type Service, serviceName } from '../lab/client-ports.ts'
 import { objectsOf } from '../lab/lab-apps.ts'
 import { chosenSystems } from '../lab/lab-systems.ts'
+import { workshopOf } from './mirror.ts'
 
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 export const needPlatform = (): Step => ({
@@ -34,6 +37,35 @@ export const needPlatform = (): Step => ({
         next: `Run it once without --app: ${commandFor(run.lab, 'up')}`,
       })
     }
+  },
+})
+
+/** Throws unless all hosts are running. Unlike `needPlatform`, it logs in to none of them then. */
+export const needRunningHosts = (): Step => ({
+  title: 'Look for the hosts',
+  roles: [],
+  groups: [],
+  async perform(run) {
+    if (run.lab.hosts.some(({ name }) => run.found.get(name)?.is !== 'running')) await needCluster().perform(run)
+  },
+})
+
+/**
+ * Builds new images into the cache if this machine builds them. That needs nothing of the lab, so other steps may run
+ * meanwhile, and so does the request for the lease that the push will need.
+ */
+export const buildAhead = (): Step => ({
+  title: 'Build images',
+  roles: [],
+  groups: [],
+  async perform(run) {
+    const view = run.view(sharedTarget)
+    if (run.options.check || run.limited || buildsInLab(view)) return
+    const workshop = workshopOf(run)
+    const missing = allImages(view).filter(image => !workshop.cache?.has(image))
+    // The push asks again, and reports a refusal.
+    if (missing.length > 0) run.lease?.permit().catch(() => undefined)
+    for (const image of missing) await withBuiltImage(image, async () => undefined, workshop)
   },
 })
 

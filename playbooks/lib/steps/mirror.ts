@@ -23,6 +23,7 @@ import type { MirrorStep } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
 import { mirrorSteps } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
+import { selectedApp } from '../../../roles/systems/system.ts'
 
 /** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {
@@ -96,9 +97,9 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   })
 }
 
-/** Those of the inventory, and the base images that the Dockerfiles of the lab's systems name. */
+/** Those of the inventory, and the base images that Dockerfiles name. `up --app` needs only the base images. */
 export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
-  const steps = mirrorStepsOf(run.lab)
+  const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
   if (run.lab.source === 'upstream') return steps
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   const images = host === undefined ? [] : allImages(run.view(host))
