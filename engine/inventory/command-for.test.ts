@@ -3,7 +3,7 @@ import { commandFor } from './command-for.ts'
 
 it('includes the inventory of the command line, quoted for a shell, or none', () => {
   expect(commandFor({}, 'up')).toBe('npx zx playbooks/up.mjs')
-  expect(commandFor({ asked: { inventory: 'local' } }, 'up')).toBe('npx zx playbooks/up.mjs')
+  expect(commandFor({ asked: { inventory: 'local' } }, 'up')).toBe('npx zx playbooks/up.mjs --inventory local')
   expect(commandFor({ asked: { inventory: 'my lab.yaml' } }, 'up')).toBe(
     "npx zx playbooks/up.mjs --inventory 'my lab.yaml'",
   )

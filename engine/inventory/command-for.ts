@@ -1,7 +1,7 @@
 import { quote } from '../shell/quote.ts'
 import { calledAs } from './called-as.mjs'
 
-/** Used if the command line has no inventory. */
+/** Used if neither the command line, nor the working folder, nor this machine calls for another. */
 export const defaultInventory = 'local'
 
 /** Options of a command that select the lab and a part of it. */
@@ -15,16 +15,9 @@ export interface Asked {
 }
 
 /** Returns the same as arguments: `['--inventory', 'my.yaml', '--limit', 'workers']`. */
-export function wordsOf({
-  inventory = defaultInventory,
-  limit,
-  only,
-  source,
-  takeOver = [],
-  pruneData,
-}: Asked): string[] {
+export function wordsOf({ inventory, limit, only, source, takeOver = [], pruneData }: Asked): string[] {
   return [
-    ...(inventory === defaultInventory ? [] : ['--inventory', inventory]),
+    ...(inventory === undefined ? [] : ['--inventory', inventory]),
     ...(limit === undefined ? [] : ['--limit', limit]),
     ...(only === undefined ? [] : ['--only', only]),
     ...(source === undefined ? [] : ['--source', source]),

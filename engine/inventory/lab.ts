@@ -31,7 +31,7 @@ export interface LabHosts {
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string
   /** The command line's options for it; left out if there were none. */
-  readonly asked?: { readonly inventory: string; readonly source?: 'mirror' | 'upstream' | undefined }
+  readonly asked?: { readonly inventory: string | undefined; readonly source?: 'mirror' | 'upstream' | undefined }
   readonly provider: 'local' | 'static' | 'ec2' | 'vagrant' | 'multipass' | 'docker'
   /** The provider's own settings, validated by its schema. */
   readonly settings: Readonly<Record<string, Json>>

@@ -9,6 +9,8 @@ export interface Options {
   readonly playbook: string
   /** Name or path. */
   readonly inventory: string
+  /** Nothing has selected an inventory, so suggested commands need not name it. */
+  readonly isDefaultInventory?: boolean
   readonly limit?: string
   /** Role names, separated by commas. */
   readonly only?: string

@@ -3,7 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../../engine/play/folders.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { inProcess } from '../testing/in-process.ts'
 import { chooseInventory, type Machine } from './default-inventory.ts'
 
 let announced: string[]
@@ -63,4 +66,18 @@ test('without Docker, up lists the choices, and a check still shows the local pl
 
 test('names WSL2 on Windows', async () => {
   await expect(choose('up', { platform: 'win32' })).rejects.toMatchObject(refusal(/WSL2/))
+})
+
+test('a suggested command names `local` if the user did: a plain one may mean andamio.yaml or Docker', async () => {
+  const env = { XDG_STATE_HOME: process.env.XDG_STATE_HOME ?? '' }
+  const suggested = async (...args: readonly string[]) => {
+    let command = ''
+    const perform = async (run: Run) => {
+      command = commandFor(run.lab, 'up')
+    }
+    await inProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], perform }])
+    return command
+  }
+  expect(await suggested('-i', 'local')).toBe('npx zx playbooks/up.mjs --inventory local')
+  expect(await suggested()).toBe('npx zx playbooks/up.mjs')
 })

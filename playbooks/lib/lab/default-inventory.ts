@@ -41,7 +41,8 @@ export async function adaptToMachine(options: Options, read: Read, stderr: Outpu
   // Earlier releases had no `apps`, so a file of this name that was written for them is still used only on request.
   if (/^apps:/m.test(await readFile(projectInventory, 'utf8').catch(() => '')))
     return { ...options, inventory: projectInventory }
-  return { ...options, inventory: await chooseInventory(options, text => stderr.write(text)) }
+  const inventory = await chooseInventory(options, text => stderr.write(text))
+  return { ...options, inventory, isDefaultInventory: inventory === defaultInventory }
 }
 
 /**

@@ -116,7 +116,8 @@ export async function runPlaybook(
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
   const { patienceSeconds = 30, actsWith } = about
   const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
-  const { inventory, source, limit } = options
+  const { source, limit } = options
+  const inventory = options.isDefaultInventory ? undefined : options.inventory
   const fix = commandFor({ asked: { inventory, source, limit } }, 'up')
   const drift = about.tells === 'drift' ? { drift: { quiet: options.extra.quiet === true, fix } } : {}
   const reports = {
