@@ -49,6 +49,9 @@ function node(more: Record<string, string>, ...args: readonly string[]): Promise
   const env = {
     ...more,
     PATH: dirname(process.execPath),
+    // From vitest.setup.ts: an installed docker must not reach its service.
+    DOCKER_HOST: process.env.DOCKER_HOST,
+    CONTAINER_HOST: process.env.CONTAINER_HOST,
     HOME: home,
     XDG_CACHE_HOME: join(home, 'cache'),
     XDG_STATE_HOME: join(home, 'state'),

@@ -39,9 +39,10 @@ const env = () => ({ HOME: folder, XDG_STATE_HOME: join(folder, 'state'), XDG_CA
 /** Runs a playbook start a terminal of its own, and types `type` after `question`. */
 async function onTerminal(playbook: string, question: string, type: string) {
   const command = [process.execPath, zx, `playbooks/${playbook}.mjs`, ...inventoryOf(playbook)]
+  const { PATH, DOCKER_HOST, CONTAINER_HOST } = process.env
   const child = spawn('script', ['-qefc', command.map(quote).join(' '), '/dev/null'], {
     cwd: project,
-    env: { ...env(), PATH: process.env.PATH, SHELL: '/bin/sh', TERM: 'dumb' },
+    env: { PATH, DOCKER_HOST, CONTAINER_HOST, ...env(), SHELL: '/bin/sh', TERM: 'dumb' },
     timeout: 60_000,
     stdio: ['pipe', 'pipe', 'inherit'],
   })
