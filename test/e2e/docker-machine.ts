@@ -12,18 +12,35 @@ import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { askTool } from '../../engine/provider/tool/call-tool.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { buildImage, type DebianImage, imageInputs } from '../../mirror/debian-image.ts'
+import { hostImages } from '../../mirror/host-image.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
 import type { SecondUpstream } from '../second-upstream/second-upstream.ts'
 import { convergePlan } from './converge-plan.ts'
 import { nameOfThisRun } from './lab-name.ts'
 import { holds } from './proof.ts'
-import { type PlaybookResult, runPlaybook } from './run-playbook.ts'
+import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
 import { type ScratchLab, type ScratchSize, scratchLab } from './scratch-lab.ts'
 import { runOn } from './system-ssh.ts'
 
+const withDocker: DebianImage = {
+  release: 'bookworm',
+  folders: [join(project, 'mirror/host-image'), join(project, 'test/e2e/docker-image')],
+}
+
+/** The base image of local hosts, with Docker. */
+const dockerDiskImage: MirrorStep = {
+  ...hostImages.bookworm.base,
+  name: 'stand-in-docker-machine',
+  summary: 'disk of a local host with Docker',
+  inputs: () => imageInputs(withDocker),
+  build: work => buildImage(withDocker, work),
+}
+
 /** The program that runs the containers, and the variable that tells its client where. */
 const engines = {
-  docker: { tool: docker, variable: 'DOCKER_HOST', install: installDocker },
-  podman: { tool: podman, variable: 'CONTAINER_HOST', install: installPodman },
+  docker: { tool: docker, variable: 'DOCKER_HOST', start: startDocker, diskImage: dockerDiskImage },
+  podman: { tool: podman, variable: 'CONTAINER_HOST', start: startPodman, diskImage: undefined },
 } as const
 export type EngineName = keyof typeof engines
 
@@ -64,6 +81,7 @@ export async function dockerMachine(
     name: lab,
     stateFolder: join(folder, 'machine', 'andamio', 'machine'),
     hosts: { dock: size },
+    diskImage: engines[engine].diskImage,
     wrapKernel: kernel => maskFeatures(kernel, join(folder, 'kernel')),
   })
   const env: Record<string, string> = {
@@ -117,14 +135,14 @@ async function startEngine(
   scratch: string,
   upstream?: StandIn,
 ): Promise<string> {
-  const { tool, variable, install } = engines[engine]
+  const { tool, variable, start } = engines[engine]
   const [found] = [...(await machine.provider.find()).values()]
   holds(found?.is === 'running', 'the local host is running')
   if (upstream) await runOn(found, sh`echo nameserver ${upstream.address} | sudo -n tee /etc/resolv.conf`)
   const place = `tcp://${found.address}:2375`
   const [root] = await Promise.all([
     upstream ? debianTrusting(upstream.ca, scratch) : bootstrapDebian([]),
-    runOn(found, install(found.address), 1200),
+    runOn(found, start(found.address), 1200),
   ])
   const args = ['import', root, 'docker.io/library/debian:12']
   await askTool(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
@@ -151,15 +169,8 @@ async function bootstrapDebian(packages: readonly string[]): Promise<string> {
 /** For a whole lab. It has the larger packages of the hosts' image already, which take minutes in a local host. */
 async function debianTrusting(ca: string, scratch: string): Promise<string> {
   const cached = await bootstrapDebian([
-    'systemd-sysv',
-    'openssh-server',
-    'python3',
-    'nfs-ganesha-vfs',
-    'iptables',
-    'iproute2',
-    'curl',
-    'gpg',
-    'sudo',
+    ...['curl', 'dbus', 'gpg', 'iproute2', 'iptables', 'kmod', 'nfs-ganesha', 'nfs-ganesha-vfs'],
+    ...['openssh-server', 'procps', 'python3', 'sudo', 'systemd-sysv'],
   ])
   const [root, certificates] = [join(scratch, 'debian.tar'), 'usr/local/share/ca-certificates']
   await mkdir(join(scratch, certificates), { recursive: true })
@@ -168,11 +179,8 @@ async function debianTrusting(ca: string, scratch: string): Promise<string> {
   return root
 }
 
-function installDocker(address: string): string {
+function startDocker(address: string): string {
   return sh`sudo -n sh -eu <<'end'
-export DEBIAN_FRONTEND=noninteractive
-apt-get update >/dev/null
-apt-get install -y --no-install-recommends docker.io >/dev/null
 mkdir -p /etc/systemd/system/docker.service.d
 cat >/etc/systemd/system/docker.service.d/tcp.conf <<unit
 [Service]
@@ -184,7 +192,7 @@ systemctl restart docker
 end`
 }
 
-function installPodman(address: string): string {
+function startPodman(address: string): string {
   return sh`sudo -n sh -eu <<'end'
 export DEBIAN_FRONTEND=noninteractive
 apt-get update >/dev/null

@@ -10,6 +10,7 @@ import type { Emit } from '../../engine/report/events.ts'
 import { buildStep } from '../../mirror/build-step.ts'
 import { hostImages, type ImageFlavour } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
 import { say } from './proof.ts'
 
 export interface ScratchLab {
@@ -26,6 +27,8 @@ export interface ScratchWish {
   readonly subnet?: string
   /** Debian release of the hosts; default: bookworm. */
   readonly release?: DebianRelease
+  /** Builds a disk image to boot in place of the mirror's. */
+  readonly diskImage?: MirrorStep | undefined
   /** Returns a program to boot in place of the kernel. */
   readonly wrapKernel?: (kernel: string) => Promise<string>
 }
@@ -68,12 +71,15 @@ export async function scratchLab(wish: ScratchWish): Promise<ScratchLab> {
 }
 
 /** Returns kernel and images from the mirror; `SCRATCH_KERNEL` selects another kernel. */
-async function boots(emit: Emit, { hosts, release = 'bookworm', wrapKernel }: ScratchWish): Promise<Boots> {
+async function boots(emit: Emit, wish: ScratchWish): Promise<Boots> {
+  const { hosts, release = 'bookworm', diskImage, wrapKernel } = wish
   const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
   const images = new Map<string, HostImage>()
   // One after the other: each image is built once, and the next host finds it.
-  for (const [name, { image: flavour = 'base' }] of Object.entries(hosts))
-    images.set(name, { flavour, path: join(await buildStep(hostImages[release][flavour], options), 'image.ext4') })
+  for (const [name, { image: flavour = 'base' }] of Object.entries(hosts)) {
+    const folder = await buildStep(diskImage ?? hostImages[release][flavour], options)
+    images.set(name, { flavour, path: join(folder, 'image.ext4') })
+  }
   const program = process.env.SCRATCH_KERNEL ?? join(await buildStep(kernel, options), 'linux')
   return { images, kernel: (await wrapKernel?.(program)) ?? program }
 }
