@@ -2,10 +2,12 @@
 // Plain JavaScript, because it decides how TypeScript is loaded.
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import module from 'node:module'
+import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
-import { dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { cachedDataVersionTag } from 'node:v8'
+import { Script } from 'node:vm'
 
 /**
  * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
@@ -23,9 +25,16 @@ const here = fileURLToPath(import.meta.url)
 const installed = /[\\/]node_modules[\\/]/.test(root)
 /** Longer than any run, which may load a part of its bundle late. */
 const keptMilliseconds = 4 * 60 * 60 * 1000
+const scriptName = 'bundle.js'
+
+/** @typedef {Record<string, () => Promise<any>>} Loaders */
+/** @type {Map<string, Loaders>} */
+const scripts = new Map()
+/** @type {Map<string, Script>} */
+const uncached = new Map()
 
 /**
- * Returns the folder of a program's bundle: a few large ES modules load three times as fast as hundreds of small files, and
+ * Returns the folder of a program's bundle: one script loads many times as fast as hundreds of small modules, and
  * Node strips no types below `node_modules`. The cache keeps the bundle until a source or a package changes. Undefined
  * where there is none that fits.
  * @param {Program} program
@@ -70,11 +79,51 @@ export async function bundleOf(program) {
  */
 export async function load(bundle, entry) {
   if (bundle !== undefined) {
-    Reflect.get(module, 'enableCompileCache')?.(join(bundle, 'compiled'))
-    return import(pathToFileURL(join(bundle, entry.replace(/\.ts$/, '.mjs'))).href)
+    if (!scripts.has(bundle)) scripts.set(bundle, runScript(bundle))
+    return scripts.get(bundle)?.[entry]?.()
   }
   if (installed || !Reflect.get(process.features, 'typescript')) (await import('tsx/esm/api')).register()
   return import(pathToFileURL(join(root, entry)).href)
+}
+
+/**
+ * Runs a bundle's script, with V8's code cache if there is one, and returns a loader for each main file.
+ * @param {string} bundle
+ * @returns {Loaders}
+ */
+function runScript(bundle) {
+  const filename = join(bundle, scriptName)
+  const cacheFile = codeCacheOf(bundle)
+  const cachedData = isPrivate(cacheFile) ? readFileSync(cacheFile) : undefined
+  const script = new Script(readFileSync(filename).toString('latin1'), { filename, cachedData })
+  if (cachedData === undefined || script.cachedDataRejected) {
+    uncached.set(bundle, script)
+    process.once('exit', saveCodeCaches)
+  }
+  const module = { exports: {} }
+  script.runInThisContext()(module, createRequire(here), (/** @type {string} */ url) => import(url))
+  return module.exports
+}
+
+/**
+ * V8 compiles a function at its first call, so each command has a cache of its own. It fits only one version of V8 and
+ * its flags.
+ * @param {string} bundle
+ */
+const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
+
+/** Saves what V8 has compiled so far of the bundles that had no code cache. Happens at the exit, if not before. */
+export function saveCodeCaches() {
+  for (const [bundle, script] of uncached) {
+    const file = codeCacheOf(bundle)
+    try {
+      writeFileSync(`${file}.${process.pid}`, script.createCachedData(), { mode: 0o600, flush: true })
+      renameSync(`${file}.${process.pid}`, file)
+    } catch {
+      // Without it, the next run only starts more slowly.
+    }
+  }
+  uncached.clear()
 }
 
 /**
@@ -96,33 +145,29 @@ async function make({ entries, alias = {} }, cache, out) {
   mkdirSync(cache, { recursive: true, mode: 0o700 })
   if (!isPrivate(cache)) throw new Error('other users can write to it')
   const { build } = await import('esbuild')
-  const { metafile } = await build({
+  const { metafile, outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: [...entries],
+    stdin: { contents: `module.exports = { ${entries.map(loaderOf)} }`, resolveDir: root },
     alias,
-    outbase: root,
-    outdir: out,
-    outExtension: { '.js': '.mjs' },
+    write: false,
     bundle: true,
-    splitting: true,
-    format: 'esm',
+    format: 'cjs',
+    supported: { 'dynamic-import': false },
     platform: 'node',
     target: 'node20',
     metafile: true,
     logLevel: 'silent',
-    // CommonJS packages need it to load Node's own modules.
-    banner: {
-      js: `import{createRequire as __requireFrom}from'node:module';const require=__requireFrom(${JSON.stringify(here)});`,
-    },
+    banner: { js: '(function (module, require, importModule) { "use strict";' },
+    footer: { js: '})' },
     external: ['cpu-features', '*.node'],
     plugins: [inPlace],
   })
-  const inputs = [...new Set([here, ...Object.keys(metafile.inputs).map(path => changesWith(resolve(root, path)))])]
+  const sources = Object.keys(metafile.inputs).filter(path => path !== '<stdin>')
+  const inputs = [...new Set([here, ...sources.map(path => changesWith(resolve(root, path)))])]
   // The bundle may or may not contain a source that was written in the meantime.
-  if (inputs.some(path => statSync(path).ctimeMs >= began - 50)) {
-    rmSync(out, { recursive: true })
-    return undefined
-  }
+  if (inputs.some(path => statSync(path).ctimeMs >= began - 50)) return undefined
+  mkdirSync(out)
+  writeFileSync(join(out, scriptName), toAscii(outputFiles[0]?.text ?? ''))
   /** @type {Manifest} */
   const manifest = { root, folder: out, inputs: inputs.map(path => [path, stateOf(path)]) }
   writeFileSync(`${out}.json`, JSON.stringify(manifest), { mode: 0o600 })
@@ -130,6 +175,20 @@ async function make({ entries, alias = {} }, cache, out) {
   forget(cache, out)
   return out
 }
+
+/**
+ * Escapes what esbuild leaves, in comments and regular expressions: one such character would double the size of the whole
+ * text in memory.
+ * @param {string} code
+ */
+const toAscii = code =>
+  code.replace(/[\u0080-\uffff]/g, character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
+
+/**
+ * esbuild runs a module that is imported like this only when it is asked for.
+ * @param {string} entry
+ */
+const loaderOf = entry => `${JSON.stringify(entry)}: () => import(${JSON.stringify(`./${entry}`)})`
 
 /**
  * Maps a file of a package to the package.json, which changes with the whole package, whichever program installs it.
@@ -143,23 +202,24 @@ function changesWith(path) {
 }
 
 /**
- * Programs that cannot be bundled are found where they are, and so are the files beside a source.
+ * Programs that cannot be bundled are found where they are, and so are the files beside a source. A script cannot
+ * import, so a module that is named at run time is imported by the function that `runScript` hands it.
  * @type {import('esbuild').Plugin}
  */
 const inPlace = {
   name: 'in-place',
   setup(build) {
     build.onResolve({ filter: /^(esbuild|tsx)(\/|$)/ }, ({ path }) => ({
-      path: pathToFileURL(module.createRequire(here).resolve(path)).href,
+      path: createRequire(here).resolve(path),
       external: true,
     }))
     build.onLoad({ filter: /\.([cm]?js|ts)$/ }, ({ path }) => {
       const text = readFileSync(path, 'utf8')
-      if (!/\bimport\.meta\.url\b|\b__dirname\b/.test(text)) return undefined
-      const contents = text
+      const isOurs = path.endsWith('.ts')
+      const contents = (isOurs ? text.replace(/\bimport\((?!\s*['"])/g, 'importModule(') : text)
         .replace(/\bimport\.meta\.url\b/g, () => JSON.stringify(pathToFileURL(path).href))
         .replace(/\b__dirname\b/g, () => JSON.stringify(dirname(path)))
-      return { contents, loader: path.endsWith('.ts') ? 'ts' : 'js' }
+      return contents === text ? undefined : { contents, loader: isOurs ? 'ts' : 'js' }
     })
   },
 }

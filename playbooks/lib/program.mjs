@@ -5,7 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
-import { bundleOf, load } from '../../engine/process/bundle.mjs'
+import { bundleOf, load, saveCodeCaches } from '../../engine/process/bundle.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
@@ -32,6 +32,7 @@ const entries = {
 const ours = ['playbook.mjs', 'index.mjs', 'program.mjs'].map(name => join(here, name))
 /** @type {Promise<string | undefined> | undefined} */
 let bundle
+const startMilliseconds = 2000
 
 /**
  * Loads a main file and its imports in the quickest way: from a bundle. In a checkout, a playbook that imports
@@ -42,13 +43,24 @@ let bundle
  * @returns {Promise<Parts[Part]>}
  */
 export async function loadProgram(part) {
-  // The program mostly waits for others: a small heap, collected more often, costs no noticeable time.
-  if (bundle === undefined) setFlagsFromString('--optimize-for-size')
-  bundle ??=
-    installed || isPlain(programIn().file)
-      ? bundleOf({ name: 'program', entries: Object.values(entries) })
-      : Promise.resolve(undefined)
+  bundle ??= prepare()
   return load(await bundle, entries[part])
+}
+
+async function prepare() {
+  const program = { name: 'program', entries: Object.values(entries) }
+  const folder = installed || isPlain(programIn().file) ? await bundleOf(program) : undefined
+  setTimeout(keepHeapSmall, startMilliseconds).unref()
+  return folder
+}
+
+/**
+ * A program that runs for long mostly waits for others: a small heap, collected more often, costs it no noticeable time.
+ * During the start it would take a third of the CPU time, and a changed flag makes V8 reject compiled code, Node's too.
+ */
+function keepHeapSmall() {
+  saveCodeCaches()
+  setFlagsFromString('--optimize-for-size')
 }
 
 /**

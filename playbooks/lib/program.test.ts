@@ -1,6 +1,16 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -63,7 +73,7 @@ describe('the program', () => {
   it('is bundled once, and behaves like its sources', async () => {
     const first = await run(status)
     const made = cache().manifest
-    expect(readdirSync(join(made.folder, 'playbooks/lib/program'))).toContain('playbook.mjs')
+    expect(readdirSync(made.folder)).toEqual(['bundle.js', expect.stringMatching(/^status\.mjs\.\d+\.cache$/)])
     expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, 'lib/program/playbook.ts'))
     expect(await run(status)).toEqual(first)
     expect(cache().manifest.folder).toBe(made.folder)
@@ -74,6 +84,17 @@ describe('the program', () => {
     )
     expect(isPlain(fromSources)).toBe(false)
     expect(await run(fromSources)).toEqual(first)
+  })
+
+  it('keeps its compiled code, and replaces a damaged cache of it', async () => {
+    const { folder } = cache().manifest
+    const file = join(folder, readdirSync(folder).find(name => name.endsWith('.cache')) ?? '')
+    const { ino, size } = statSync(file)
+    const expected = await run(status)
+    expect(statSync(file).ino).toBe(ino)
+    truncateSync(file, Math.floor(size / 2))
+    expect(await run(status)).toEqual(expected)
+    expect(statSync(file).ino).not.toBe(ino)
   })
 
   it('is bundled again if a source has changed or its record is corrupt', async () => {
