@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { mkdir, open, readFile, stat } from 'node:fs/promises'
-import { isIPv6 } from 'node:net'
+import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import { matchesSome } from './ssh-config.ts'
 
@@ -100,8 +100,8 @@ function matchesHash(hashed: string, name: string): boolean {
 
 /** Returns the name under which OpenSSH lists an address; IPv6 addresses in their shortest form. */
 export function knownName(address: string, port: number): string {
-  const plain =
-    isIPv6(address) && !address.includes('%') ? new URL(`ssh://[${address}]`).hostname.slice(1, -1) : address
+  const isPlainIpv6 = isIP(address) === 6 && !address.includes('%')
+  const plain = isPlainIpv6 ? new URL(`ssh://[${address}]`).hostname.slice(1, -1) : address
   return port === 22 ? plain : `[${plain}]:${port}`
 }
 

@@ -122,6 +122,7 @@ function planEdits(edits: readonly Edit[], is: Found): EditPlan {
       if (!isLate(edit)) text = applyEdit(text, edit)
       return isLate(edit) || text !== previous ? changeOf(edit, index) : []
     })
+    if (changes.length === 0) return { before, text, changes }
     // Also finds two edits that undo each other.
     const unstable = edits.findIndex(edit => !isLate(edit) && applyEdit(text, edit) !== text)
     if (unstable >= 0) throw new EditError(`edit ${unstable + 1} would change the result again on every run`)

@@ -100,7 +100,8 @@ function editText(text: string, edit: Edit): string {
   return ('line' in edit ? setLine(lines, written, edit) : setBlock(lines, written, edit)).join('')
 }
 
-const withoutEnd = (line: string): string => line.replace(/\r?\n$/, '')
+const withoutEnd = (line: string): string =>
+  line.endsWith('\n') ? line.slice(0, line.endsWith('\r\n') ? -2 : -1) : line
 const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
 
 /** Uses `search`, which ignores the position that a global pattern remembers. */
@@ -113,10 +114,9 @@ function setLine(lines: readonly string[], desired: string, edit: LineEdit): rea
   const isCandidate = (line: string) => matches(line, desired) || matches(line, edit.match)
   const last = lines.findLastIndex(isCandidate)
   if (last < 0) return insert(lines, `${desired}\n`, edit)
-  return lines.flatMap((line, index) => {
-    if (index === last) return desired + line.slice(withoutEnd(line).length)
-    return edit.unique && isCandidate(line) ? [] : line
-  })
+  const old = lines[last] ?? ''
+  const edited = lines.with(last, desired + old.slice(withoutEnd(old).length))
+  return edit.unique ? edited.filter((line, index) => index === last || !isCandidate(line)) : edited
 }
 
 function setBlock(lines: readonly string[], body: string, edit: BlockEdit): readonly string[] {
