@@ -27,6 +27,8 @@ const environment = (stage: Stage, { bin }: PeersEnvironment): NodeJS.ProcessEnv
   XDG_STATE_HOME: join(stage.folder, 'state'),
   // Otherwise npx asks its registry for a newer npm, because the home folder is new.
   npm_config_update_notifier: 'false',
+  // No tool uses TLS here. With this variable, every start of Node 20 first parses all its root certificates.
+  NODE_EXTRA_CA_CERTS: undefined,
 })
 
 /** Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end. */
