@@ -31,8 +31,12 @@ export const oneOf = <T>(all: readonly T[], random: () => number): T => {
  * Selects random changes that do not affect the same thing, in a random order. A refused one is used alone, because it
  * ends the run before others are reached.
  */
-export function someOf(draws: readonly Draw[], count: number, random: () => number): readonly Injection[] {
-  const chosen: Injection[] = []
+export function someOf<T extends Injection>(
+  draws: readonly ((random: () => number) => T)[],
+  count: number,
+  random: () => number,
+): readonly T[] {
+  const chosen: T[] = []
   // There may be fewer changes than requested, because some exclude each other.
   for (let tries = 0; chosen.length < count && tries < 50 * count; tries++) {
     const one = oneOf(draws, random)(random)
@@ -50,11 +54,11 @@ export function someOf(draws: readonly Draw[], count: number, random: () => numb
 /** The actual states, one answer for each change, as the host prints them. */
 export type Looks = readonly string[]
 
-const mark = '#= '
+const mark = '#=#'
 
 /** Returns a script that prints the actual state of each; a missing thing is also an answer. */
 export const lookAt = (injections: readonly Injection[]): string =>
-  injections.map(({ look }) => `echo '${mark}'\n(\n${look}\n) 2>&1 || :`).join('\n')
+  injections.map(({ look }) => `echo; echo '${mark}'\n(\n${look}\n) 2>&1 || :`).join('\n')
 
 export const readLooks = (output: string): Looks =>
   `\n${output}`
