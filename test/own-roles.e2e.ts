@@ -1,6 +1,6 @@
 /**
  * Roles of one's own, from the installed package, on two native hosts: new role, the guide's role, exec, secrets, sudo
- * with a password, reboots, and mistakes. Needs root, age and tmux. `--verbose` prints every command with its output.
+ * with a password, reboots, mistakes and bad input. Needs root, age and tmux. `--verbose` prints every command with its output.
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -128,6 +128,47 @@ async function mistakes(): Promise<void> {
   equal(await web1.sh('cat /etc/kept'), 'previous', 'the previous file')
 }
 
+async function badInput(): Promise<void> {
+  const sha256 = await web1.sh(`apt-get -qq install --no-install-recommends git >/dev/null
+export EMAIL=lab@example.org
+mkdir -p /srv/origin /opt/unpacked; cd /srv/origin; git init -qb main
+for version in 1 2; do echo $version >version; git add version; git commit -qm $version; done
+git clone -q . /opt/code; git -C /opt/code reset -q --hard HEAD~; echo mine >/opt/code/version
+printf 'a 1\\r\\nb 1' >/etc/windows; echo previous >/etc/kept
+tar -cPf /srv/outside.tar ../origin/version; sha256sum /srv/outside.tar | cut -c 1-64`)
+  const url = 'file:///srv/outside.tar'
+  const declare = (name: string, options: object) => useRole(`return [resources.${name}(${JSON.stringify(options)})]`)
+  // The validation runs between the read and the write, so it can play the other program.
+  const race = { path: '/etc/kept', edits: [{ line: 'ours' }], validate: 'echo theirs >/etc/kept' }
+  for (const [name, options, code, look, left] of [
+    ['download', { url, sha256: '0'.repeat(64), path: '/etc/kept' }, 'checksum-mismatch', 'cat /etc/kept', 'previous'],
+    [
+      'archive',
+      { url, sha256, path: '/opt/unpacked' },
+      'archive-refused',
+      'ls -A /opt/unpacked; ls /opt',
+      'code\nunpacked',
+    ],
+    ['editFile', race, 'file-changed', 'cat /etc/kept', 'theirs'],
+    [
+      'gitCheckout',
+      { repository: '/srv/origin', path: '/opt/code' },
+      'checkout-modified',
+      'cat /opt/code/version',
+      'mine',
+    ],
+    ['firewall', { allow: [{ port: 80 }] }, 'firewall-lockout', "find /etc -name 'andamio-firewall*'", ''],
+  ] as const) {
+    await declare(name, options)
+    await run(up, 70, code, 'mine.mjs:4')
+    equal(await web1.sh(look), left, `the host after ${code}`)
+  }
+  await declare('editFile', { path: '/etc/windows', edits: [{ line: 'c 1' }] })
+  await run(up)
+  await run(`${up} --check`)
+  equal(await web1.sh('cat /etc/windows; echo .'), 'a 1\r\nb 1\r\nc 1\r\n.', 'a file with CRLF and no final newline')
+}
+
 /** web2 keeps its rule NOPASSWD, so its sudo must not be sent the password. */
 async function sudo(): Promise<void> {
   await web1.sh(`echo 'debian:${password}' | chpasswd; echo 'debian ALL=(ALL) PASSWD: ALL' >/etc/sudoers.d/zz`)
@@ -189,6 +230,7 @@ await proof(
     await prove('exec folds equal outputs', execute)
     await prove('secrets from an age file reach the host and no log', secrets)
     await prove('mistakes name their line and change nothing', mistakes)
+    await prove('bad input names its line, and the host keeps what it had', badInput)
     await prove('sudo takes a password, and tries a wrong one once', sudo)
     await prove('hosts reboot once, and one that does not return is reported', reboots)
   },
