@@ -6,14 +6,14 @@
 import { connect } from 'node:net'
 import { resources } from '../engine/resources/catalogue.ts'
 import { obeysLaws } from '../engine/resources/testing/laws.ts'
-import { refusalOf, runAsPredicted } from '../engine/resources/testing/run-list.ts'
-import { startApplicationBed } from './e2e/dry-run/application.ts'
+import { listObeysLaws, refusalOf, runAsPredicted } from '../engine/resources/testing/run-list.ts'
+import { controlFlow, startApplicationBed } from './e2e/dry-run/application.ts'
 import { applicationStates } from './e2e/dry-run/application-states.ts'
 import { RealHost } from './e2e/law-host.ts'
 import { servedPort } from './e2e/native-host.ts'
 import { equal, holds, proof, prove } from './e2e/proof.ts'
 
-const [states = 10, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
+const [states = 20, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
 const { firewall } = resources
 const bed = await startApplicationBed()
 const [{ name, address, endpoint }] = bed.hosts
@@ -35,6 +35,15 @@ async function steps(): Promise<void> {
       await obeysLaws(host, law)
       await host.converge([law.wish])
     })
+
+  for (const [what, list] of Object.entries(controlFlow))
+    await prove(`${what} obeys the laws`, () => listObeysLaws(host, list))
+
+  await prove('an attempt that is refused obeys the laws, with its rescue', async () => {
+    await host.sh('mkdir -p /srv/spool/job')
+    await listObeysLaws(host, Object.values(controlFlow).flat())
+    equal(await host.sh('stat -c %a /srv/spool; rm -r /srv/spool'), '700', 'the mode that the rescue sets')
+  })
 
   await prove('a tag that names a new image recreates its containers (community.docker#792)', async () => {
     const image = await host.sh('docker import /srv/www/tool.tgz box')

@@ -1,4 +1,5 @@
 import type { Connection } from '../../engine/connection/connection.ts'
+import { reconnecting } from '../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { factsScript, readFacts } from '../../engine/resource/facts.ts'
@@ -21,7 +22,7 @@ export class RealHost {
 
   static async reach(name: string, found: Found | undefined): Promise<RealHost> {
     if (found?.is !== 'running') throw new Error(`${name} is ${found?.is}`)
-    const connection = await connectSsh(name, found.endpoint)
+    const connection = await reconnecting(() => connectSsh(name, found.endpoint))
     const batch = compose([{ script: factsScript, timeoutSeconds: 20 }], false)
     const { stdout, stderr } = await connection.exec('sh -s', { stdin: batch.script, timeoutSeconds: 30 })
     const [answer] = batch.parse(stdout, stderr)

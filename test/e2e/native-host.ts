@@ -82,10 +82,14 @@ export async function startNativeHosts(names: readonly string[], options: Native
 
 export const servedPort = 8000
 
-/** Serves a folder of a host over HTTP. `download` returns the URL and the checksum of a file in it. */
+/** Serves a folder of a host over HTTP, also after a reboot. `download` returns the URL and the checksum of a file in it. */
 export async function serveFolder(host: Pick<NativeHost, 'sh'>, folder: string) {
   const url = `http://127.0.0.1:${servedPort}`
-  await host.sh(sh`systemd-run --quiet python3 -m http.server --directory ${folder} ${servedPort}
+  const unit = `[Service]
+ExecStart=python3 -m http.server --directory ${folder} ${servedPort}
+[Install]
+WantedBy=multi-user.target`
+  await host.sh(sh`echo ${unit} >/etc/systemd/system/served.service; systemctl --quiet enable --now served
 curl --silent --retry 30 --retry-delay 1 --retry-connrefused ${url}`)
   const download = async (name: string) => ({
     url: `${url}/${name}`,

@@ -1,6 +1,7 @@
 /**
  * Shell text that replaces a host's repositories by two in /srv/debs. `stable` has demo-lib and demo-tool in versions 1
- * and 2, and demo-extra, which demo-tool 2 needs; `backports` has demo-lib 3. demo-app and demo-unused are in neither.
+ * and 2, and demo-extra, which demo-tool 2 needs; `backports` has demo-lib 3. demo-port has version 1 in the first and
+ * 2 in the second; demo-app and demo-unused are in neither.
  */
 export const demoRepositories = `
 rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/* /srv/debs
@@ -19,7 +20,7 @@ release() {
   echo "deb [trusted=yes] file:$PWD ./" >>/etc/apt/sources.list
 }
 cd /srv/debs; pack demo-app 1 demo-lib; pack demo-unused 1
-cd stable; pack demo-lib 1; pack demo-lib 2; pack demo-extra 1
+cd stable; pack demo-lib 1; pack demo-lib 2; pack demo-extra 1; pack demo-port 1
 pack demo-tool 1 demo-lib; pack demo-tool 2 'demo-lib, demo-extra'; release 'Suite: stable'
-cd ../backports; pack demo-lib 3; release 'Suite: backports' 'NotAutomatic: yes'
+cd ../backports; pack demo-lib 3; pack demo-port 2; release 'Suite: backports' 'NotAutomatic: yes'
 apt-get -qq update`

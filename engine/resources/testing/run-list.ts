@@ -1,4 +1,4 @@
-import { deepStrictEqual } from 'node:assert/strict'
+import { deepStrictEqual, notDeepStrictEqual } from 'node:assert/strict'
 import { AndamioError } from '../../errors.ts'
 import type { Change, Failure } from '../../report/events.ts'
 import { ask } from '../../resource/ask.ts'
@@ -43,6 +43,21 @@ export async function runAsPredicted(host: LawHost, ...list: readonly AnyResourc
   const left = (await runList(host, list, true)).outcomes.filter(outcome => !outcome.endsWith(': ok'))
   deepStrictEqual(left, [])
   return changes
+}
+
+/**
+ * The laws for a `read` or an `attempt`, which have no state of their own: check mode writes nothing and predicts the
+ * run, and a second run writes nothing.
+ */
+export async function listObeysLaws(host: LawHost, list: readonly AnyResource[]): Promise<void> {
+  const untouched = await host.written()
+  const predicted = await runList(host, list, true)
+  deepStrictEqual(await host.written(), untouched, 'check mode wrote something')
+  deepStrictEqual((await runList(host, list)).changes, predicted.changes)
+  const once = await host.written()
+  notDeepStrictEqual(once, untouched, 'nothing was changed, so nothing is proven')
+  await runList(host, list)
+  deepStrictEqual(await host.written(), once, 'the second run wrote something')
 }
 
 /** Returns the failure with which a list ends; undefined if it succeeds. */

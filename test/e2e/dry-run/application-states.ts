@@ -14,8 +14,13 @@ const repaired =
     return { what: script, about: [about], look, script: `(${script}) >/dev/null`, becomes: 'fixed' }
   }
 
-const kept = (becomes: 'left' | 'refused', about: string, look: string, script: string, undo: string): Draw =>
-  always({ what: script, about: [about], look, script, becomes, undo })
+const kept = (
+  becomes: 'left' | 'refused',
+  about: string | readonly string[],
+  look: string,
+  script: string,
+  undo: string,
+): Draw => always({ what: script, about: [about].flat(), look, script, becomes, undo })
 
 const conf = '/etc/app/app.conf'
 const keys = '/home/app/.ssh/authorized_keys'
@@ -80,6 +85,31 @@ const draws: readonly Draw[] = [
   repaired('unused', 'dpkg-query -W demo-unused', 'dpkg -i /srv/debs/demo-unused_1.deb; apt-mark auto demo-unused'),
   withoutPackages(['demo-app']),
   otherVersion('demo-app', '9', false, 'fixed'),
+  withoutPackages(['demo-port']),
+  repaired('index', 'ls /var/lib/andamio/ran; cat /home/app/index', 'rm -r /var/lib/andamio/ran /home/app/index'),
+  modifiedFile(['/etc/app/machine']),
+  modifiedFile(['/etc/app/boot.conf']),
+  repaired('reboot', 'ls /run/reboot-required', 'touch /run/reboot-required'),
+  repaired('channel', 'cat /etc/app/channel', 'rm /etc/app/channel'),
+  modifiedFile(['/etc/app/feed']),
+  repaired('beta', 'ls /etc/app/beta', 'touch /etc/app/beta'),
+  kept(
+    'left',
+    ['channel', '/etc/app/feed', 'beta'],
+    'cat /etc/app/channel',
+    'echo beta >/etc/app/channel',
+    'echo stable | tee /etc/app/feed >/etc/app/channel; rm /etc/app/beta',
+  ),
+  repaired('spool', 'ls /srv/spool', 'mkdir /srv/spool'),
+  kept('left', 'spool', 'ls /srv/spool', 'mkdir -p /srv/spool/job', 'rm -r /srv/spool'),
+  repaired('news', 'cat /etc/app/news', 'rm /etc/app/news'),
+  kept(
+    'left',
+    'news',
+    'cat /etc/app/news',
+    'rm /srv/news /etc/app/news',
+    'echo today | tee /srv/news >/etc/app/news; rm /etc/app/no-news',
+  ),
 ]
 
 /** Compares check and run for the role `application`: on the host as it is, then after random faults. */
@@ -88,10 +118,16 @@ export async function applicationStates(bed: ApplicationBed, count: number, seed
   const [predicted, happened] = [await bed.account('check'), await bed.account('run')]
   equal(happened.why, undefined, 'failure of the first run')
   score.add('the first run of the application', predicted, happened)
+  const unused = new Set(draws)
   for (let number = 1; number <= count; number++) {
     const random = randomFrom(seed * 10_000 + number)
-    await injectedState(bed, `state ${number}, app`, someOf(draws, 1 + Math.floor(random() * 10), random), score)
+    // Every kind of fault is drawn before chance alone decides.
+    const pool = (unused.size > 0 ? [...unused] : draws).map(draw => () => ({ ...draw(random), draw }))
+    const chosen = someOf(pool, 1 + Math.floor(random() * 10), random)
+    for (const { draw } of chosen) unused.delete(draw)
+    await injectedState(bed, `state ${number}, app`, chosen, score)
   }
+  say(`${draws.length - unused.size} of ${draws.length} kinds of faults were drawn`)
   say(`${score.changes} changes, ${score.percent} % predicted; ${score.unknownPercent.toFixed(1)} % listed as unknown`)
   equal([...score.misses, ...score.faults], [], 'wrong predictions and faults')
 }

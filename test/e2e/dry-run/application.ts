@@ -4,6 +4,7 @@ import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { defineRole } from '../../../engine/play/role.ts'
 import { staticProvider } from '../../../engine/provider/static/static.ts'
+import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { resources as r } from '../../../engine/resources/catalogue.ts'
 import type { Download } from '../../../engine/resources/fetch.ts'
 import { demoRepositories } from '../../../engine/resources/testing/debs.ts'
@@ -32,10 +33,11 @@ for version in 1.0 2.0; do
   python3 -m zipfile -c Demo_Pkg-$version-py3-none-any.whl $info; rm -r $info
 done
 cp /srv/debs/demo-app_1.deb /srv/www
-printf '#port 1\\nlevel debug\\ntrace on\\n' >/etc/app/app.conf`
+printf '#port 1\\nlevel debug\\ntrace on\\n' >/etc/app/app.conf
+echo today >/srv/news; mkdir -p /srv/spool`
 
 const composeFile = `services:
-  web: { image: box, command: [/bin/busybox, sleep, 1d], stop_signal: SIGKILL }
+  web: { image: box, command: [/bin/busybox, sleep, 1d], stop_signal: SIGKILL, restart: unless-stopped }
   migrate: { image: box, command: [/bin/busybox, "true"], network_mode: none }
 `
 
@@ -45,6 +47,8 @@ interface Inputs {
   readonly deb: Download
   readonly key: string
 }
+
+const channel = r.file({ path: '/etc/app/channel', content: 'stable\n', once: true })
 
 /** In the order of the role; each with the resource that undoes it, if there is one. */
 function casesOf({ server, tool, deb, key }: Inputs): readonly LawCase[] {
@@ -57,6 +61,9 @@ function casesOf({ server, tool, deb, key }: Inputs): readonly LawCase[] {
     { block: 'peer a\npeer b' },
   ]
   const settings = r.editFile({ path: '/etc/app/app.conf', edits })
+  const program = r.archive({ ...tool, path: '/opt/tool', owner: 'app' })
+  const index = { id: 'index the tool', user: 'app', env: { TOKEN: new Secret('of the index') } }
+  const bootSettings = r.file({ path: '/etc/app/boot.conf', content: 'quiet\n' })
   const pairs = [
     [
       r.user({ name: 'app', uid: 4800, comment: 'App', password: new Secret('of the test') }),
@@ -65,10 +72,11 @@ function casesOf({ server, tool, deb, key }: Inputs): readonly LawCase[] {
     [r.authorizedKeys(keys), r.authorizedKeysAbsent(keys)],
     [settings],
     [r.file({ path: '/etc/app/seed', content: 'first\n', once: true }), r.fileAbsent('/etc/app/seed')],
+    [channel],
     [r.file({ path: '/etc/app/compose.yaml', content: composeFile, backup: true })],
     [r.copy({ from: '/etc/debian_version', path: '/opt/copy', mode: '0644' }), r.fileAbsent('/opt/copy')],
     [r.download({ ...tool, path: '/opt/tool.tgz' }), r.fileAbsent('/opt/tool.tgz')],
-    [r.archive({ ...tool, path: '/opt/tool', owner: 'app' }), r.archiveAbsent('/opt/tool')],
+    [program, r.archiveAbsent('/opt/tool')],
     [r.permissions({ path: '/srv/data', recursive: true, owner: 'app', mode: '0750', fileMode: '0640' })],
     [r.directoryAbsent('/srv/old', { recursive: true })],
     [
@@ -86,8 +94,29 @@ function casesOf({ server, tool, deb, key }: Inputs): readonly LawCase[] {
     ],
     ...r.aptUpgrade().map(resource => [resource] as const),
     [r.aptPackages([{ name: 'demo-app', version: '1', deb }], { downgrade: true }), r.aptPackagesAbsent(['demo-app'])],
+    [r.aptPackages(['demo-port'], { release: 'backports' }), r.aptPackagesAbsent(['demo-port'])],
+    [r.command({ ...index, run: 'echo "$TOKEN" | cat - /opt/tool/version >index', freshAfter: [program] })],
+    [bootSettings],
+    [r.reboot({ freshAfter: [bootSettings], ifRequired: true })],
   ] as const
   return pairs.map(([wish, undo]) => ({ wish, ...(undo && { undo }) }))
+}
+
+/** Lists whose resources depend on a value, or on a failure. */
+export const controlFlow: Readonly<Record<string, readonly AnyResource[]>> = {
+  'a read': [
+    r.read({ id: 'channel', script: 'cat /etc/app/channel', after: [channel] }, name => [
+      r.file({ path: '/etc/app/feed', content: `${name}\n` }),
+      name === 'beta' ? r.file({ path: '/etc/app/beta', content: '' }) : r.fileAbsent('/etc/app/beta'),
+    ]),
+  ],
+  'an attempt that may be refused': r.attempt([r.directoryAbsent('/srv/spool')], {
+    rescue: [r.permissions({ path: '/srv/spool', mode: '0700' })],
+  }),
+  'an attempt that may fail': r.attempt(
+    [r.command({ id: 'fetch the news', run: 'cp /srv/news /etc/app/news', creates: '/etc/app/news' })],
+    { rescue: [r.file({ path: '/etc/app/no-news', content: '' })] },
+  ),
 }
 
 export interface ApplicationBed extends NativeHosts {
@@ -117,7 +146,12 @@ async function play({ folder, sshConfig }: NativeHosts, inputs: Inputs, how: 'ch
     name: 'application',
     summary: 'One resource of each kind for applications.',
     vars: {},
-    resources: () => [...casesOf(inputs).map(({ wish }) => wish), r.aptAutoremove()],
+    resources: (_, { facts }) => [
+      casesOf(inputs).map(({ wish }) => wish),
+      r.aptAutoremove(),
+      r.file({ path: '/etc/app/machine', content: r.text`${facts.map(({ architecture }) => architecture)}\n` }),
+      Object.values(controlFlow),
+    ],
   })
   const lab: LabHosts = {
     name: 'application',

@@ -5,6 +5,8 @@ export interface Account {
   readonly changes: readonly string[]
   /** Unknown resources, as `host kind id`. */
   readonly unknown: readonly string[]
+  /** For each change within a `read`: that read, as `host kind id`. */
+  readonly within: ReadonlyMap<string, string>
   /** The reasons, without repetition. */
   readonly reasons: readonly string[]
   /** The resource and the error code with which it ended early. */
@@ -15,20 +17,24 @@ export interface Account {
 
 const named = ({ host, kind, id }: ResourceEnd): string => `${host} ${kind} ${id}`
 
+const linesOf = (end: ResourceEnd): readonly string[] =>
+  end.changes.map(
+    ({ attribute, before, after }) =>
+      `${named(end)}: ${attribute} ${JSON.stringify(before)} -> ${JSON.stringify(after)}`,
+  )
+
 export function accountOf(events: readonly Event[]): Account {
   const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
   const changed = ends.filter(({ outcome }) => outcome === 'changed' || outcome === 'would-change')
   const notKnown = ends.filter(({ outcome }) => outcome === 'unknown')
   const failed = events.find(event => 'failure' in event && event.failure !== undefined)
   return {
-    changes: changed
-      .flatMap(end =>
-        end.changes.map(
-          ({ attribute, before, after }) =>
-            `${named(end)}: ${attribute} ${JSON.stringify(before)} -> ${JSON.stringify(after)}`,
-        ),
-      )
-      .sort(),
+    changes: changed.flatMap(linesOf).sort(),
+    within: new Map(
+      changed.flatMap(end =>
+        end.within ? linesOf(end).map(line => [line, `${end.host} ${end.within}`] as const) : [],
+      ),
+    ),
     unknown: notKnown.map(named),
     reasons: [...new Set(notKnown.map(({ why = 'no reason given' }) => why))],
     failed:
@@ -41,6 +47,13 @@ export function accountOf(events: readonly Event[]): Account {
 
 const whyOf = (failure: Failure | undefined): string =>
   [failure?.message, failure?.cause, ...(failure?.stderr ?? []).slice(-3)].filter(Boolean).join(' | ')
+
+/** Check cannot know that a command will fail: an attempt that failed counts as the changes that were listed for it. */
+function asAttempted(change: string, predicted: Account): readonly string[] {
+  const [, resource] = /^(.*: )attempt null -> "failed"$/.exec(change) ?? []
+  const listed = predicted.changes.filter(other => resource !== undefined && other.startsWith(resource))
+  return listed.length > 0 ? listed : [change]
+}
 
 /** Compares predictions with actual changes, over all states. */
 export class Score {
@@ -58,8 +71,12 @@ export class Score {
   add(state: string, predicted: Account, happened: Account): readonly string[] {
     this.states++
     this.#unknown += predicted.unknown.length
-    // A resource that check reports as unknown has no prediction.
-    const changed = happened.changes.filter(change => !predicted.unknown.some(one => change.startsWith(`${one}: `)))
+    // A resource that check reports as unknown has no prediction, and neither have those within it.
+    const changed = happened.changes
+      .filter(
+        change => !predicted.unknown.some(one => change.startsWith(`${one}: `) || happened.within.get(change) === one),
+      )
+      .flatMap(change => asAttempted(change, predicted))
     const missed = predicted.changes.filter(change => !changed.includes(change))
     const notPredicted = changed.filter(change => !predicted.changes.includes(change))
     this.#predicted += predicted.changes.length
