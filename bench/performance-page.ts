@@ -164,8 +164,9 @@ function methodSection({ machine, versions }: Results): string {
   const tools = Object.values(columns).flatMap(names => names.map(name => contenders[name]))
   return `## Method
 All tools do the same work on the same hosts, and take turns in each round. A run includes the start of the program and
-the logins. After it, an independent script checks every host; a failure, a wrong result or an unexpected change ends the
-benchmark. The 20 or 100 resources are packages, directories, files, units, kernel settings and mounts
+the logins. \`NODE_EXTRA_CA_CERTS\` is unset, because with it Node 20 parses all its root certificates at every start.
+After a run, an independent script checks every host; a failure, a wrong result or an unexpected change ends
+the benchmark. The 20 or 100 resources are packages, directories, files, units, kernel settings and mounts
 ([work.ts](../bench/peers/work.ts)). [bench/results](../bench/results) has every run, with its CPU times and machine.
 
 ${tools.map(({ label, settings }) => `- **${label}**: ${settings}.`).join('\n')}
