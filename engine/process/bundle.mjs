@@ -1,11 +1,12 @@
 // @ts-check
 // Plain JavaScript, because it decides how TypeScript is loaded.
-import { createHash, randomBytes } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
 
@@ -19,18 +20,16 @@ import { Script } from 'node:vm'
  * @typedef {{ root: string, folder: string, inputs: [path: string, state: string][] }} Manifest
  */
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
+export const root = fileURLToPath(new URL('../..', import.meta.url))
 const here = fileURLToPath(import.meta.url)
 /** Whether andamio is installed as a package of a project, not a checkout. */
 const installed = /[\\/]node_modules[\\/]/.test(root)
-/** Longer than any run, which may load a part of its bundle late. */
-const keptMilliseconds = 4 * 60 * 60 * 1000
-const scriptName = 'bundle.js'
+export const scriptName = 'bundle.js'
 
 /** @typedef {Record<string, () => Promise<any>>} Loaders */
 /** @type {Map<string, Loaders>} */
 const scripts = new Map()
-/** @type {Map<string, Script>} */
+/** @type {Map<string, { bundle: string, script: Script }>} */
 const uncached = new Map()
 
 /**
@@ -58,12 +57,14 @@ export async function bundleOf(program) {
   const found = findBundle(program)
   if (found !== undefined) return found
   const cache = cacheOf(program)
-  const out = join(cache, `${Date.now()}-${randomBytes(4).toString('hex')}`)
+  const maker = fileURLToPath(new URL('./bundle-maker.mjs', import.meta.url))
+  const { execFile } = await import('node:child_process')
   try {
-    return await make(program, cache, out)
+    const { stdout } = await promisify(execFile)(process.execPath, [maker, JSON.stringify(program), cache])
+    return stdout || undefined
   } catch (error) {
-    if (look(out) !== undefined) rmSync(out, { recursive: true })
-    const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
+    const { stdout, message } = /** @type {Error & { stdout?: string }} */ (error)
+    const [reason] = (stdout || message).split('\n')
     process.stderr.write(
       `This program starts slowly, because it could not be prepared in ${cache} (${reason}).\n` +
         'XDG_CACHE_HOME can name another folder.\n',
@@ -97,7 +98,7 @@ function runScript(bundle) {
   const cachedData = isPrivate(cacheFile) ? readFileSync(cacheFile) : undefined
   const script = new Script(readFileSync(filename).toString('latin1'), { filename, cachedData })
   if (cachedData === undefined || script.cachedDataRejected) {
-    uncached.set(bundle, script)
+    uncached.set(cacheFile, { bundle, script })
     process.once('exit', saveCodeCaches)
   }
   const module = { exports: {} }
@@ -114,8 +115,9 @@ const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.$
 
 /** Saves what V8 has compiled so far of the bundles that had no code cache. Happens at the exit, if not before. */
 export function saveCodeCaches() {
-  for (const [bundle, script] of uncached) {
-    const file = codeCacheOf(bundle)
+  for (const [file, { bundle, script }] of uncached) {
+    // A flag has changed since the start.
+    if (file !== codeCacheOf(bundle)) continue
     try {
       writeFileSync(`${file}.${process.pid}`, script.createCachedData(), { mode: 0o600, flush: true })
       renameSync(`${file}.${process.pid}`, file)
@@ -135,117 +137,8 @@ function cacheOf({ name }) {
   return join(caches, 'andamio', name, createHash('sha256').update(root).digest('hex').slice(0, 16))
 }
 
-/**
- * @param {Program} program
- * @param {string} cache
- * @param {string} out
- */
-async function make({ entries, alias = {} }, cache, out) {
-  const began = Date.now()
-  mkdirSync(cache, { recursive: true, mode: 0o700 })
-  if (!isPrivate(cache)) throw new Error('other users can write to it')
-  const { build } = await import('esbuild')
-  const { metafile, outputFiles } = await build({
-    absWorkingDir: root,
-    stdin: { contents: `module.exports = { ${entries.map(loaderOf)} }`, resolveDir: root },
-    alias,
-    write: false,
-    bundle: true,
-    format: 'cjs',
-    supported: { 'dynamic-import': false },
-    platform: 'node',
-    target: 'node20',
-    metafile: true,
-    logLevel: 'silent',
-    banner: { js: '(function (module, require, importModule) { "use strict";' },
-    footer: { js: '})' },
-    external: ['cpu-features', '*.node'],
-    plugins: [inPlace],
-  })
-  const sources = Object.keys(metafile.inputs).filter(path => path !== '<stdin>')
-  const inputs = [...new Set([here, ...sources.map(path => changesWith(resolve(root, path)))])]
-  // The bundle may or may not contain a source that was written in the meantime.
-  if (inputs.some(path => statSync(path).ctimeMs >= began - 50)) return undefined
-  mkdirSync(out)
-  writeFileSync(join(out, scriptName), toAscii(outputFiles[0]?.text ?? ''))
-  /** @type {Manifest} */
-  const manifest = { root, folder: out, inputs: inputs.map(path => [path, stateOf(path)]) }
-  writeFileSync(`${out}.json`, JSON.stringify(manifest), { mode: 0o600 })
-  renameSync(`${out}.json`, join(cache, 'current.json'))
-  forget(cache, out)
-  return out
-}
-
-/**
- * Escapes what esbuild leaves, in comments and regular expressions: one such character would double the size of the whole
- * text in memory.
- * @param {string} code
- */
-const toAscii = code =>
-  code.replace(/[\u0080-\uffff]/g, character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
-
-/**
- * esbuild runs a module that is imported like this only when it is asked for.
- * @param {string} entry
- */
-const loaderOf = entry => `${JSON.stringify(entry)}: () => import(${JSON.stringify(`./${entry}`)})`
-
-/**
- * Maps a file of a package to the package.json, which changes with the whole package, whichever program installs it.
- * @param {string} path
- */
-function changesWith(path) {
-  const inside = relative(root, path)
-  if (!/^(\.\.|node_modules)[\\/]/.test(inside)) return path
-  const [folder] = /^.*[\\/]node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/.exec(path) ?? []
-  return folder === undefined ? path : join(folder, 'package.json')
-}
-
-/**
- * Programs that cannot be bundled are found where they are, and so are the files beside a source. A script cannot
- * import, so a module that is named at run time is imported by the function that `runScript` hands it.
- * @type {import('esbuild').Plugin}
- */
-const inPlace = {
-  name: 'in-place',
-  setup(build) {
-    build.onResolve({ filter: /^(esbuild|tsx)(\/|$)/ }, ({ path }) => ({
-      path: createRequire(here).resolve(path),
-      external: true,
-    }))
-    build.onLoad({ filter: /\.([cm]?js|ts)$/ }, ({ path }) => {
-      const text = readFileSync(path, 'utf8')
-      const isOurs = path.endsWith('.ts')
-      const contents = (isOurs ? text.replace(/\bimport\((?!\s*['"])/g, 'importModule(') : text)
-        .replace(/\bimport\.meta\.url\b/g, () => JSON.stringify(pathToFileURL(path).href))
-        .replace(/\b__dirname\b/g, () => JSON.stringify(dirname(path)))
-      return contents === text ? undefined : { contents, loader: isOurs ? 'ts' : 'js' }
-    })
-  },
-}
-
-/**
- * Removes earlier bundles of this program, and those of checkouts and installations that no longer exist.
- * @param {string} cache
- * @param {string} current
- */
-function forget(cache, current) {
-  const remove = (/** @type {string} */ path) => rmSync(path, { recursive: true, force: true })
-  for (const name of readdirSync(cache)) {
-    const path = join(cache, name)
-    const age = Date.now() - Number.parseInt(name, 10)
-    if (path !== current && /^\d+-/.test(name) && age > keptMilliseconds) remove(path)
-  }
-  for (const name of readdirSync(dirname(cache))) {
-    const path = join(dirname(cache), name)
-    const checkout = parsed(read(join(path, 'current.json')))?.root
-    // The first release kept the file manager's client as one file here.
-    if (/^[0-9a-f]{32}\.mjs$/.test(name) || (checkout !== undefined && stateOf(checkout) === 'gone')) remove(path)
-  }
-}
-
 /** @param {string} path */
-function stateOf(path) {
+export function stateOf(path) {
   const found = look(path)
   return found ? [found.size, found.mtimeNs, found.ctimeNs, found.ino].join(' ') : 'gone'
 }
@@ -254,7 +147,7 @@ function stateOf(path) {
  * Whether no other user can have written it.
  * @param {string} path
  */
-function isPrivate(path) {
+export function isPrivate(path) {
   const found = look(path)
   return found !== undefined && Number(found.uid) === process.getuid?.() && (Number(found.mode) & 0o022) === 0
 }
@@ -269,7 +162,7 @@ function look(path) {
 }
 
 /** @param {string} path */
-function read(path) {
+export function read(path) {
   try {
     return readFileSync(path, 'utf8')
   } catch {
@@ -278,7 +171,7 @@ function read(path) {
 }
 
 /** @param {string | undefined} text */
-function parsed(text) {
+export function parsed(text) {
   try {
     return text === undefined ? undefined : JSON.parse(text)
   } catch {

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { keepHeapSmall } from '../process/heap.mjs'
 import type { Resource } from '../resource/resource.ts'
 import { directory, symlink } from './directory.ts'
 import { fileOf, pathProbe } from './file.ts'
@@ -52,6 +53,10 @@ export function folder({ path, from, owner = 'root', mode = '0755', fileMode }: 
   return [{ ...top, probe: { ...pathProbe(path, ownerPair(owner)), timeoutSeconds } }, ...files, ...folders]
 }
 
+/** With that many, a run needs its memory before it has lasted long enough to be given a small heap. */
+const manyFiles = 500
+let filesRead = 0
+
 /** Keeps only the checksum in memory, and reads the content again when it is sent. */
 class LocalFile implements FilePart {
   readonly path: string
@@ -66,6 +71,7 @@ class LocalFile implements FilePart {
     this.owner = owner
     this.sha256 = hashFile(source)
     this.#source = source
+    if (++filesRead === manyFiles) keepHeapSmall()
   }
 
   get content(): Buffer {

@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { setFlagsFromString } from 'node:v8'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
 import { bundleOf, load, saveCodeCaches } from '../../engine/process/bundle.mjs'
+import { keepHeapSmall } from '../../engine/process/heap.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
@@ -50,17 +50,14 @@ export async function loadProgram(part) {
 async function prepare() {
   const program = { name: 'program', entries: Object.values(entries) }
   const folder = installed || isPlain(programIn().file) ? await bundleOf(program) : undefined
-  setTimeout(keepHeapSmall, startMilliseconds).unref()
+  setTimeout(endStart, startMilliseconds).unref()
   return folder
 }
 
-/**
- * A program that runs for long mostly waits for others: a small heap, collected more often, costs it no noticeable time.
- * During the start it would take a third of the CPU time, and a changed flag makes V8 reject compiled code, Node's too.
- */
-function keepHeapSmall() {
+/** In this order, because a small heap drops compiled code that has not run lately. */
+function endStart() {
   saveCodeCaches()
-  setFlagsFromString('--optimize-for-size')
+  keepHeapSmall()
 }
 
 /**
