@@ -32,7 +32,8 @@ const entries = {
 const ours = ['playbook.mjs', 'index.mjs', 'program.mjs'].map(name => join(here, name))
 /** @type {Promise<string | undefined> | undefined} */
 let bundle
-const startMilliseconds = 2000
+/** The CPU time that counts as a program's start. The heap grows with the work done, not with the time waited. */
+const startMicroseconds = 1_000_000
 
 /**
  * Loads a main file and its imports in the quickest way: from a bundle. In a checkout, a playbook that imports
@@ -50,14 +51,20 @@ export async function loadProgram(part) {
 async function prepare() {
   const program = { name: 'program', entries: Object.values(entries) }
   const folder = installed || isPlain(programIn().file) ? await bundleOf(program) : undefined
-  setTimeout(endStart, startMilliseconds).unref()
+  watchEndOfStart(process.cpuUsage())
   return folder
 }
 
-/** In this order, because a small heap drops compiled code that has not run lately. */
-function endStart() {
-  saveCodeCaches()
-  keepHeapSmall()
+/** @param {NodeJS.CpuUsage} began */
+function watchEndOfStart(began) {
+  const timer = setInterval(() => {
+    const { user, system } = process.cpuUsage(began)
+    if (user + system < startMicroseconds) return
+    clearInterval(timer)
+    // First, because a small heap drops compiled code that has not run lately.
+    saveCodeCaches()
+    keepHeapSmall()
+  }, 200).unref()
 }
 
 /**
