@@ -46,7 +46,7 @@ it('shows medians, and their ratios to andamio', () => {
     '| Converged | **1.25 s** | 2.00 s (1.6×) | 1.50 s (1.2×) | 8.00 s (6.4×) | 15.0 s (12.0×) | 60.0 s (48.0×) |',
   )
   expect(page).toContain('| 1000 | 51.0 s | 40.0 s | 564 MiB | 2 |')
-  expect(page).not.toMatch(/abc1234|other work|Other programs/)
+  expect(page).not.toMatch(/abc1234|other work|other programs/)
 })
 
 const withRuns = (date: string, andamio: ReturnType<typeof runs>): Results => ({
@@ -61,7 +61,9 @@ it('shows the newest result that has enough rounds', () => {
 
 it('mentions other load on the machine', () => {
   const loaded = five(2).map(run => ({ ...run, othersCpuSeconds: 2 }))
-  expect(performancePage([withRuns('2026-11-23', loaded)])).toMatch(/up to 50 % of the CPUs.*had other work/s)
+  expect(performancePage([withRuns('2026-11-23', loaded)])).toMatch(
+    /other programs used 50 % of the CPUs.*had other work/s,
+  )
 })
 
 it('docs/performance.md shows the saved results', async () => {

@@ -84,10 +84,14 @@ function comparison(rows: readonly Row[]): string {
 
 function conditionsOf(rows: readonly Row[]): string {
   const distinct = (values: readonly (string | number)[]) => [...new Set(values)].join(' or ')
-  const load = Math.max(...rows.map(otherLoad))
-  const busy =
-    load > 0.1 ? ` Other programs used up to ${Math.round(100 * load)} % of the CPUs, so read only the ratios.` : ''
-  return `Medians of ${distinct(rows.map(roundsOf))} rounds, ${distinct(rows.map(({ results }) => results.date))}; in brackets, relative to the bold time.${busy}`
+  const busy = rows
+    .filter(row => otherLoad(row) > 0.1)
+    .map(
+      row =>
+        `\nDuring "${row.title}", other programs used ${Math.round(100 * otherLoad(row))} % of the CPUs, so read only the ratios.`,
+    )
+    .join('')
+  return `Medians of ${distinct(rows.map(roundsOf))} rounds, ${distinct(rows.map(({ results }) => results.date))}, on ${distinct(rows.map(row => row.processors ?? row.results.machine.processors))}; in brackets, relative to the bold time.${busy}`
 }
 
 /** The share of this machine's CPUs that other programs used. */
@@ -164,16 +168,13 @@ function methodSection({ machine, versions }: Results): string {
   const tools = Object.values(columns).flatMap(names => names.map(name => contenders[name]))
   return `## Method
 All tools do the same work on the same hosts, and take turns in each round. A run includes the start of the program and
-the logins. \`NODE_EXTRA_CA_CERTS\` is unset, because with it Node 20 parses all its root certificates at every start.
-After a run, an independent script checks every host; a failure, a wrong result or an unexpected change ends
-the benchmark. The 20 or 100 resources are packages, directories, files, units, kernel settings and mounts
+the logins. After it, an independent script checks every host; a failure, a wrong result or an unexpected change ends the
+benchmark. The 20 or 100 resources are packages, directories, files, units, kernel settings and mounts
 ([work.ts](../bench/peers/work.ts)). [bench/results](../bench/results) has every run, with its CPU times and machine.
 
 ${tools.map(({ label, settings }) => `- **${label}**: ${settings}.`).join('\n')}
 
-Operator and hosts share ${machine.count} CPUs (${machine.processors}) and ${machine.gibibytes} GiB. Versions: ${Object.entries(
-    versions,
-  )
+Operator and hosts share ${machine.count} CPUs and ${machine.gibibytes} GiB. Versions: ${Object.entries(versions)
     .map(entry => entry.join(' '))
     .join(', ')}.`
 }

@@ -22,6 +22,8 @@ export interface Measured {
   readonly title: string
   /** The measured commit, from `commitNow`. */
   readonly commit: string
+  /** The CPU model, if a later result of the same day is from another one. */
+  readonly processors?: string
   readonly samples: Readonly<Record<string, readonly Sample[]>>
 }
 
@@ -126,7 +128,9 @@ export async function keep(part: {
   const date = new Date().toISOString().slice(0, 10)
   const path = join(resultsFolder, `${date}.json`)
   const before = await readResults(path)
-  const cells = (part.cells ?? []).reduce(withCell, before?.cells ?? [])
+  const { processors } = before?.machine ?? machine()
+  const earlier = before?.cells.map(cell => (processors === machine().processors ? cell : { processors, ...cell }))
+  const cells = (part.cells ?? []).reduce(withCell, earlier ?? [])
   const scale = part.scale ?? before?.scale
   const labs = part.labs ?? before?.labs
   const first = part.first ?? before?.first

@@ -97,7 +97,8 @@ const limit = (script: string): Contender['command'] => {
 export const contenders = {
   'andamio-installed': {
     label: 'andamio, with the five roles',
-    settings: '`andamio up` of the installed package, without npx',
+    settings:
+      '`andamio up` of the installed package, without npx, and without `NODE_EXTRA_CA_CERTS`, with which Node 20 parses all its root certificates at every start',
     command: (stage, peers) => ({
       program: 'node_modules/.bin/andamio',
       args: ['up', '--inventory', 'lab.yaml'],
