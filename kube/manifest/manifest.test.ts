@@ -8,7 +8,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import { Catalog, type Declared } from './catalog.ts'
 import { manifest } from './manifest.ts'
 import { ownerLabel } from './ownership.ts'
-import { crd, note, withMetadata } from './testing/objects.ts'
+import { crd, note, objectOf, withMetadata } from './testing/objects.ts'
 
 const owned = (object: AnyObject) =>
   withMetadata(object, { namespace: 'default', labels: { [ownerLabel]: 'lab.probe' } })
@@ -130,4 +130,20 @@ test('a refused custom resource is planned only if its own CRD is about to chang
     resource.refuse?.(is, { change: ({ id }) => id === `CustomResourceDefinition notes.${group}` })
   expect(refuse('a.test')).toBeUndefined()
   expect(refuse('b.test')).toMatchObject({ code: 'manifest-refused', place: 'it:1' })
+})
+
+test('a pod that needs a new ServiceAccount is planned as replaced', async () => {
+  const [live, next] = ['old', 'new'].map(serviceAccountName => object('Pod', { spec: { serviceAccountName } }))
+  const resource = resourceOf([next as AnyObject, objectOf('v1', 'ServiceAccount', 'new')])
+  const reader: Pick<ClusterReader, 'find' | 'dryRun' | 'dryRunCreate'> = {
+    find: async () => liveObject(live as AnyObject),
+    dryRun: () => Promise.reject(new ApiRefusal('PATCH', 422, { reason: 'Invalid', message: 'may not change' })),
+    dryRunCreate: () => Promise.reject(new ApiRefusal('POST', 403, { reason: 'Forbidden', message: 'not found' })),
+  }
+  if (resource.probe.of !== 'api') expect.fail()
+  const answer = await resource.probe.read(reader)
+  if (answer.is === 'unknown') expect.fail(answer.why)
+  expect(resource.diff(answer, { change: () => true })[0]).toMatchObject({ before: 'applied', after: 'replaced' })
+  expect(resource.refuse?.(answer, { change: () => true })).toBeUndefined()
+  expect(resource.refuse?.(answer, { change: () => false })).toMatchObject({ code: 'manifest-refused' })
 })

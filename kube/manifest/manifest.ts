@@ -193,6 +193,9 @@ async function compare(
     await reader.dryRunCreate(mapNodePorts(desired, port => (nodePortsOf(live).includes(port) ? undefined : port)))
   } catch (error) {
     if (!isRefusal(error)) throw error
+    // What admission misses now, such as a pod's ServiceAccount, may be applied before this object.
+    if (error instanceof ApiRefusal && error.status === 403 && isReplaceable(live))
+      return { ...refused(error), ...replacing(describe(overlay(live, desired)), 'applied') }
     if (!isPortTaken(error)) return refused(error)
   }
   // The object is valid, so the change is what the API refuses.
