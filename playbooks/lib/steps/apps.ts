@@ -46,7 +46,7 @@ export const needRunningHosts = (): Step => ({
   roles: [],
   groups: [],
   async perform(run) {
-    if (run.lab.hosts.some(({ name }) => run.found.get(name)?.is !== 'running')) await needCluster().perform(run)
+    if (run.lab.hosts.some(({ name }) => run.found.get(name)?.is !== 'running')) await needPlatform().perform(run)
   },
 })
 
