@@ -46,7 +46,7 @@ function problemOfWords(words: readonly Word[], functions: ReadonlySet<string>):
   if (runner) {
     const inner = runner(args)
     if (inner === undefined)
-      return `arg.source)].join(' ')} runs cannot be seen => the command that ${[name, ...args.map(arg => arg.source)].join(' ')} runs cannot be determined => arg.source)].join(' ')} runs cannot be seen`
+      return `the command that ${[name, ...args.map(arg => arg.source)].join(' ')} runs cannot be determined`
     return 'script' in inner ? problemOf(inner.script) : problemOfWords(inner.words, functions)
   }
   const verb = verbs.get(name)
