@@ -92,8 +92,8 @@ test('says why a certificate must be renewed', async () => {
   const why = (changes: object, days = 0) =>
     whyRenew({ ...pair, ...changes }, authority.certificate, [...names, '::1'], later(days))
   expect(why({})).toBeUndefined()
-  expect(why({}, 366)).toBeUndefined()
-  expect(why({}, 368)).toContain('it expires on')
+  expect(why({}, 263)).toBeUndefined()
+  expect(why({}, 266)).toContain('it expires on')
   expect(why({ certificate: 'garbage' })).toBe('it cannot be read')
   expect(why({ key: await readFile(join(folder, 'pki', 'ca.key'), 'utf8') })).toBe('it does not match its key')
   expect(why({ certificate: (await makeAuthority('x', 9)).certificate })).toBe('another authority signed it')

@@ -23,7 +23,7 @@ export interface Authority {
   readonly certificate: string
   /**
    * Returns the key and certificate stored under `name`, for exactly these DNS names and IP addresses. Creates them if
-   * they are missing, have other names or expire within 30 days. New ones are valid for `days`, default 397.
+   * they are missing, have other names or are due for renewal. New ones are valid for `days`, default 397.
    */
   server(name: string, names: readonly string[], days?: number): Promise<ServerCertificate>
   /** Like `server`, but creates nothing: returns undefined instead. For check mode. */

@@ -1,12 +1,12 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 
-/** Certificates are renewed if they expire in fewer days. */
+/** Certificates are renewed if they expire in fewer days, however short their lifetime is. */
 export const renewBeforeDays = 30
 
 /**
  * Returns why a server's certificate must be renewed, or undefined if it is still good: signed by that authority, with
- * exactly these DNS names and addresses, matching the key, and valid for 30 more days.
+ * exactly these DNS names and addresses, matching the key, and not in the last third of its lifetime.
  */
 export function whyRenew(
   pair: { readonly key: string; readonly certificate: string },
@@ -14,13 +14,20 @@ export function whyRenew(
   names: readonly string[],
   now = new Date(),
 ): string | undefined {
-  const certificate = parse(pair.certificate)
-  const signer = parse(authority)
+  const certificate = parseCertificate(pair.certificate)
+  const signer = parseCertificate(authority)
   if (!certificate || !signer) return 'it cannot be read'
   if (!certificate.verify(signer.publicKey)) return 'another authority signed it'
-  if (namesOf(certificate).join() !== sorted(names).join()) return `it names ${namesOf(certificate).join(', ')}`
+  if (namesOf(certificate).join() !== sortNames(names).join()) return `it names ${namesOf(certificate).join(', ')}`
   if (!belongsTo(certificate, pair.key)) return 'it does not match its key'
-  return daysLeft(pair.certificate, now) < renewBeforeDays ? `it expires on ${certificate.validTo}` : undefined
+  const isEnding = isDue(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
+  return isEnding ? `it expires on ${certificate.validTo}` : undefined
+}
+
+/** Whether a certificate has expired, or is in the last third of its lifetime. */
+export function isDue({ validFrom, validTo }: X509Certificate, now = new Date()): boolean {
+  const [from, to] = [Date.parse(validFrom), Date.parse(validTo)]
+  return to - now.getTime() < (to - from) / 3
 }
 
 /** Days until a PEM certificate expires; negative afterwards. Throws if it is invalid. */
@@ -28,7 +35,7 @@ export function daysLeft(certificate: string, now = new Date()): number {
   return (Date.parse(new X509Certificate(certificate).validTo) - now.getTime()) / 86_400_000
 }
 
-function parse(pem: string): X509Certificate | undefined {
+export function parseCertificate(pem: string): X509Certificate | undefined {
   try {
     return new X509Certificate(pem)
   } catch {
@@ -36,13 +43,13 @@ function parse(pem: string): X509Certificate | undefined {
   }
 }
 
-function namesOf(certificate: X509Certificate): string[] {
+export function namesOf(certificate: X509Certificate): string[] {
   const entries = certificate.subjectAltName?.split(', ') ?? []
-  return sorted(entries.map(entry => entry.slice(entry.indexOf(':') + 1)))
+  return sortNames(entries.map(entry => entry.slice(entry.indexOf(':') + 1)))
 }
 
 /** Normalizes addresses, so that `::1` and Node's `0:0:0:0:0:0:0:1` are equal. */
-const sorted = (names: readonly string[]): string[] =>
+export const sortNames = (names: readonly string[]): string[] =>
   names.map(name => (isIP(name) === 6 ? new URL(`http://[${name}]`).hostname.slice(1, -1) : name)).sort()
 
 function belongsTo(certificate: X509Certificate, key: string): boolean {
