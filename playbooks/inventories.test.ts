@@ -1,0 +1,52 @@
+import { readdirSync } from 'node:fs'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, it, vi } from 'vitest'
+import { pristineAnswer } from '../engine/provider/local/pristine.ts'
+import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
+import { eventsOf } from './lib/testing/events-of.ts'
+import { inProcess } from './lib/testing/in-process.ts'
+
+suiteNeeds('linux')
+
+/** No host exists, and each would boot the recorded Debian image. The providers have tests of their own. */
+const blankHosts = ({ lab }: ProviderContext): Provider => ({
+  name: lab.provider,
+  preflight: async () => undefined,
+  find: async () => new Map(lab.hosts.map(({ name }) => [name, { is: 'absent' }])),
+  operatorAddress: () => undefined,
+  create: () => ({ shared: [], hosts: new Map() }),
+  destroy: () => ({ shared: [], hosts: new Map() }),
+  pristine: (host, kind, id) => pristineAnswer(host, kind, id),
+})
+
+vi.mock('./lib/lab/providers.ts', async original => ({
+  ...(await original<object>()),
+  providerFor: async (context: ProviderContext) => blankHosts(context),
+}))
+
+// Upstream's servers are never asked: their keys and package lists stay unknown.
+vi.mock('../engine/connection/http-get.ts', () => ({ httpGet: () => Promise.reject(new Error('offline')) }))
+vi.mock('../kube/upstream.ts', async original => ({
+  ...(await original<object>()),
+  upstreamSource: async () => undefined,
+}))
+
+const home = await mkdtemp(join(tmpdir(), 'andamio-inventories-'))
+await mkdir(join(home, '.ssh'))
+await writeFile(join(home, '.ssh/id_ed25519'), '', { mode: 0o600 })
+afterAll(() => rm(home, { recursive: true }))
+
+const shipped = readdirSync(new URL('../inventory', import.meta.url)).map(file => file.replace(/\.yaml$/, ''))
+
+it.each(shipped)('the shipped inventory %s is planned up to its applications', { timeout: 120_000 }, async name => {
+  const env = { HOME: home, XDG_STATE_HOME: home, XDG_CACHE_HOME: home, XDG_CONFIG_HOME: home }
+  const { exit, stdout, stderr } = await inProcess('up', ['--check', '--json', '--inventory', name], env)
+  const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
+  const planned = ends.filter(({ outcome }) => outcome === 'would-change')
+  expect(exit, stderr).toBe(2)
+  expect(planned.filter(({ kind }) => kind === 'kubeadm-init')).toHaveLength(1)
+  expect(planned.some(({ id }) => /^(Deployment|StatefulSet) /.test(id))).toBe(true)
+})
