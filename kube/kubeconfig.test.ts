@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
+import { noOtherTargets } from '../engine/play/testing/reach.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../engine/resource/resource.ts'
 import { readAdminConf } from './api/cluster.ts'
@@ -42,6 +43,7 @@ const reach = (answer: Answer<string>, address = '198.51.100.7'): Reach => ({
   addressOf: () => address,
   readOn: async () => answer,
   takesPart: () => true,
+  ...noOtherTargets,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: () => undefined,

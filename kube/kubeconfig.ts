@@ -1,8 +1,10 @@
+import type { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { isIPv6 } from 'node:net'
 import { stringify } from 'yaml'
 import { AndamioError, exitCode } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
+import { parseCertificate } from '../engine/pki/standing.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { adminConf, type ReachedAdminConf, serverName } from './api/cluster.ts'
 
@@ -16,6 +18,12 @@ export const serverOf = ({ address, port }: ReachedAdminConf): string =>
 export async function readServer(path: string, lab: string): Promise<string | undefined> {
   const text = await readIfExists(path)
   return text?.startsWith(marker(lab)) ? /^ +server: (\S+)$/m.exec(text)?.[1] : undefined
+}
+
+/** The client certificate in that file, if it has one. */
+export async function readCertificate(path: string): Promise<X509Certificate | undefined> {
+  const [, data = ''] = /^ +client-certificate-data: (\S+)$/m.exec((await readIfExists(path)) ?? '') ?? []
+  return parseCertificate(Buffer.from(data, 'base64').toString())
 }
 
 const readIfExists = (path: string): Promise<string | undefined> =>

@@ -1,7 +1,7 @@
 import { type AnyRole, type RoleView, resolveVars } from '../engine/play/role.ts'
 import type { Json } from '../engine/report/events.ts'
 import { Late } from '../engine/resource/late.ts'
-import { type AnyResource, absent } from '../engine/resource/resource.ts'
+import { type AnyResource, absent, flatResources } from '../engine/resource/resource.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { secretDigest } from '../engine/shell/secret.ts'
 import fileManager from './systems/file-manager/system.ts'
@@ -54,7 +54,7 @@ export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixtur
 export function resourcesOf(role: AnyRole, fixture: LabFixture): readonly AnyResource[] {
   const view = viewOf(fixture)
   const vars = resolveVars(role, fixture.vars ?? {}, view)
-  return [...(role.sources?.(vars, view) ?? []), ...role.resources(vars, view)]
+  return [...(role.sources?.(vars, view) ?? []), ...flatResources(role.resources(vars, view), role.name)]
 }
 
 /** `kind id` of each, in order. */

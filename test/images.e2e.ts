@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { cacheFolder } from '../engine/play/folders.ts'
+import { noOtherTargets } from '../engine/play/testing/reach.ts'
 import type { Emit } from '../engine/report/events.ts'
 import { present } from '../engine/resource/resource.ts'
 import { template } from '../engine/resources/template.ts'
@@ -32,6 +33,7 @@ const reach = {
   addressOf: () => address,
   readOn: async () => present('there\n'),
   takesPart: () => true,
+  ...noOtherTargets,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: () => undefined,

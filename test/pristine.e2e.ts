@@ -119,7 +119,9 @@ async function steps(): Promise<void> {
       'nfs-client': { iscsi: true },
     }
     const vars = { ...builtin.vars, ...roles }
-    await writeFile(inventory, stringify({ ...builtin, lab: name, local: { release }, vars }))
+    // Several control planes give every node the API proxy.
+    const all = { ...builtin.hosts, cp2: builtin.hosts.cp, cp3: builtin.hosts.cp }
+    await writeFile(inventory, stringify({ ...builtin, hosts: all, lab: name, local: { release }, vars }))
     const look = await runPlaybook('up', ['--inventory', inventory, '--check', '--limit', sorts.join(',')], env)
     holds(look.exit === 2 || look.exit === 3, `check finds changes (exit ${look.exit})`)
     const lines = (await readFile(env.ANDAMIO_RECORD_ANSWERS, 'utf8')).split('\n').filter(Boolean)

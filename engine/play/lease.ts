@@ -31,12 +31,19 @@ const patienceSeconds = 90
 /** Interval for retrying an unreachable host, instead of retrying at every write. */
 const againSeconds = 60
 
+/** What a run needs of its lease, on one host or on several. */
+export interface LabLease extends Permission {
+  readonly refused: LeaseRefused | undefined
+  readonly taken: number
+  release(): Promise<void>
+}
+
 /**
  * Lets one run at a time work on a lab, from any machine: a lease on one of the lab's hosts, taken before the first
  * write and renewed until the end. If no renewal succeeds for a while, this run writes nothing until it has asked
  * again.
  */
-export class Lease implements Permission {
+export class Lease implements LabLease {
   readonly #parts: LeaseParts
   readonly #clock: () => number
   #held: { readonly connection: Connection; readonly token: number; readonly heard: number } | undefined

@@ -1,10 +1,8 @@
-import type { Connection, UploadEntry } from '../connection/connection.ts'
+import type { Connection } from '../connection/connection.ts'
 import type { Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
 import { convergeList, NotConverged } from '../resource/converge.ts'
-import type { ApiTarget } from '../resource/probe.ts'
 import { type Answer, type AnyResource, operator, type Ref, unknown } from '../resource/resource.ts'
-import { HostWriterOverSsh } from '../resource/writer.ts'
 import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
 import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
 import type { AnyRole } from './role.ts'
@@ -62,7 +60,8 @@ export async function playList(
           if (isHost) run.provider.learns?.(target, answers)
           return answers
         },
-        writerFor: (resource, bundle) => writerFor(run, target, resource, bundle),
+        writerFor: ({ probe }, bundle) =>
+          probe.of === 'api' ? run.apiWriter(probe.target, target) : run.hostWriter(target, bundle),
         admit: (parent, children) => {
           const { attempt } = parent
           const role = roleOf.get(parent) ?? ''
@@ -191,31 +190,4 @@ async function askSettled(
   if (run.options.check && facts.cloudInit.is === 'running')
     return ask(resources, { ...sources, host: { expected: () => unknown(`until cloud-init on ${target} ends`) } })
   return since > began ? ask(resources, sources) : answers
-}
-
-async function writerFor(
-  run: Run,
-  host: string,
-  resource: AnyResource,
-  bundle: readonly UploadEntry[],
-): Promise<unknown> {
-  if (resource.probe.of === 'api') return writerOf(run, host, resource.probe.target)
-  const { connection, facts } = await run.session(host)
-  return new HostWriterOverSsh({
-    connection,
-    facts: await facts,
-    emit: run.emit,
-    signal: run.signal,
-    ...(run.lease ? { permission: run.lease } : {}),
-    begins: what => run.underWay?.order(host, what),
-    writerOf: target => writerOf(run, host, target),
-    bundle,
-    rebooted: () => run.refreshFacts(host),
-  })
-}
-
-async function writerOf(run: Run, host: string, target: ApiTarget<unknown, unknown>): Promise<unknown> {
-  const session = await run.api(target)
-  if (session.is === 'present') return session.state.writerFor(host)
-  throw new Error(`${target.name} is ${session.is === 'unknown' ? `not known: ${session.why}` : 'not there'}`)
 }

@@ -37,8 +37,8 @@ export interface PlaybookContext {
   readonly unread?: AbortSignal
   /** Aborted, with a text for the user, when the run's files have changed: it then ends in the same way. */
   readonly outdated?: AbortSignal | undefined
-  /** Group whose first host holds the lease of a run that changes things. */
-  readonly leaseOn?: string
+  /** Hosts that hold the lease of a run that changes things; a majority of them is enough. */
+  readonly leaseOn?: readonly string[]
   /** Facts that roles may ask for even if no step of this run provides them; if undefined, any. */
   readonly facts?: readonly string[]
   /** Facts that are known from the start. */
@@ -141,7 +141,7 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
       ...(await parts()),
       heldBy,
       facts: context.facts && [...context.facts, ...playbook.steps.flatMap(step => step.tells ?? [])],
-      ...(lock && context.leaseOn ? { lease: { group: context.leaseOn, seat: lock.seat } } : {}),
+      ...(lock && context.leaseOn ? { lease: { hosts: context.leaseOn, seat: lock.seat } } : {}),
       ...(context.onAnswers ? { onAnswers: context.onAnswers } : {}),
     })
     for (const step of playbook.steps.filter(step => step.offline)) await step.perform(run)

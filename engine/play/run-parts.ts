@@ -5,7 +5,7 @@ import type { Found, Provider } from '../provider/provider.ts'
 import type { Emit, Event, Json } from '../report/events.ts'
 import type { Answer, Ref } from '../resource/resource.ts'
 import { type Holder, holderWords } from './lab-lock.ts'
-import type { Lease } from './lease.ts'
+import type { LabLease } from './lease.ts'
 
 export interface RunOptions {
   readonly playbook: string
@@ -26,8 +26,8 @@ export interface RunOptions {
 
 export interface RunParts extends Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> {
   readonly provider: Provider
-  /** Where to take a lease before the first write: on a group's first host. Not in check mode. */
-  readonly lease?: { readonly group: string; readonly seat: string }
+  /** Where to take a lease before the first write. Not in check mode. */
+  readonly lease?: { readonly hosts: readonly string[]; readonly seat: string }
   /** The run that holds the lab while this one only reads. */
   readonly heldBy?: Holder | undefined
   /** Records every command that runs on a host. */
@@ -49,7 +49,7 @@ export interface RunCore {
   readonly emit: Emit
   readonly signal: AbortSignal
   readonly found: ReadonlyMap<string, Found>
-  readonly lease: Lease | undefined
+  readonly lease: LabLease | undefined
   readonly heldBy: Holder | undefined
   takesPart(host: string): boolean
   session(host: string): Promise<{ readonly connection: Connection }>

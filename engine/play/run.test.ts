@@ -115,10 +115,10 @@ async function run(resources: readonly AnyResource[], world: World = {}) {
     { name: 'up', steps: [play('p', { on, roles: [role] })], exclusive: true },
     {
       ...{
-        lab: { ...labOf(names, { first: ['cp'] }), name: 'x' },
+        lab: { ...labOf(names), name: 'x' },
         warnings: [],
         command: 'the same again',
-        leaseOn: 'first',
+        leaseOn: ['cp'],
       },
       options: { playbook: 'up', check, forks: 5, yes: true },
       reporters: [{ on: event => events.push(event), close: () => undefined }],

@@ -1,21 +1,20 @@
-import { randomUUID } from 'node:crypto'
-import { hostname } from 'node:os'
-import type { Connection } from '../connection/connection.ts'
+import type { Connection, UploadEntry } from '../connection/connection.ts'
 import { AndamioError, type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
-import { userName } from '../process/identity.ts'
 import type { Found, Provider, Words } from '../provider/provider.ts'
 import type { Emit, HostCount, Json, Outcome } from '../report/events.ts'
 import { type RoleFacts, roleFacts } from '../resource/facts.ts'
-import type { HostFacts } from '../resource/host.ts'
+import type { HostFacts, HostWriter } from '../resource/host.ts'
 import { Late } from '../resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
 import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
+import { HostWriterOverSsh } from '../resource/writer.ts'
 import { didYouMean } from '../suggest.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
+import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
-import { Lease } from './lease.ts'
+import type { LabLease } from './lease.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { givenVars, type RoleView, resolveVars } from './role.ts'
@@ -39,7 +38,7 @@ export class Run implements RunCore {
   readonly onAnswers: OnAnswers | undefined
   readonly underWay: UnderWay | undefined
   /** Checked before every write on a host or API of the lab. */
-  readonly lease: Lease | undefined
+  readonly lease: LabLease | undefined
   /** Another run that is changing the lab while this one only reads. */
   readonly heldBy: Holder | undefined
   /** Hosts that failed or are unreachable; they are skipped from then on. */
@@ -181,6 +180,29 @@ export class Run implements RunCore {
     this.#apis.set(target, opening)
     opening.catch(() => this.#apis.delete(target))
     return opening
+  }
+
+  /** Returns the writer of a running host, whose next upload also writes `bundle`. */
+  async hostWriter(host: string, bundle: readonly UploadEntry[] = []): Promise<HostWriter> {
+    const { connection, facts } = await this.session(host)
+    return new HostWriterOverSsh({
+      connection,
+      facts: await facts,
+      emit: this.emit,
+      signal: this.signal,
+      ...(this.lease ? { permission: this.lease } : {}),
+      begins: what => this.underWay?.order(host, what),
+      writerOf: target => this.apiWriter(target, host),
+      bundle,
+      rebooted: () => this.refreshFacts(host),
+    })
+  }
+
+  /** Returns the writer of an API that exists. Its waits are reported under `name`. */
+  async apiWriter<W>(target: ApiTarget<unknown, W>, name: string): Promise<W> {
+    const session = await this.api(target)
+    if (session.is === 'present') return session.state.writerFor(name)
+    throw new Error(`${target.name} is ${session.is === 'unknown' ? `not known: ${session.why}` : 'not there'}`)
   }
 
   changedOn(target: string): Set<string> {
@@ -338,7 +360,9 @@ function reachOf(run: Run): Reach {
       const found = run.found.get(host)
       return found?.is === 'running' ? found.published?.get(port) : undefined
     },
-    readOn: (host, script) => readOn(run, host, script),
+    readOn: (host, script, timeoutSeconds = 20) => readOn(run, host, script, timeoutSeconds),
+    shellOn: host => run.hostWriter(host),
+    api: target => run.api(target),
     tunnelTo: host =>
       run.found.get(host)?.is === 'running'
         ? (port, at = 'itself') => run.ports.connect(host, port, at === 'itself' ? loopback : undefined)
@@ -353,42 +377,15 @@ function reachOf(run: Run): Reach {
   }
 }
 
-async function readOn(run: RunCore, host: string, script: string): Promise<Answer<string>> {
+async function readOn(run: RunCore, host: string, script: string, timeoutSeconds: number): Promise<Answer<string>> {
   const found = run.found.get(host) ?? { is: 'absent' }
   if (found.is === 'absent') return absent
   if (found.is === 'unknown') return unknown(found.why)
   if (found.is === 'stopped') return unknown(`${host} is stopped`)
   const { connection } = await run.session(host)
-  const [answer] = await askHost(connection, [{ script, timeoutSeconds: 20 }])
+  const [answer] = await askHost(connection, [{ script, timeoutSeconds }])
   if (!answer) return unknown(`${host} gave an incomplete answer`)
   return answer.status === 0
     ? present(answer.stdout)
     : unknown(`${host}: ${answer.stderr || `status ${answer.status}`}`)
-}
-
-/**
- * The lease that this run takes before its first write, on the first host of a group; undefined if there is no such
- * host.
- */
-function leaseFor(run: RunCore, { group, seat }: { readonly group: string; readonly seat: string }): Lease | undefined {
-  const host = run.lab.groups.get(group)?.[0]
-  if (host === undefined) return undefined
-  const line = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?')
-  return new Lease({
-    host,
-    me: {
-      id: randomUUID(),
-      seat,
-      who: line(`${userName()}@${hostname()}, process ${process.pid}`),
-      what: line(`${run.options.playbook} of lab ${run.lab.name}`),
-    },
-    signal: run.signal,
-    connect: async () => (run.found.get(host)?.is === 'running' ? (await run.session(host)).connection : undefined),
-    without: cause =>
-      run.emit({
-        type: 'notice',
-        level: 'warning',
-        text: `${host} cannot be reached (${cause}), so only the lock on this machine prevents concurrent runs.`,
-      }),
-  })
 }

@@ -1,43 +1,13 @@
-import type { UploadDirectory, UploadFile } from '../connection/connection.ts'
+import type { UploadDirectory } from '../connection/connection.ts'
 import type { Json } from '../report/events.ts'
+import type { HostShell } from './host-shell.ts'
 import type { ApiTarget } from './probe.ts'
 
-export type RunOptions = {
-  /** Name of the command in errors and waits: `apt-get install kubeadm`. */
-  readonly what: string
-  /** Default 120. */
-  readonly timeoutSeconds?: number
-  /** Called with every complete line of stderr as it arrives, to show progress. */
-  readonly onStderrLine?: (line: string) => void
-} & (
-  | {
-      /** Input of the script. Secrets reach a host only by this or by a file. */
-      readonly stdin?: string | Uint8Array
-      readonly file?: never
-    }
-  | {
-      /** Written as by `upload` before the script starts; a small file takes no extra round trip. */
-      readonly file?: UploadFile
-      readonly stdin?: never
-    }
-)
+export type { RunOptions } from './host-shell.ts'
 
-/**
- * Lets `apply` act on one host. Scripts run as root under `set -eu`, one at a time per host: a lock makes a new run
- * wait for commands that a killed run left behind.
- */
-export interface HostWriter {
-  readonly host: string
+/** Lets `apply` act on one host. */
+export interface HostWriter extends HostShell {
   readonly facts: HostFacts
-  /** Aborted when the run is interrupted: waits end then, a running command does not. */
-  readonly signal: AbortSignal
-  /**
-   * Returns the script's stdout. Throws `command-failed` with the end of its stderr, or `upload-failed` if its file
-   * could not be written; then the script has not started.
-   */
-  run(script: string, options: RunOptions): Promise<string>
-  /** Atomic: temporary file beside the destination, checksum, owner, mode, fsync, rename. */
-  upload(file: UploadFile): Promise<void>
   /**
    * Creates a directory with its parents. An existing one keeps its content; if the path is something else, this throws
    * `command-failed`.
@@ -47,8 +17,6 @@ export interface HostWriter {
   poll(script: string): Promise<string>
   /** Makes the run read the host's facts again. */
   rebooted(): Promise<void>
-  /** Reports what is being waited for, the time limit, and the current state. */
-  waiting(what: string, limitSeconds: number, detail?: string): void
   /** Returns the writer of another target, e.g. of the cluster that creates a join token. */
   on<W>(target: ApiTarget<unknown, W>): Promise<W>
 }

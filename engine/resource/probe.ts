@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type { Json } from '../report/events.ts'
+import type { HostShell } from './host-shell.ts'
 
 /** Identifies a resource: within one target, kind and id are unique. */
 export interface Ref {
@@ -84,7 +85,7 @@ export type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
 export interface ApiTarget<R, W> {
   readonly name: string
-  /** The group whose first host it runs on. */
+  /** The group whose hosts it runs on. `--limit` decides by the first of them. */
   readonly group?: string
   /** Opens one session for the run, or returns that the target does not exist yet, or why that is unknown. */
   open(lab: Reach): Promise<Answer<ApiSession<R, W>>>
@@ -110,7 +111,11 @@ export interface Reach {
   /** Address at which the operator reaches the host; undefined while the host does not exist. */
   addressOf(host: string): string | undefined
   /** Runs a read-only script on a host and returns its output; absent while the host does not exist. */
-  readOn(host: string, script: string): Promise<Answer<string>>
+  readOn(host: string, script: string, timeoutSeconds?: number): Promise<Answer<string>>
+  /** Write access to a running host, for a change that spans several hosts. */
+  shellOn(host: string): Promise<HostShell>
+  /** The run's session with another target. */
+  api<R, W>(target: ApiTarget<R, W>): Promise<Answer<ApiSession<R, W>>>
   /**
    * Opens streams to the ports of a running host: directly if possible, else through SSH. `among` reaches a program
    * that listens only on the address that the lab's hosts use.

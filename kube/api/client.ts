@@ -85,8 +85,8 @@ export class ApiClient {
       },
       ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
     }
-    const patience = { conflicts: call.method === 'PATCH' }
     const wire = this.#wire
+    const patience = { conflicts: call.method === 'PATCH', hasPeers: wire.endpoint.hasPeers ?? false }
     const exchange = async (): Promise<WireResponse> => {
       if (writes(call))
         await this.#mayWrite().catch((reason: unknown) => {
@@ -219,6 +219,8 @@ const mostOfSilence = 4
 interface Patience {
   /** Also retry on 409: another writer was faster. */
   readonly conflicts: boolean
+  /** Also retry after a bad certificate: the next server may have a good one. */
+  readonly hasPeers?: boolean
 }
 
 /** Nothing was sent: this run may not write, or its lease cannot tell whether it may. */
@@ -242,7 +244,10 @@ class Passing extends Error {
  * Retries while the API fails or asks for patience: after its `Retry-After`, plus 0.25 s growing to 2 s. Returns the
  * last answer or throws the last error.
  */
-export async function withPatience(send: () => Promise<WireResponse>, { conflicts }: Patience): Promise<WireResponse> {
+export async function withPatience(
+  send: () => Promise<WireResponse>,
+  { conflicts, hasPeers }: Patience,
+): Promise<WireResponse> {
   const attempt = async (): Promise<WireResponse> => {
     const response = await send()
     if (isSchemaError(response.status, response.body)) return response
@@ -260,7 +265,7 @@ export async function withPatience(send: () => Promise<WireResponse>, { conflict
         if (error instanceof Passing && retriesLeft > 0) await sleep(retryAfterSeconds(error.response) * 1000)
       },
       shouldRetry: ({ error, retriesConsumed }) => {
-        if (isCertificateError(error) || error instanceof NotPermitted) return false
+        if ((isCertificateError(error) && !hasPeers) || error instanceof NotPermitted) return false
         const isThere = error instanceof Passing || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
         return isThere || retriesConsumed < mostOfSilence
       },

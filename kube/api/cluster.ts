@@ -1,4 +1,7 @@
+import type { Duplex } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parse } from 'yaml'
+import { loopback } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.ts'
@@ -8,10 +11,12 @@ import { ClusterReader } from './reader.ts'
 import { Wire } from './wire.ts'
 import { ClusterWriter } from './writer.ts'
 
-/** Group whose first host runs the control plane. */
+/** Group whose hosts run the control plane. */
 export const controlPlaneGroup = 'control-plane'
 
 export const apiPort = 6443
+/** With several control planes, the port on each node's loopback interface at which HAProxy leads to them. */
+export const proxyPort = 6444
 
 /**
  * Name in the API server's certificate of every kubeadm cluster. Verifying it against the cluster's own CA works at any
@@ -19,7 +24,7 @@ export const apiPort = 6443
  */
 export const serverName = 'kubernetes'
 
-/** The lab's Kubernetes cluster. Absent until its control plane has an admin.conf. */
+/** The lab's Kubernetes cluster. Absent until a control plane has an admin.conf. */
 export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
   name: 'cluster',
   group: controlPlaneGroup,
@@ -38,7 +43,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
           client,
           (...told) => lab.waiting(target, ...told),
           lab.signal,
-          script => lab.readOn(lab.hostsOf(controlPlaneGroup)[0] ?? '', script),
+          script => lab.readOn(found.state.host, script),
           lab.notify,
         ),
       roundTrips: () => client.roundTrips,
@@ -49,47 +54,108 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
 
 export interface ReachedAdminConf {
   readonly conf: AdminConf
-  /** Address and port at which the operator reaches the API. */
+  /** The control plane that it is from. */
+  readonly host: string
+  /** Address and port at which the operator reaches that host's API server. */
   readonly address: string
   readonly port: number
 }
 
-/** Reads admin.conf over the control plane's SSH connection, in one round trip. It is kept in memory only. */
+/** How long a control plane may be silent after another has answered. */
+const graceMs = 2000
+
+/**
+ * Reads admin.conf over SSH, in one round trip, from the first control plane whose API server runs. It is kept in
+ * memory only.
+ */
 export async function adminConf(lab: Reach): Promise<Answer<ReachedAdminConf>> {
-  const host = lab.hostsOf(controlPlaneGroup)[0]
-  if (host === undefined) return absent
-  const answer = await lab.readOn(host, `if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`)
-  if (answer.is !== 'present') return answer
-  if (answer.state.trim() === '')
+  const hosts = lab.hostsOf(controlPlaneGroup)
+  const reads = hosts.map(host => readFrom(lab, host))
+  const serving = reads.map(async read => {
+    const { answer, isServing } = await read
+    if (!isServing) throw new Error('its API server does not run')
+    return answer
+  })
+  const grace = Promise.any(serving).then(() => sleep(graceMs, undefined, { ref: false }))
+  for (const candidate of serving) {
+    const answer = await Promise.race([candidate, grace]).catch(() => undefined)
+    if (answer) return answer
+  }
+  await grace.catch(() => undefined)
+  const settled = await Promise.allSettled(reads)
+  const answers = settled.flatMap(read => (read.status === 'fulfilled' ? [read.value.answer] : []))
+  const found = answers.find(({ is }) => is === 'present') ?? answers.find(({ is }) => is === 'unknown')
+  // Rethrows the failure of a host that may have the cluster.
+  return found ?? Promise.all(reads).then(() => absent)
+}
+
+async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<ReachedAdminConf>; isServing: boolean }> {
+  const script = `if pidof -q kube-apiserver; then echo '# serving'; fi
+if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`
+  const output = await lab.readOn(host, script)
+  if (output.is !== 'present') return { answer: output, isServing: false }
+  const text = output.state.replace(/^# serving/, '')
+  const answer = reached(lab, host, text)
+  return { answer, isServing: answer.is === 'present' && text !== output.state }
+}
+
+function reached(lab: Reach, host: string, text: string): Answer<ReachedAdminConf> {
+  if (text.trim() === '')
     return lab.takesPart(host) ? absent : unknown(`until ${host}, which is outside --limit, is a control plane`)
   const address = lab.addressOf(host)
   if (address === undefined) return unknown(`the address of ${host} is not known`)
   try {
-    const conf = readAdminConf(answer.state)
-    return present({ conf, address, port: lab.publishedPort?.(host, conf.port) ?? conf.port })
+    const conf = readAdminConf(text)
+    return present({ conf, host, address, port: lab.publishedPort?.(host, conf.port) ?? conf.port })
   } catch (error) {
     return unknown((error as Error).message)
   }
 }
 
-/** The API's certificate is verified on both routes, directly and through SSH. */
-function wireTo(lab: Reach, { conf, address, port }: ReachedAdminConf): Wire {
+/**
+ * Each new connection goes to the next control plane that accepts it, so a request that is retried leaves a dead one
+ * behind. The API's certificate is verified on both routes, directly and through SSH.
+ */
+function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Wire {
   const { ca, cert, key } = conf
-  const [host = ''] = lab.hostsOf(controlPlaneGroup)
-  const tunnel = lab.tunnelTo(host)
-  return new Wire({ host: address, port, serverName, ca, cert, key }, tunnel && (() => tunnel(conf.port)))
+  const hosts = new Set([host, ...lab.hostsOf(controlPlaneGroup)])
+  const tunnels = [...hosts].flatMap(name => lab.tunnelTo(name) ?? [])
+  let turn = 0
+  async function connect(left = tunnels.length): Promise<Duplex> {
+    const tunnel = tunnels[turn++ % tunnels.length] as (typeof tunnels)[number]
+    return tunnel(conf.port).catch(error => (left > 1 ? connect(left - 1) : Promise.reject(error)))
+  }
+  const endpoint = { host: address, port, serverName, ca, cert, key, hasPeers: tunnels.length > 1 }
+  return new Wire(endpoint, tunnels.length > 0 ? () => connect() : undefined)
 }
 
-/** Address at which nodes reach the API: the first control plane. Never known in a lab that has none. */
-export function apiAddressOf(lab: RoleView['lab']): Late<string> {
+type Lab = RoleView['lab']
+
+export const isHighlyAvailable = (lab: Pick<Lab, 'hostsOf'>): boolean => lab.hostsOf(controlPlaneGroup).length > 1
+
+/** Address of the first control plane. Never known in a lab that has none. */
+export function apiAddressOf(lab: Lab): Late<string> {
   const [first] = lab.hostsOf(controlPlaneGroup)
   return first === undefined ? new Late<string>('address of a control plane', () => undefined) : lab.addressOf(first)
+}
+
+/** Where nodes reach the API: at the only control plane, or through their own proxy. */
+export const apiEndpointOf = (lab: Lab): { readonly address: Late<string>; readonly port: number } =>
+  isHighlyAvailable(lab)
+    ? { address: new Late('address of the API proxy', () => loopback), port: proxyPort }
+    : { address: apiAddressOf(lab), port: apiPort }
+
+/** The same as `10.0.0.10:6443`. */
+export function apiServerOf(lab: Lab): Late<string> {
+  const { address, port } = apiEndpointOf(lab)
+  return address.map(known => `${known}:${port}`)
 }
 
 /** Contents of kubeadm's admin.conf. Contains a private key: keep in memory only. */
 export interface AdminConf {
   /** `kubernetes`, or the lab's name if we created the cluster. */
   readonly clusterName: string
+  /** Of the host's own API server. */
   readonly port: number
   /** PEM. */
   readonly ca: string
@@ -114,9 +180,10 @@ export function readAdminConf(text: string): AdminConf {
     if (!value) throw new Error(`${adminConfPath} has no ${field}`)
     return Buffer.from(value, 'base64').toString('utf8')
   }
+  const port = Number(new URL(server).port || 443)
   return {
     clusterName: cluster.name,
-    port: Number(new URL(server).port || 443),
+    port: port === proxyPort ? apiPort : port,
     ca: pem(cluster.cluster, 'certificate-authority-data'),
     cert: pem(user, 'client-certificate-data'),
     key: pem(user, 'client-key-data'),

@@ -52,8 +52,14 @@ export interface Condition {
   readonly message?: string
 }
 
+export interface Taint {
+  readonly key: string
+  readonly value?: string
+  readonly effect: string
+}
+
 export interface Node extends KubeObject {
-  readonly spec: { readonly unschedulable?: boolean; readonly podCIDR?: string }
+  readonly spec: { readonly unschedulable?: boolean; readonly podCIDR?: string; readonly taints?: readonly Taint[] }
   readonly status: {
     readonly conditions?: readonly Condition[]
     readonly nodeInfo?: { readonly machineID: string; readonly bootID: string; readonly kubeletVersion: string }

@@ -14,6 +14,8 @@ export interface Endpoint {
   readonly ca: string
   readonly cert: string
   readonly key: string
+  /** The next connection may reach another server, so one that answers 5xx is left. */
+  readonly hasPeers?: boolean
 }
 
 export interface WireRequest {
@@ -67,7 +69,10 @@ export class Wire {
   }
 
   async #exchange(request: WireRequest): Promise<WireResponse> {
-    return this.#exchangeOn(await this.#connect(request), request)
+    const session = await this.#connect(request)
+    const response = await this.#exchangeOn(session, request)
+    if (response.status >= 500 && this.endpoint.hasPeers) this.#drop(session, false)
+    return response
   }
 
   #connect(request: WireRequest): ClientHttp2Session | Promise<ClientHttp2Session> {

@@ -52,7 +52,11 @@ export async function kubectlOf(run: Run, words: readonly string[], timeoutSecon
 /** For a root shell on the control plane. */
 export const kubectlScript = (words: string): string => `export KUBECONFIG=${adminConfPath}\nkubectl ${words}`
 
-export const masterOf = (run: Run): string => run.lab.groups.get(controlPlaneGroup)?.[0] ?? ''
+/** The first control plane that runs. */
+export function masterOf({ lab, found }: Run): string {
+  const hosts = lab.groups.get(controlPlaneGroup) ?? []
+  return hosts.find(host => found.get(host)?.is === 'running') ?? hosts[0] ?? ''
+}
 
 async function outputOf(run: Run, host: string, script: string): Promise<string> {
   const answer = await run.reach().readOn(host, script)

@@ -70,7 +70,7 @@ const dnsReplicas = 2
 /** Nodes on which kubeadm runs the proxy. */
 const everyNode = { 'kubernetes.io/os': 'linux' }
 
-/** State of an addon. The number of its replicas, if not 0, and its other settings are up to the user. */
+/** State of an addon. The number of its replicas, if not 0, is up to the user. */
 export type AddonState = {
   /** Missing objects, as `Deployment kube-system/coredns`. */
   readonly missing: readonly string[]
@@ -128,11 +128,32 @@ const atAddress = (advertiseAddress: string) => ({
   nodeRegistration: { criSocket },
 })
 
+export interface AddonSettings {
+  readonly proxyMode?: string
+  /** Replaces kubeadm's, unless it is empty. */
+  readonly corefile?: string
+}
+
+/** The objects that `kubeadm init phase addon --print-manifest` has printed, with the inventory's Corefile. */
+export const parseAddon = (printed: string, { corefile }: AddonSettings): readonly AnyObject[] =>
+  // Lines of kubeadm's own, such as `[patches] Reading patches`, stand between the objects, and one `---` lacks its newline.
+  parseAllDocuments(printed.replace(/^(\[.*|---)/gm, '---\n'))
+    .flatMap(document => (document.toJS() as AnyObject | null) ?? [])
+    .map(object =>
+      corefile && object.kind === 'ConfigMap' && object.metadata.name === 'coredns'
+        ? { ...object, data: { Corefile: corefile } }
+        : object,
+    )
+
 /**
  * An addon of kubeadm, until it works. Creates only missing objects, as kubeadm would: its own `init phase addon` would
  * overwrite existing ones, and keep 0 replicas.
  */
-export function kubeadmAddon(name: AddonName, apiAddress: Late<string>): Resource<AddonState, ClusterWriter> {
+export function kubeadmAddon(
+  name: AddonName,
+  apiAddress: Late<string>,
+  settings: AddonSettings = {},
+): Resource<AddonState, ClusterWriter> {
   const { phase, objects, workload, selector } = addons[name]
   async function manifests(on: ClusterWriter): Promise<readonly AnyObject[]> {
     const own = (await on.get<ConfigMap>(initSettings))?.data?.ClusterConfiguration
@@ -140,10 +161,10 @@ export function kubeadmAddon(name: AddonName, apiAddress: Late<string>): Resourc
     if (own === undefined) throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
     const config = `${stringify(atAddress(apiAddress.now()))}---\n${own}`
     const printed = await on.onControlPlane(
-      sh`{ printf %s ${config}; ${raw(proxyConfigScript(nodePaths()))}
+      sh`{ printf %s ${config}; ${raw(proxyConfigScript(nodePaths(), settings.proxyMode))}
 } | kubeadm init phase addon ${phase} --print-manifest --config /dev/stdin`,
     )
-    return parseAllDocuments(printed).flatMap(document => (document.toJS() as AnyObject | null) ?? [])
+    return parseAddon(printed, settings)
   }
   return {
     kind: 'kubeadm-addon',

@@ -38,7 +38,7 @@ test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the n
     execFileSync('unshare', ['--net', 'sh', '-euc', proxyConfigScript(paths)], { encoding: 'utf8' })
   expect(parse(run(nodePaths()))).toMatchObject({ conntrack: { maxPerCore: 0 } })
   write(nodePaths(root()).trackedConnections)
-  expect(run(nodePaths(root()))).toBe('')
+  expect(parse(run(nodePaths(root())))).not.toHaveProperty('conntrack')
 })
 
 const late = <T>(value: T | undefined) => new Late('something', () => value)
@@ -58,7 +58,7 @@ test('refuses an address that the host does not have, before kubeadm waits for i
   const strange = { ...node('192.0.2.1', ['10.0.0.7']), lab: 'lab', takeOver: false }
   const cluster = { podSubnet: '10.244.0.0/16', kubernetesVersion: '1.36.3' }
   const init = kubeadmInit({ ...strange, ...cluster, certSANs: [], ignorePreflightErrors: [] })
-  const join = kubeadmJoin({ ...strange, apiAddress: late('10.0.0.1') })
+  const join = kubeadmJoin({ ...strange, apiServer: late('10.0.0.1:6443') })
   expect(init.refuse?.(absent, never)).toMatchObject({ code: 'address-not-own' })
   expect(join.refuse?.(absent, never)).toMatchObject({ code: 'address-not-own' })
 })

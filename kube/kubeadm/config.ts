@@ -1,23 +1,52 @@
 import { isIPv4 } from 'node:net'
+import { dirname } from 'node:path/posix'
 import { stringify } from 'yaml'
-import type { Failure } from '../../engine/report/events.ts'
-import type { Late } from '../../engine/resource/late.ts'
-import { sh } from '../../engine/shell/sh.ts'
+import type { Failure, Json } from '../../engine/report/events.ts'
+import { type Eventual, known, Late } from '../../engine/resource/late.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { apiPort, proxyPort } from '../api/cluster.ts'
 import { images } from '../versions.ts'
 
-interface InitSettings {
+/** Command line flags without their dashes. */
+export type Flags = { readonly [name: string]: Json }
+
+/** All that kubeadm needs to write the files of one node. */
+export interface NodeSettings {
   readonly lab: string
   readonly host: string
-  /** Address at which the nodes reach the API. */
+  /** Address at which the other nodes reach this one. */
   readonly address: string
   readonly podSubnet: string
   /** Version of the kubeadm that reads this: `1.36.3`. */
   readonly kubernetesVersion: string
+  /** Fields of this node's KubeletConfiguration. */
+  readonly kubelet?: { readonly [field: string]: Json }
   /** Additional names and addresses in the API server's certificate. */
-  readonly certSANs: readonly string[]
+  readonly certSANs?: readonly string[]
   /** kubeadm checks that may fail, by kubeadm's names. */
-  readonly ignorePreflightErrors: readonly string[]
+  readonly ignorePreflightErrors?: readonly string[]
+  /** There are several control planes. */
+  readonly isHighlyAvailable?: boolean
+  readonly flags?: { readonly [component in 'apiServer' | 'controllerManager' | 'scheduler' | 'etcd']?: Flags }
+  /** Folders of the host that the API server may read and write. */
+  readonly apiServerMounts?: readonly string[]
+  /** The API server has an EncryptionConfiguration; this is its only provider if the file must be created. */
+  readonly encryption?: string | undefined
+  /** Default: iptables. */
+  readonly proxyMode?: string
 }
+
+/** The same as a role declares it, before the host exists. */
+export interface WantedSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion'> {
+  readonly address: Late<string>
+  readonly kubernetesVersion: Eventual<string>
+}
+
+export const resolveSettings = (wanted: WantedSettings): Late<NodeSettings> =>
+  new Late(`the settings of ${wanted.host}`, () => {
+    const [address, kubernetesVersion] = [wanted.address.value, known(wanted.kubernetesVersion)]
+    return address && kubernetesVersion ? { ...wanted, address, kubernetesVersion } : undefined
+  })
 
 interface JoinSettings {
   readonly lab: string
@@ -29,6 +58,8 @@ interface JoinSettings {
   readonly token: string
   /** `sha256:` and the hash of the CA's public key. */
   readonly caHash: string
+  /** Set if the host joins as a control plane. */
+  readonly controlPlane?: Pick<NodeSettings, 'ignorePreflightErrors'> | undefined
 }
 
 /**
@@ -48,14 +79,13 @@ const documents = (parts: readonly object[]): string =>
 const tagOf = (image: string): string => image.slice(image.lastIndexOf(':') + 1)
 const kubeadmApi = 'kubeadm.k8s.io/v1beta4'
 /** Profiling is on by default in all three components, not needed here, and reported by security benchmarks. */
-const noProfiling = { name: 'profiling', value: 'false' }
-/**
- * Disables leader election: with a single control plane it would only write twice every two seconds, and stop the
- * component if a slow host answers late.
- */
-const alone = { extraArgs: [noProfiling, { name: 'leader-elect', value: 'false' }] }
+const noProfiling = { profiling: false }
 
-const registration = ({ lab, host, address }: Pick<InitSettings, 'lab' | 'host' | 'address'>) => ({
+const extraArgs = (flags: Flags) => Object.entries(flags).map(([name, value]) => ({ name, value: String(value) }))
+
+export const encryptionFlag = 'encryption-provider-config'
+
+const registration = ({ lab, host, address }: Pick<NodeSettings, 'lab' | 'host' | 'address'>) => ({
   name: host,
   criSocket,
   imagePullPolicy: 'IfNotPresent',
@@ -66,31 +96,20 @@ const registration = ({ lab, host, address }: Pick<InitSettings, 'lab' | 'host' 
 })
 
 /** Input of `kubeadm init --config`. Uses the lab's name as the cluster's name, by which a later run recognises it. */
-export function initConfig(settings: InitSettings): string {
-  const { lab, address, podSubnet, kubernetesVersion, certSANs, ignorePreflightErrors } = settings
+export function initConfig(settings: NodeSettings, paths = nodePaths()): string {
+  const { address, ignorePreflightErrors } = settings
   return documents([
     {
       apiVersion: kubeadmApi,
       kind: 'InitConfiguration',
-      localAPIEndpoint: { advertiseAddress: address, bindPort: 6443 },
+      localAPIEndpoint: { advertiseAddress: address, bindPort: apiPort },
       nodeRegistration: { ...registration(settings), ignorePreflightErrors },
       // kubeadm requires a token here; ours are created for one join each.
       bootstrapTokens: [{ ttl: '1m0s' }],
-      patches: { directory: nodePaths().patches },
+      patches: { directory: paths.patches },
       timeouts,
     },
-    {
-      apiVersion: kubeadmApi,
-      kind: 'ClusterConfiguration',
-      clusterName: lab,
-      kubernetesVersion: `v${kubernetesVersion}`,
-      networking: { podSubnet },
-      apiServer: { extraArgs: [noProfiling], certSANs: [...new Set(certSANs)] },
-      controllerManager: alone,
-      scheduler: alone,
-      dns: { imageTag: tagOf(images.coredns) },
-      etcd: { local: { dataDir: '/var/lib/etcd', imageTag: tagOf(images.etcd) } },
-    },
+    clusterConfiguration(settings),
     {
       apiVersion: 'kubelet.config.k8s.io/v1beta1',
       kind: 'KubeletConfiguration',
@@ -103,11 +122,72 @@ export function initConfig(settings: InitSettings): string {
   ])
 }
 
+function clusterConfiguration(settings: NodeSettings): object {
+  const { lab, kubernetesVersion, podSubnet, certSANs = [], isHighlyAvailable, flags = {}, encryption } = settings
+  // With a single control plane, leader election would only write twice every two seconds, and stop the component if a
+  // slow host answers late.
+  const controller = isHighlyAvailable ? noProfiling : { ...noProfiling, 'leader-elect': false }
+  const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
+  const mounts = [...(encryption ? [dirname(nodePaths().encryption)] : []), ...(settings.apiServerMounts ?? [])]
+  return {
+    apiVersion: kubeadmApi,
+    kind: 'ClusterConfiguration',
+    clusterName: lab,
+    kubernetesVersion: `v${kubernetesVersion}`,
+    ...(isHighlyAvailable && { controlPlaneEndpoint: `127.0.0.1:${proxyPort}` }),
+    networking: { podSubnet },
+    apiServer: {
+      extraArgs: extraArgs({ ...noProfiling, ...encrypting, ...flags.apiServer }),
+      extraVolumes: mounts.map(path => ({
+        name: path
+          .slice(1)
+          .toLowerCase()
+          .replace(/[^a-z0-9]+/g, '-'),
+        hostPath: path,
+        mountPath: path,
+        pathType: 'DirectoryOrCreate',
+      })),
+      certSANs: [...new Set(certSANs)],
+    },
+    controllerManager: { extraArgs: extraArgs({ ...controller, ...flags.controllerManager }) },
+    scheduler: { extraArgs: extraArgs({ ...controller, ...flags.scheduler }) },
+    dns: { imageTag: tagOf(images.coredns) },
+    etcd: { local: { dataDir: '/var/lib/etcd', imageTag: tagOf(images.etcd), extraArgs: extraArgs(flags.etcd ?? {}) } },
+  }
+}
+
+/** Writes the input of `kubeadm init` and its phases, with the parts that depend on the host. */
+export const configScript = (paths: NodePaths, settings: NodeSettings): string => sh`
+${raw(patchesScript(paths, settings.kubelet))}
+{ printf %s ${initConfig(settings, paths)}
+${raw(kubeletConfigScript(paths))}
+${raw(proxyConfigScript(paths, settings.proxyMode))}
+} > ${paths.initConfig}`
+
+/**
+ * Failed liveness probes, every 10 s, until a part of the control plane is restarted. kubeadm's default is 8. On an
+ * overloaded machine a server that answers late would be restarted again and again, which costs more than its work.
+ */
+const patience = 30
+
+/** Writes our changes to the manifests and the kubelet's configuration, which kubeadm applies at init and join. */
+export const patchesScript = ({ patches }: NodePaths, kubelet: NodeSettings['kubelet'] = {}): string => sh`
+mkdir -p ${patches}
+for part in ${components}; do
+  printf '{"spec":{"containers":[{"name":"%s","livenessProbe":{"failureThreshold":%s}}]}}\n' "$part" ${patience} \
+    > ${patches}/"$part"+strategic.json
+done
+printf '%s\n' ${JSON.stringify(kubelet)} > ${patches}/kubeletconfiguration+merge.json`
+
+/** The static pods of a control plane, etcd first. Each has a program, a container and a manifest of this name. */
+export const components = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const
+export type Component = (typeof components)[number]
+
 /**
  * Prints further lines for the kubelets' configuration, the last document of `initConfig`. Containers see the disk of
  * the whole machine, which evicting their pods would not free; kind has the same settings.
  */
-export const kubeletConfigScript = ({ container }: NodePaths): string => sh`
+const kubeletConfigScript = ({ container }: NodePaths): string => sh`
 if [ -e ${container} ]; then printf %s ${noDiskEviction}; fi`
 
 const noDiskEviction = stringify({
@@ -120,30 +200,34 @@ export const ignoreKernelCheckScript = ({ container }: NodePaths): string => sh`
 if [ -e ${container} ]; then ignored=$ignored,SystemVerification; fi`
 
 /**
- * Prints what `initConfig` must add on this host. In a container, only the machine may set how many connections the kernel
- * tracks, and kube-proxy would end when it tries. With 0 it leaves the number as it is.
+ * Prints kube-proxy's configuration. In a container, only the machine may set how many connections the kernel tracks,
+ * and kube-proxy would end when it tries. With 0 it leaves the number as it is.
  */
-export const proxyConfigScript = ({ trackedConnections: file }: NodePaths): string => sh`
-if [ -e ${file} ] && [ ! -w ${file} ]; then printf %s ${proxyConfig}; fi`
-
-const proxyConfig = `---\n${stringify({
-  apiVersion: 'kubeproxy.config.k8s.io/v1alpha1',
-  kind: 'KubeProxyConfiguration',
-  conntrack: { maxPerCore: 0 },
-})}`
+export function proxyConfigScript({ trackedConnections: file }: NodePaths, mode = 'iptables'): string {
+  const config = {
+    apiVersion: 'kubeproxy.config.k8s.io/v1alpha1',
+    kind: 'KubeProxyConfiguration',
+    ...(mode !== 'iptables' && { mode }),
+  }
+  return sh`
+printf %s ${`---\n${stringify(config)}`}
+if [ -e ${file} ] && [ ! -w ${file} ]; then echo 'conntrack: { maxPerCore: 0 }'; fi`
+}
 
 /**
  * Input of `kubeadm join --config`. Contains the token: write it to a file of mode 0600 that exists only during the
  * join.
  */
 export function joinConfig(settings: JoinSettings): string {
-  const { apiServer, token, caHash } = settings
+  const { address, apiServer, token, caHash, controlPlane } = settings
   return documents([
     {
       apiVersion: kubeadmApi,
       kind: 'JoinConfiguration',
       discovery: { bootstrapToken: { token, apiServerEndpoint: apiServer, caCertHashes: [caHash] } },
-      nodeRegistration: registration(settings),
+      nodeRegistration: { ...registration(settings), ignorePreflightErrors: controlPlane?.ignorePreflightErrors },
+      ...(controlPlane && { controlPlane: { localAPIEndpoint: { advertiseAddress: address, bindPort: apiPort } } }),
+      patches: { directory: nodePaths().patches },
       timeouts,
     },
   ])
@@ -174,30 +258,37 @@ export function strangeAddress({ host, address, own }: NodeAddress): Failure | u
 }
 
 /** Files of kubeadm and ours on a node, below another root in tests. */
-export const nodePaths = (root = '') =>
-  ({
-    adminConf: `${root}/etc/kubernetes/admin.conf`,
-    kubeletConf: `${root}/etc/kubernetes/kubelet.conf`,
-    bootstrapConf: `${root}/etc/kubernetes/bootstrap-kubelet.conf`,
-    manifests: `${root}/etc/kubernetes/manifests`,
-    ca: `${root}/etc/kubernetes/pki/ca.crt`,
-    kubeletConfig: `${root}/var/lib/kubelet/config.yaml`,
-    etcdMember: `${root}/var/lib/etcd/member`,
-    /** Ours; kubeadm does not know it. */
-    ours: `${root}/var/lib/andamio`,
-    initConfig: `${root}/var/lib/andamio/kubeadm-init.yaml`,
-    /** Changes to the manifests that kubeadm writes. */
-    patches: `${root}/var/lib/andamio/patches`,
-    /** Exists from the start of an init on an empty host until its successful end. */
-    initBegun: `${root}/var/lib/andamio/init-begun`,
-    machineId: `${root}/etc/machine-id`,
-    /** systemd creates it in a container. */
-    container: `${root}/run/systemd/container`,
-    listening: `${root}/proc/net`,
-    trackedConnections: `${root}/proc/sys/net/netfilter/nf_conntrack_max`,
-  }) as const
+export const nodePaths = (root = '') => ({
+  kubernetes: `${root}/etc/kubernetes`,
+  encryption: `${root}/etc/kubernetes/encryption/config.yaml`,
+  kubelet: `${root}/var/lib/kubelet`,
+  adminConf: `${root}/etc/kubernetes/admin.conf`,
+  kubeletConf: `${root}/etc/kubernetes/kubelet.conf`,
+  bootstrapConf: `${root}/etc/kubernetes/bootstrap-kubelet.conf`,
+  manifests: `${root}/etc/kubernetes/manifests`,
+  ca: `${root}/etc/kubernetes/pki/ca.crt`,
+  kubeletConfig: `${root}/var/lib/kubelet/config.yaml`,
+  etcdMember: `${root}/var/lib/etcd/member`,
+  /** Ours; kubeadm does not know it. */
+  ours: `${root}/var/lib/andamio`,
+  initConfig: `${root}/var/lib/andamio/kubeadm-init.yaml`,
+  /** Changes to the manifests that kubeadm writes. */
+  patches: `${root}/var/lib/andamio/patches`,
+  /** Exists from the start of an init on an empty host until its successful end. */
+  initBegun: `${root}/var/lib/andamio/init-begun`,
+  /** The same for the join of a control plane. */
+  joinBegun: `${root}/var/lib/andamio/join-begun`,
+  /** What kubeadm writes for the current settings, by the name of the rendering. */
+  rendered: `${root}/var/lib/andamio/kubeadm`,
+  apiProxy: `${root}/etc/api-proxy`,
+  machineId: `${root}/etc/machine-id`,
+  /** systemd creates it in a container. */
+  container: `${root}/run/systemd/container`,
+  listening: `${root}/proc/net`,
+  trackedConnections: `${root}/proc/sys/net/netfilter/nf_conntrack_max`,
+})
 
-export type NodePaths = ReturnType<typeof nodePaths>
+export type NodePaths = Readonly<ReturnType<typeof nodePaths>>
 
 export const criSocket = 'unix:///run/containerd/containerd.sock'
 

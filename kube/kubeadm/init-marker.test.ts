@@ -10,6 +10,13 @@ import { useNodeRoot, write } from './testing/node-root.ts'
 suiteNeeds('linux')
 
 const root = useNodeRoot()
+const settings = {
+  lab: 'lab',
+  host: 'cp',
+  address: '10.0.0.10',
+  podSubnet: '10.244.0.0/16',
+  kubernetesVersion: '1.36.3',
+}
 
 describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
   /** Runs the script with a fake kubeadm that logs its arguments and exits with `status`. */
@@ -17,10 +24,10 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
     const bin = join(root(), 'bin')
     write(join(bin, 'kubeadm'), `#!/bin/sh\nprintf '%s\\n' "$*" >>${root()}/calls\nexit ${status}\n`)
     execFileSync('chmod', ['+x', join(bin, 'kubeadm')])
-    const script = `set -eu\n${initScript(nodePaths(root()))}`
+    const script = `set -eu\n${initScript(nodePaths(root()), settings)}`
     const env = { PATH: `${bin}:${process.env.PATH}` }
     try {
-      execFileSync(shell, ['-c', script], { input: 'config', env, stdio: 'pipe' })
+      execFileSync(shell, ['-c', script], { env, stdio: 'pipe' })
       return 'done'
     } catch {
       return 'failed'

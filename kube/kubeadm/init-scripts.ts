@@ -1,39 +1,32 @@
-import type { HostWriter } from '../../engine/resource/host.ts'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { podNetworkGone } from '../nodes/pod-network.ts'
-import { criSocket, ignoreKernelCheckScript, kubeletConfigScript, type NodePaths, proxyConfigScript } from './config.ts'
+import {
+  components,
+  configScript,
+  criSocket,
+  ignoreKernelCheckScript,
+  type NodePaths,
+  type NodeSettings,
+} from './config.ts'
+import { createEncryptionScript } from './encryption-config.ts'
 
 /** Preflight checks that fail because of an unfinished init of the same cluster; all others stay active. */
 const leftovers = [
-  ...['kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'etcd'].map(
-    name => `FileAvailable--etc-kubernetes-manifests-${name}.yaml`,
-  ),
+  ...components.map(name => `FileAvailable--etc-kubernetes-manifests-${name}.yaml`),
   'DirAvailable--var-lib-etcd',
   ...[6443, 10259, 10257, 10250, 2379, 2380].map(port => `Port-${port}`),
 ].join(',')
 
 /**
- * Failed liveness probes, every 10 s, until a part of the control plane is restarted. kubeadm's default is 8. On an
- * overloaded machine a server that answers late would be restarted again and again, which costs more than its work.
- */
-const patience = 30
-
-/**
- * Starts or completes an init; reads its configuration from stdin. Checks the state of the host itself, because the
+ * Starts or completes an init. Checks the state of the host itself, because the
  * init of a killed run may have continued until the host's lock was free. A marker file exists while an init that
  * started on an empty host is unfinished. A completed init skips the addons: the role `addons` restores them, and init
  * would overwrite the user's settings.
  */
-export const initScript = (paths: NodePaths): string => sh`
-mkdir -p ${paths.patches}
-cat > ${paths.initConfig}
-{ ${raw(kubeletConfigScript(paths))}
-${raw(proxyConfigScript(paths))}
-} >> ${paths.initConfig}
-for part in etcd kube-apiserver kube-controller-manager kube-scheduler; do
-  printf '{"spec":{"containers":[{"name":"%s","livenessProbe":{"failureThreshold":%s}}]}}\n' "$part" ${patience} \
-    > ${paths.patches}/"$part"+strategic.json
-done
+export const initScript = (paths: NodePaths, settings: NodeSettings): string => sh`
+${raw(configScript(paths, settings))}
+${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : refuseEncrypted(paths))}
 ignored=none
 for file in ${paths.initBegun} ${paths.adminConf} ${paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
   if [ -e "$file" ]; then ignored=${leftovers}; fi
@@ -45,13 +38,30 @@ if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
 kubeadm init --config ${paths.initConfig} --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
 rm -f ${paths.initBegun}`
 
+/** A playbook without the survey does not know of the encryption, and its init would drop it. */
+const refuseEncrypted = ({ encryption, etcdMember, manifests }: NodePaths): string => sh`
+if [ -e ${etcdMember} ] && grep -qsF ${encryption} ${manifests}/kube-apiserver.yaml; then
+  echo 'The Secrets of this cluster are encrypted: repair it with andamio up.' >&2; exit 1
+fi`
+
+/**
+ * Restores the objects that an init creates, on a member of a control plane with several hosts. A whole init would also
+ * write a manifest with which etcd founds a new cluster. The kubelet registers its Node only when it starts.
+ */
+export const restoreObjectsScript = (paths: NodePaths, settings: NodeSettings): string => sh`
+${raw(configScript(paths, settings))}
+systemctl restart kubelet
+for phase in 'upload-config all' bootstrap-token mark-control-plane; do
+  kubeadm init phase $phase --config ${paths.initConfig} >/dev/null
+done`
+
 const resetScript = (paths: NodePaths): string => sh`
 kubeadm reset --force --cri-socket ${criSocket}
-rm -f ${paths.initBegun}
+rm -f ${paths.initBegun} ${paths.joinBegun}
 ${raw(podNetworkGone)}`
 
 /** Removes what kubeadm has created on a node. */
-export async function resetNode(on: HostWriter, paths: NodePaths): Promise<void> {
+export async function resetNode(on: HostShell, paths: NodePaths): Promise<void> {
   await on.run(resetScript(paths), { what: 'kubeadm reset', timeoutSeconds: 300 })
 }
 

@@ -229,8 +229,8 @@ function hostWithInits(...ends: string[]): { readonly host: HostWriter; readonly
   const waits: string[] = []
   const host: Partial<HostWriter> = {
     waiting: (what, _, detail) => waits.push(detail ? `${what}: ${detail}` : what),
-    run: async (_: string, { what, stdin, onStderrLine }: RunOptions) => {
-      expect([what, stdin]).toEqual(['kubeadm init', 'config'])
+    run: async (script: string, { what, onStderrLine }: RunOptions) => {
+      expect([what, script]).toEqual(['kubeadm init', expect.stringContaining('clusterName: lab')])
       const end = ends.shift()
       for (const line of end === undefined ? [] : printed) onStderrLine?.(line)
       if (end === undefined) throw new TypeError('one run too many')
@@ -241,7 +241,14 @@ function hostWithInits(...ends: string[]): { readonly host: HostWriter; readonly
   return { host: host as HostWriter, waits }
 }
 
-const run = (host: HostWriter): Promise<void> => runInit(host, nodePaths(), 'config')
+const settings = {
+  lab: 'lab',
+  host: 'cp',
+  address: '10.0.0.10',
+  podSubnet: '10.244.0.0/16',
+  kubernetesVersion: '1.36.3',
+}
+const run = (host: HostWriter): Promise<void> => runInit(host, nodePaths(), settings)
 const refused = `error: error execution phase addon/coredns: couldn't retrieve DNS addon deployments: Get
 "https://10.0.0.10:6443/apis/apps/v1/namespaces/kube-system/deployments": dial tcp 10.0.0.10:6443: connect: connection refused
 To see the stack trace of this error execute with --v=5 or higher`

@@ -1,27 +1,29 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { Change, Failure } from '../../engine/report/events.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
-import { type Eventual, Late } from '../../engine/resource/late.ts'
+import type { Late } from '../../engine/resource/late.ts'
 import type { HostProbe, JointProbe } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
+import type { ClusterWriter } from '../api/writer.ts'
 import { type ClusterParts, clusterParts, readParts } from './cluster-parts.ts'
-import { initConfig, type NodePaths, nodePaths, strangeAddress } from './config.ts'
-import { initScript, resetNode, snapshotScript } from './init-scripts.ts'
+import {
+  type NodePaths,
+  type NodeSettings,
+  nodePaths,
+  resolveSettings,
+  strangeAddress,
+  type WantedSettings,
+} from './config.ts'
+import { initScript, resetNode, restoreObjectsScript, snapshotScript } from './init-scripts.ts'
 import { toldRun } from './told-run.ts'
 
-interface KubeadmInit {
-  readonly lab: string
-  readonly host: string
-  readonly address: Late<string>
+interface KubeadmInit extends WantedSettings {
   /** Addresses of the host. */
   readonly own: Late<readonly string[]>
-  readonly podSubnet: string
-  /** Version of the kubeadm on the host: `1.36.3`. */
-  readonly kubernetesVersion: Eventual<string>
-  readonly certSANs: readonly string[]
-  readonly ignorePreflightErrors: readonly string[]
+  /** The host is one of several members of an existing control plane: it is never initialized or reset. */
+  readonly hasPeers?: boolean
   /** Removes another cluster from this host, or our own that does not start, after a snapshot. */
   readonly takeOver: boolean
 }
@@ -43,6 +45,7 @@ const apiLimitSeconds = 480
 export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
   const { host, lab, takeOver } = wish
   const paths = nodePaths()
+  const settings = resolveSettings(wish)
   const foreign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
 
   const probe: JointProbe<ControlPlane> = {
@@ -65,6 +68,7 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
       return strangeAddress(wish)
     },
     async apply(on, is) {
+      if (wish.hasPeers) return restoreObjects(on)
       const strange = is.is === 'present' && foreign(is.state)
       if (strange) await clear(on)
       try {
@@ -78,15 +82,21 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
   }
 
   async function bringUp(on: HostWriter, unfinished: boolean): Promise<void> {
-    if (unfinished) {
-      const { address, kubernetesVersion: version } = wish
-      const kubernetesVersion = version instanceof Late ? version.now() : version
-      await runInit(on, paths, initConfig({ ...wish, address: address.now(), kubernetesVersion }))
-    } else {
-      await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
-    }
+    if (unfinished) await runInit(on, paths, settings.now())
+    else await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
+    await untilComplete(await on.on(cluster))
+  }
+
+  async function restoreObjects(on: HostWriter): Promise<void> {
     const api = await on.on(cluster)
-    await api.until(`the API server on ${host}`, apiLimitSeconds, async () => {
+    await api.until('the API', apiLimitSeconds, async () => (await api.readiness()).failing.join(', ') || true)
+    if ((await readParts(api, host)).missing.length > 0)
+      await on.run(restoreObjectsScript(paths, settings.now()), { what: 'kubeadm init phase', timeoutSeconds: 600 })
+    await untilComplete(api)
+  }
+
+  function untilComplete(api: ClusterWriter): Promise<void> {
+    return api.until(`the API server on ${host}`, apiLimitSeconds, async () => {
       const { failing, missing } = await readParts(api, host)
       return failing.length + missing.length === 0 || [...failing, ...missing].join(', ')
     })
@@ -147,7 +157,7 @@ function differences(state: ControlPlane, lab: string): readonly Change[] {
 }
 
 /** The host runs a cluster of another lab. */
-const foreignControlPlane = (host: string, cluster: string | null): Failure => ({
+export const foreignControlPlane = (host: string, cluster: string | null): Failure => ({
   code: 'foreign-cluster',
   message: `${host} belongs to another cluster${cluster ? `, "${cluster}"` : ''}`,
   place: host,
@@ -185,13 +195,13 @@ const attempts = 4
  * Runs `kubeadm init`, and again if the API disappeared during it: on an overloaded host its server may be restarted after
  * its first answer, and the next run completes the one before.
  */
-export async function runInit(on: HostWriter, paths: NodePaths, config: string): Promise<void> {
+export async function runInit(on: HostWriter, paths: NodePaths, settings: NodeSettings): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const what = 'kubeadm init'
     const again = attempt > 1 ? 'again, because the API server did not answer' : undefined
     const { onStderrLine } = toldRun(on, what, limitSeconds, again)
     try {
-      await on.run(initScript(paths), { what, stdin: config, timeoutSeconds: limitSeconds, onStderrLine })
+      await on.run(initScript(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
       return
     } catch (error) {
       if (attempt === attempts || !(error instanceof AndamioError) || !lostApi(error.failure.stderr)) throw error

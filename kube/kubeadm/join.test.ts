@@ -29,8 +29,22 @@ const authority = await makeAuthority('kubernetes', 1)
 const ca = fingerprint(authority.certificate)
 const machineId = '0123456789abcdef0123456789abcdef'
 
-const blank: JoinEvidence = { machineId, kubeletConf: false, leftovers: false, ca: null, kubelet: 'inactive' }
-const joined: JoinEvidence = { machineId, kubeletConf: true, leftovers: true, ca, kubelet: 'active' }
+const blank: JoinEvidence = {
+  machineId,
+  kubeletConf: false,
+  leftovers: false,
+  controlPlane: false,
+  ca: null,
+  kubelet: 'inactive',
+}
+const joined: JoinEvidence = {
+  machineId,
+  kubeletConf: true,
+  leftovers: true,
+  controlPlane: false,
+  ca,
+  kubelet: 'active',
+}
 const node = { uid: '1', machineId, ready: true, why: '', cordoned: false }
 const member: Worker = { ...joined, clusterCa: ca, node }
 
@@ -39,7 +53,7 @@ const wish = {
   host: 'worker1',
   address: new Late('address of worker1', () => '10.0.0.11'),
   own: new Late('addresses of worker1', () => ['192.0.2.7', '10.0.0.11']),
-  apiAddress: new Late('address of cp', () => '10.0.0.10'),
+  apiServer: new Late('address of cp', () => '10.0.0.10:6443'),
 }
 const never = { change: () => false }
 const changes = (worker: Worker, takeOver = false) =>
@@ -67,7 +81,13 @@ describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
   }
 
   test('an empty host has only a machine-id', () => {
-    expect(look(() => ({}))).toMatchObject({ machineId, kubeletConf: false, leftovers: false, ca: null })
+    expect(look(() => ({}))).toMatchObject({
+      machineId,
+      kubeletConf: false,
+      leftovers: false,
+      controlPlane: false,
+      ca: null,
+    })
   })
 
   test('a joined host has the CA of its cluster', () => {
@@ -112,10 +132,11 @@ describe('the difference', () => {
     ],
     ['it was drained', { ...member, node: { ...node, cordoned: true } }, ['scheduling: cordoned']],
     ['the API has no such node', { ...member, node: null }, ['node: joined by half']],
+    ['it was a control plane until now', { ...member, controlPlane: true }, ['control plane: true']],
     ['a join was interrupted', { ...member, kubeletConf: false, node: null }, ['node: joined by half']],
     [
       'the host was reset by hand',
-      { ...member, kubeletConf: false, leftovers: false, ca: null },
+      { ...member, kubeletConf: false, leftovers: false, controlPlane: false, ca: null },
       ['node: without its kubelet'],
     ],
     [

@@ -14,22 +14,40 @@ import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controlPlaneTrouble } from '../nodes/control-plane.ts'
+import { drainNode } from '../nodes/only-nodes.ts'
 import { readiness } from '../nodes/readiness.ts'
-import { ignoreKernelCheckScript, joinConfig, type NodePaths, nodePaths, strangeAddress } from './config.ts'
+import {
+  ignoreKernelCheckScript,
+  joinConfig,
+  type NodePaths,
+  type NodeSettings,
+  nodePaths,
+  patchesScript,
+  strangeAddress,
+} from './config.ts'
 import { resetNode } from './init-scripts.ts'
 import { toldRun } from './told-run.ts'
 
-interface KubeadmJoin {
+export interface KubeadmJoin {
   readonly lab: string
   readonly host: string
   /** Address of this host. */
   readonly address: Late<string>
   /** Addresses that the host has. */
   readonly own: Late<readonly string[]>
-  /** Address of the control plane's host. */
-  readonly apiAddress: Late<string>
+  /** Where nodes reach the API: `10.0.0.10:6443`. */
+  readonly apiServer: Late<string>
   /** Removes a node of another cluster from that cluster. */
   readonly takeOver: boolean
+  readonly kubelet?: NodeSettings['kubelet']
+  /** Set if the host joins as a control plane. */
+  readonly controlPlane?: {
+    readonly ignorePreflightErrors: readonly string[]
+    /** Runs before the host is reset. */
+    leave(on: HostWriter): Promise<void>
+    /** Runs before each attempt, on a host that has been reset. */
+    prepare(on: HostWriter): Promise<void>
+  }
 }
 
 export type Worker = JoinEvidence & { readonly clusterCa: string | null; readonly node: NodeEvidence['node'] }
@@ -45,6 +63,7 @@ const mostAttempts = 3
  */
 export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
   const { host, takeOver } = wish
+  const isMember = (node: Worker): boolean => hasJoined(node) && node.controlPlane === (wish.controlPlane !== undefined)
   const probe: JointProbe<Worker> = {
     of: 'both',
     host: joinEvidence(),
@@ -57,7 +76,9 @@ export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
     probe,
     diff(is) {
       if (is.is === 'absent') return [{ attribute: 'node', before: null, after: 'ready' }]
-      return differences(is.state)
+      const { controlPlane } = is.state
+      if (isMember(is.state) || !hasJoined(is.state)) return differences(is.state)
+      return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane }]
     },
     refuse(is) {
       if (is.is === 'absent') return strangeAddress(wish)
@@ -71,6 +92,7 @@ export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
         if (is.state.kubelet !== 'active') await on.run('systemctl restart kubelet', { what: 'restart the kubelet' })
         if (is.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
       } else {
+        await wish.controlPlane?.leave(on)
         if (is.is === 'present') await clear(on, api, is.state)
         await join(on, api, wish)
       }
@@ -82,7 +104,7 @@ export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
 const nodeOf = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'Node', name })
 const isForeign = ({ ca, clusterCa }: Worker): boolean => ca !== null && ca !== clusterCa
 const isOther = ({ node, machineId }: Worker): boolean => node !== null && node.machineId !== machineId
-const isMember = (worker: Worker): boolean =>
+const hasJoined = (worker: Worker): boolean =>
   worker.kubeletConf && worker.node !== null && !isOther(worker) && !isForeign(worker)
 
 /** Combines the state of the host with that of the API. */
@@ -98,7 +120,7 @@ function differences(worker: Worker): readonly Change[] {
   const { kubelet, node } = worker
   if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one' }]
   if (isOther(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
-  if (!isMember(worker))
+  if (!hasJoined(worker))
     return [{ attribute: 'node', before: node ? 'without its kubelet' : 'joined by half', after: 'ready' }]
   const changes: Change[] = []
   if (kubelet !== 'active') changes.push({ attribute: 'kubelet', before: kubelet, after: 'active' })
@@ -109,21 +131,24 @@ function differences(worker: Worker): readonly Change[] {
 }
 
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
+  if (worker.node && hasJoined(worker)) await drainNode(api, on.host)
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
   if (worker.node) await api.delete(nodeOf(on.host), worker.node.uid)
 }
 
 /** On tmpfs, so that the token is never on a disk; deleted when the script ends. */
 const joinFile = '/run/andamio/kubeadm-join.yaml'
-const joinCommand = sh`
+const joinCommand = ({ kubelet }: KubeadmJoin, paths = nodePaths()): string => sh`
+${raw(patchesScript(paths, kubelet))}
 umask 077
 mkdir -p /run/andamio
 trap ${`rm -f ${joinFile}`} EXIT
 trap 'exit 143' HUP INT TERM
 cat > ${joinFile}
 ignored=none
-${raw(ignoreKernelCheckScript(nodePaths()))}
-kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" >&2`
+${raw(ignoreKernelCheckScript(paths))}
+kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" >&2
+rm -f ${paths.joinBegun}`
 
 /** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. Then it runs again. */
 async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Promise<void> {
@@ -140,6 +165,7 @@ async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Prom
       if ((trouble ?? now) === undefined) throw error
       const ask = async () => (await controlPlaneTrouble(api)) ?? true
       await api.until('the control plane to be ready, to join again', readyLimitSeconds, ask)
+      await wish.controlPlane?.leave(on)
       await resetNode(on, nodePaths())
     }
   }
@@ -151,6 +177,7 @@ async function joinOnce(
   wish: KubeadmJoin,
   onTrouble: (trouble: string) => void,
 ): Promise<void> {
+  await wish.controlPlane?.prepare(on)
   await withJoinToken(api, wish.host, async token => {
     const what = 'kubeadm join'
     const { onStderrLine, besides } = toldRun(on, what, joinLimitSeconds)
@@ -158,11 +185,12 @@ async function joinOnce(
       lab: wish.lab,
       host: wish.host,
       address: wish.address.now(),
-      apiServer: `${wish.apiAddress.now()}:6443`,
+      apiServer: wish.apiServer.now(),
+      controlPlane: wish.controlPlane,
       token: token.reveal(),
       caHash: caHash(api.ca),
     })
-    const joining = on.run(joinCommand, { what, stdin: config, timeoutSeconds: joinLimitSeconds, onStderrLine })
+    const joining = on.run(joinCommand(wish), { what, stdin: config, timeoutSeconds: joinLimitSeconds, onStderrLine })
     const [tokenId = ''] = token.reveal().split('.')
     await watched(joining, {
       look: () => joinTrouble(api, tokenId),
@@ -297,6 +325,8 @@ export type JoinEvidence = {
   readonly kubeletConf: boolean
   /** Files left by an interrupted join. */
   readonly leftovers: boolean
+  /** The host has the manifest of an API server. */
+  readonly controlPlane: boolean
   /** Fingerprint of the CA that the host trusts, if any. */
   readonly ca: string | null
   /** `systemctl is-active kubelet`. */
@@ -320,6 +350,7 @@ export const joinScript = (paths: NodePaths): string => sh`
 printf 'machine '; cat ${paths.machineId}
 if [ -e ${paths.kubeletConf} ]; then echo kubeletConf; fi
 for file in ${paths.bootstrapConf} ${paths.ca} ${paths.kubeletConfig}; do if [ -e "$file" ]; then echo leftovers; break; fi; done
+if [ -e ${paths.manifests}/kube-apiserver.yaml ]; then echo controlPlane; fi
 if [ -e ${paths.ca} ]; then printf 'ca '; base64 -w0 ${paths.ca}; echo
 elif [ -e ${paths.kubeletConf} ]; then sed -n 's/^ *certificate-authority-data: /ca /p' ${paths.kubeletConf}; fi
 printf 'kubelet %s\n' "$(systemctl is-active kubelet 2>/dev/null)"`
@@ -332,6 +363,7 @@ export function readJoinEvidence(output: string): JoinEvidence {
     machineId,
     kubeletConf: /^kubeletConf$/m.test(output),
     leftovers: /^leftovers$/m.test(output),
+    controlPlane: /^controlPlane$/m.test(output),
     ca: ca === undefined ? null : fingerprint(Buffer.from(ca, 'base64').toString('utf8')),
     kubelet: output.match(/^kubelet (\S+)$/m)?.[1] ?? 'unknown',
   }

@@ -1,4 +1,4 @@
-import type { HostWriter } from '../../engine/resource/host.ts'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
 
 export interface ToldRun {
   /** Receives kubeadm's output. */
@@ -8,7 +8,7 @@ export interface ToldRun {
 }
 
 /** Reports the current step of a kubeadm run while it is waited for. */
-export function toldRun(on: HostWriter, what: string, limitSeconds: number, first?: string): ToldRun {
+export function toldRun(on: HostShell, what: string, limitSeconds: number, first?: string): ToldRun {
   let [besides, step]: (string | undefined)[] = [first]
   const tell = (): void => on.waiting(what, limitSeconds, [besides, step].filter(Boolean).join('; ') || undefined)
   tell()

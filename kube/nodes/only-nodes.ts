@@ -1,6 +1,6 @@
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import type { Node, ObjectRef, Pod } from '../api/objects.ts'
+import { type Node, type ObjectRef, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { labLabel } from '../kubeadm/config.ts'
@@ -42,17 +42,23 @@ export function onlyNodes(
 
 const mirrorAnnotation = 'kubernetes.io/config.mirror'
 
-/**
- * Removes a node from the cluster: cordons it, evicts its pods as their PodDisruptionBudgets allow, then deletes it. A
- * node that is not ready cannot terminate its pods; the cluster removes them with the node.
- */
+/** Drains a node and deletes it. */
 export async function removeNode(api: ClusterWriter, name: string, limitSeconds: number): Promise<void> {
+  const node = await drainNode(api, name, limitSeconds)
+  if (node) await api.delete(refOf(node), node.metadata.uid)
+}
+
+/**
+ * Cordons a node and evicts its pods as their PodDisruptionBudgets allow. A node that is not ready cannot terminate its
+ * pods; the cluster removes them with the node. Returns the node, if there is one.
+ */
+export async function drainNode(api: ClusterWriter, name: string, limitSeconds = 300): Promise<Node | undefined> {
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name }
   const node = await api.get<Node>(ref)
-  if (!node) return
+  if (!node) return undefined
   await api.patch(ref, { spec: { unschedulable: true } })
-  await api.until(`pods to leave ${name}`, limitSeconds, () => leave(api, node))
-  await api.delete(ref, node.metadata.uid)
+  await api.until(`pods to leave ${name}`, limitSeconds, async () => leave(api, (await api.get<Node>(ref)) ?? node))
+  return node
 }
 
 /** One round: evicts each pod that is still there. */

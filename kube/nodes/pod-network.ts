@@ -4,6 +4,8 @@ export const podSubnet = '10.244.0.0/16'
 export const mostNodes = 256
 /** Addresses of services: kubeadm's default. */
 export const serviceSubnet = '10.96.0.0/12'
+/** The first of them, which the Service `kubernetes` has. */
+export const apiServiceAddress = '10.96.0.1'
 
 /**
  * Shell commands that remove what Flannel and the plugins leave on a former node, because `kubeadm reset` does not. A

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
+import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
 import { push as pushed } from '../images/image.ts'
@@ -43,6 +44,7 @@ async function push(mayWrite: () => Promise<void>): Promise<void> {
     ...{
       readOn: async () => present('there\n'),
       takesPart: () => true,
+      ...noOtherTargets,
       tunnelTo: () => undefined,
       mayWrite,
       waiting: () => undefined,

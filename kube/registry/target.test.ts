@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
 import { labRegistry, openRegistryIdentity } from './identity.ts'
@@ -26,6 +27,7 @@ const reach = (readOn: Answer<string>, over: Partial<Reach> = {}): Reach => ({
   addressOf: () => address,
   readOn: async () => readOn,
   takesPart: () => true,
+  ...noOtherTargets,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: () => undefined,

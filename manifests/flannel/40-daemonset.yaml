@@ -64,7 +64,7 @@ spec:
             - name: KUBERNETES_SERVICE_HOST
               value: "<%= it.apiAddress %>"
             - name: KUBERNETES_SERVICE_PORT
-              value: "6443"
+              value: "<%= it.apiPort %>"
             - name: NODE_ADDRESS
               valueFrom:
                 fieldRef:

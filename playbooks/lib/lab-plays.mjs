@@ -23,6 +23,11 @@ const clusterPlays = ({
   hosts,
   inOrder,
   supply,
+  surveyControlPlane,
+  removeControlPlanes,
+  joinControlPlanes,
+  encryptSecrets,
+  removeApiProxy,
   credentials,
   play,
   parallel,
@@ -43,6 +48,7 @@ const clusterPlays = ({
   hosts(),
   play('Prepare every host', { on: 'all', roles: [roles.base] }),
   supply(),
+  surveyControlPlane(),
   ...ownRoles.plays('Apply your roles before the cluster', 'before-cluster'),
   parallel(
     inOrder(
@@ -55,11 +61,15 @@ const clusterPlays = ({
     inOrder(
       play('Prepare the cluster nodes', {
         on: 'cluster',
-        roles: [roles.containerd, roles.kubernetes, roles.nfsClient, roles.nodeImages],
+        roles: [roles.containerd, roles.kubernetes, roles.nfsClient, roles.nodeImages, roles.apiProxy],
       }),
+      removeControlPlanes(),
       play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
       play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
-      play('Join the workers', { on: 'workers', roles: [roles.worker, roles.localStorage] }),
+      joinControlPlanes(),
+      play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
+      removeApiProxy(),
+      encryptSecrets(),
     ),
   ),
   updateKubeconfig(),

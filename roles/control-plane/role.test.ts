@@ -4,7 +4,12 @@ import { controlPlane } from './role.ts'
 
 test('a control plane is done when its reported state is from its last start', () => {
   const resources = resourcesOf(controlPlane, { host: 'cp', unborn: ['cp'] })
-  expect(names(resources)).toEqual(['images-pulled of the control plane', 'kubeadm-init cp', 'node-reported cp'])
+  expect(names(resources)).toEqual([
+    'images-pulled of the control plane',
+    'kubeadm-init cp',
+    'node-reported cp',
+    'node-labels cp',
+  ])
   expect(onNothing(resources, 'node-reported cp')).toEqual({ reports: 'since its start' })
   expect(resources[1]?.alters).toEqual(resources.slice(2))
 })

@@ -1,43 +1,98 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
+import { secretsEncrypted } from '../../kube/control-plane/encryption.ts'
+import { joinControlPlane, onlyMembers } from '../../kube/control-plane/members.ts'
+import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
+import { staticPods } from '../../kube/control-plane/static-pods.ts'
+import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
+import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { kubeadmInit } from '../../kube/kubeadm/init.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
-import { kubernetesImage, ownAddressesOf, versionOf } from '../../kube/source.ts'
+import { kubernetesImage, ownAddressesOf } from '../../kube/source.ts'
 import { images } from '../../kube/versions.ts'
+import { addons } from '../addons/role.ts'
+import { kubeletOf, labelsOf } from '../kubelet/role.ts'
+import { joined, joinOf } from '../worker/role.ts'
+import { keyOf, name, settingsOf, vars } from './vars.ts'
 
 export const controlPlane = defineRole({
-  name: 'control-plane',
-  summary: 'Makes a host the control plane of a Kubernetes cluster, with kubeadm.',
-  vars: {
-    /** Additional names and addresses of the API, for users with their own kubeconfig. */
-    certSANs: [] as readonly string[],
-    /** kubeadm checks that may fail, by kubeadm's names: `NumCPU`, `Mem`. */
-    ignorePreflightErrors: [] as readonly string[],
-  },
-  resources: ({ certSANs, ignorePreflightErrors }, view) => {
-    const { host, lab, asked } = view
-    const reported = nodeReported(host)
-    const begun = kubeadmInit({
-      lab: lab.name,
-      kubernetesVersion: versionOf(view, 'kubernetes'),
-      host,
-      address: lab.addressOf(host),
-      own: ownAddressesOf({ host, lab }),
-      podSubnet,
-      certSANs: [host, 'localhost', '127.0.0.1', ...certSANs],
-      ignorePreflightErrors,
-      takeOver: asked.takeOver,
+  name,
+  summary: 'Founds a Kubernetes cluster with kubeadm, and keeps each control plane as the inventory says.',
+  vars,
+  resources: (given, view) => {
+    const { host } = view
+    const survey = surveyOf(view)
+    const { members, holders, managesSettings } = survey
+    // Images of kubeadm's static pods and CoreDNS.
+    const pulled = imagesPulled('of the control plane', [
+      ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
+      images.etcd,
+      images.coredns,
+    ])
+    const first = [pulled, kubeletOf(view)]
+    if (!foundersOf(survey).includes(host)) return first
+
+    const isMember = members.includes(host)
+    const settings = settingsOf(given, view)
+    const init = kubeadmInit({
+      ...settings,
+      own: ownAddressesOf(view),
+      hasPeers: isMember && isHighlyAvailable(view.lab),
+      takeOver: view.asked.takeOver,
     })
-    return [
-      // Images of kubeadm's static pods and CoreDNS.
-      imagesPulled('of the control plane', [
-        ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
-        images.etcd,
-        images.coredns,
-      ]),
-      { ...begun, alters: [reported] },
-      reported,
+    const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'founder', holders })] : []
+    const isLead = managesSettings && host === foundersOf(survey)[0]
+    const later = [
+      nodeReported(host),
+      labelsOf(view, init),
+      ...(isLead ? [clusterSettings(settings, view.varsOf(addons))] : []),
     ]
+    // The API of a member may be down until its static pods are repaired; `--take-over` lets the init start over instead.
+    if (isMember && (!view.asked.takeOver || isHighlyAvailable(view.lab)))
+      return [first, pods, { ...init, alters: later }, later]
+    return [first, { ...init, alters: [...pods, ...later] }, pods, later]
   },
 })
+
+export const controlPlaneJoin = defineRole({
+  name: 'control-plane-join',
+  summary: 'Joins further control planes to the cluster, one at a time.',
+  vars: {},
+  resources: (_, view) => {
+    const through = foundersOf(surveyOf(view))
+    if (through.includes(view.host)) return []
+    const given = view.varsOf(controlPlane)
+    const settings = settingsOf(given, view)
+    const join = joinControlPlane({
+      ...joinOf(view),
+      through,
+      ignorePreflightErrors: given.ignorePreflightErrors,
+      sharedFiles: sharedFiles.filter(path => settings.encryption || path !== nodePaths().encryption),
+    })
+    return joined(view, join, [staticPods({ settings, is: 'joiner', holders: {} })])
+  },
+})
+
+export const controlPlaneLeave = defineRole({
+  name: 'control-plane-leave',
+  summary: 'Removes the members of etcd whose hosts have left the group control-plane, or have lost their data.',
+  vars: {},
+  resources: (_, view) => [onlyMembers(view.lab.name, surveyOf(view))],
+})
+
+export const secretsEncryption = defineRole({
+  name: 'secrets-encryption',
+  summary: 'Switches the encryption of Secrets on or off, and rotates its key.',
+  vars: {},
+  resources: (_, view) => {
+    const key = desiredKey(view)
+    return [key !== undefined && secretsEncrypted(key, view.lab.hostsOf(controlPlaneGroup))]
+  },
+})
+
+export function desiredKey(view: Pick<RoleView, 'lab'>): string | undefined {
+  const [first = ''] = view.lab.hostsOf(controlPlaneGroup)
+  return keyOf(view.lab.varsOf(first, controlPlane), view)
+}

@@ -22,7 +22,7 @@ test('Flannel is applied in order, and only the control plane is waited for', ()
 })
 
 test('its files have the images of the versions file and the pod network of this cluster, and contain valid JSON', () => {
-  const objects = readFolder('flannel', { images, podSubnet, apiAddress: '10.55.0.10' }).documents.map(
+  const objects = readFolder('flannel', { images, podSubnet, apiAddress: '10.55.0.10', apiPort: 6443 }).documents.map(
     ({ object }) => object,
   )
   const text = JSON.stringify(objects)

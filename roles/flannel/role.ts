@@ -1,9 +1,10 @@
 import { defineRole } from '../../engine/play/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import type { Absent, AnyResource, Present, Resource } from '../../engine/resource/resource.ts'
-import { apiAddressOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { apiEndpointOf } from '../../kube/api/cluster.ts'
 import { type AnyObject, type Node, showRef } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
+import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import { Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import { applied } from '../../kube/manifest/pipeline.ts'
@@ -19,10 +20,11 @@ export const flannel = defineRole({
   summary: 'Connects the pods of all nodes with Flannel over VXLAN.',
   vars: {},
   resources: (_, { lab }) => {
-    const controlPlanes = lab.hostsOf(controlPlaneGroup)
-    const data = { images, podSubnet, apiAddress: apiAddressOf(lab) }
+    const controlPlanes = foundersOf(surveyOf({ lab }))
+    const api = apiEndpointOf(lab)
+    const data = { images, podSubnet, apiAddress: api.address, apiPort: api.port }
     return [
-      // Waits for the control plane only: the workers join after this.
+      // Waits for the control plane only: the other nodes join after this.
       ...applied(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
       ...controlPlanes.map(node => podsReady({ what: `flannel on ${node}`, ...flannelPods, node })),
       nodesReady(controlPlanes),

@@ -6,6 +6,7 @@ import { directory } from '../../engine/resources/directory.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
+import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { vars as ingressVars } from '../systems/ingress/browser.ts'
 
 /** Port of the page that shows which nodes answer. */
@@ -32,7 +33,7 @@ export const loadBalancer = defineRole({
   name: 'load-balancer',
   summary: 'Spreads HTTP and HTTPS over all nodes of the cluster, without those that do not answer.',
   vars: { installed: false },
-  resources: ({ installed }, view) => (installed ? haproxy(view) : [noHaproxy]),
+  resources: ({ installed }, view) => (installed ? haproxy(view) : [noHaproxy(view)]),
 })
 
 function haproxy(view: RoleView): readonly AnyResource[] {
@@ -67,10 +68,13 @@ function haproxy(view: RoleView): readonly AnyResource[] {
   ]
 }
 
-const noHaproxy: AnyResource = {
+/** The API proxy of a node is the same program. */
+const noHaproxy = ({ groups, lab }: RoleView): AnyResource => ({
   ...fileAbsent(mark),
   async apply(on) {
-    await purge(on, ['haproxy'])
+    if (groups.includes('cluster') && isHighlyAvailable(lab))
+      await on.run('systemctl disable --now haproxy', { what: 'stop the load balancer' })
+    else await purge(on, ['haproxy'])
     await on.run(`rm -rf ${folder}`, { what: 'remove the settings of HAProxy' })
   },
-}
+})

@@ -1,27 +1,35 @@
-import { defineRole } from '../../engine/play/role.ts'
-import { apiAddressOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { kubeadmJoin } from '../../kube/kubeadm/join.ts'
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { type KubeadmJoin, kubeadmJoin } from '../../kube/kubeadm/join.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { flannelPods } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
 import { ownAddressesOf } from '../../kube/source.ts'
+import { kubelet, labelsOf } from '../kubelet/role.ts'
 
 export const worker = defineRole({
   name: 'worker',
   summary: 'Joins a host to the cluster, and waits until its node is ready and its pods are connected.',
   needs: [controlPlaneGroup],
   vars: {},
-  resources: (_, { host, lab, asked }) => {
-    const connected = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
-    const reported = nodeReported(host)
-    const joined = kubeadmJoin({
-      lab: lab.name,
-      host,
-      address: lab.addressOf(host),
-      own: ownAddressesOf({ host, lab }),
-      apiAddress: apiAddressOf(lab),
-      takeOver: asked.takeOver,
-    })
-    return [{ ...joined, alters: [reported, connected] }, reported, connected]
-  },
+  resources: (_, view) => (view.groups.includes(controlPlaneGroup) ? [] : joined(view, kubeadmJoin(joinOf(view)))),
 })
+
+export const joinOf = (view: RoleView): KubeadmJoin => ({
+  lab: view.lab.name,
+  host: view.host,
+  address: view.lab.addressOf(view.host),
+  own: ownAddressesOf(view),
+  apiServer: apiServerOf(view.lab),
+  takeOver: view.asked.takeOver,
+  kubelet: view.varsOf(kubelet).config,
+})
+
+/** A join, and what follows it on every node. */
+export function joined(view: RoleView, join: AnyResource, others: readonly AnyResource[] = []): readonly AnyResource[] {
+  const { host } = view
+  const connected = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
+  const alters = [...others, nodeReported(host), connected, labelsOf(view, join)]
+  return [{ ...join, alters }, ...alters]
+}

@@ -1,3 +1,4 @@
+import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { ProviderPlan } from '../../engine/provider/provider.ts'
 import { ask } from '../../engine/resource/ask.ts'
 import { convergeList } from '../../engine/resource/converge.ts'
@@ -41,6 +42,7 @@ const noLab = {
   addressOf: () => undefined,
   readOn: () => Promise.reject(new Error('unexpected connection to a host')),
   takesPart: () => true,
+  ...noOtherTargets,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: () => undefined,

@@ -11,7 +11,7 @@ import type { Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { findProgram } from '../../../engine/provider/tool/call-tool.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { adminConf, adminConfPath } from '../../../kube/api/cluster.ts'
+import { adminConf, adminConfPath, type ReachedAdminConf } from '../../../kube/api/cluster.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 import { exitStatusOf, runSsh, withApiAt } from './login.ts'
@@ -28,17 +28,22 @@ export function kubectl(args: readonly string[]): Step {
         throw noCluster(run.lab.name, byUp(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
       const program = await findProgram('kubectl', [])
       // A Windows program in WSL2 reads neither this system's paths nor its environment.
-      if (program && !program.endsWith('.exe')) await runHere(run, program, args, found.state.conf.port)
-      else await runOnControlPlane(run, args)
+      if (program && !program.endsWith('.exe')) await runHere(run, program, args, found.state)
+      else await runOnControlPlane(run, args, found.state.host)
     },
   }
 }
 
-async function runHere(run: Run, program: string, args: readonly string[], apiPort: number): Promise<void> {
+async function runHere(
+  run: Run,
+  program: string,
+  args: readonly string[],
+  { host, conf }: ReachedAdminConf,
+): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-kubectl-'))
   try {
     const env = { ...process.env, KUBECONFIG: join(folder, 'kubeconfig'), KUBECACHEDIR: folder }
-    const api = await run.ports.expose(masterOf(run), apiPort)
+    const api = await run.ports.expose(host, conf.port)
     await writeKubeconfig(withApiAt(run.reach(), api), env.KUBECONFIG, byUp(run, 'Build it'))
     const status = await exitStatusOf(spawn(program, args, { env, stdio: 'inherit', signal: run.signal }))
     if (status !== 0) throw new RunStopped(status as ExitCode)
@@ -47,9 +52,8 @@ async function runHere(run: Run, program: string, args: readonly string[], apiPo
   }
 }
 
-async function runOnControlPlane(run: Run, given: readonly string[]): Promise<void> {
+async function runOnControlPlane(run: Run, given: readonly string[], host: string): Promise<void> {
   refuseLocalCommand(run, given)
-  const host = masterOf(run)
   const folder = `/run/andamio-kubectl-${randomUUID()}`
   const { args, files } = await relocateFiles(given, folder)
   const { connection } = await run.session(host)

@@ -13,7 +13,8 @@ import { RunStopped } from '../../../engine/play/stop.ts'
 import { refuseUnwritable } from '../../../engine/report/file.ts'
 import type { Reach } from '../../../engine/resource/probe.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { apiPort, cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { apiPort, cluster } from '../../../kube/api/cluster.ts'
+import { masterOf } from '../../../kube/checks/scene.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
@@ -137,7 +138,7 @@ export function kubeconfig(file: string | undefined): Step {
       const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
       if (file) await refuseUnwritable(path)
       const reach = run.reach()
-      const [host = ''] = reach.hostsOf(controlPlaneGroup)
+      const host = masterOf(run)
       const direct = reach.addressOf(host) === undefined || (await run.ports.isDirect(host, apiPort))
       const forwarded = withApiAt(reach, { host: loopback, port: apiPort })
       await writeKubeconfig(direct ? reach : forwarded, path, byUp(run, 'Build it'))

@@ -13,6 +13,7 @@ import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/k
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { podStanding, readiness, restartWords } from '../../../kube/nodes/readiness.ts'
 import { hasCluster } from '../lab/own-roles.ts'
+import { controlPlaneFindings } from './control-plane-status.ts'
 
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
@@ -32,11 +33,17 @@ export function status(): Step {
         stopIfFailed(run)
         return refuseUnready(run, { nodes: [], pods: [], addons: [] })
       }
-      const [seen, closed] = await Promise.all([seeCluster(run), closedFirewalls(run), askHosts(run)])
+      const [seen, closed, findings] = await Promise.all([
+        seeCluster(run),
+        closedFirewalls(run),
+        controlPlaneFindings(run),
+        askHosts(run),
+      ])
       const nodes = 'nodes' in seen ? seen.nodes : undefined
       for (const line of hostLines(run, nodes)) say(line)
       for (const line of 'pods' in seen ? podLines(seen.pods) : [noCluster(seen.why)]) say(line)
       for (const trouble of 'addons' in seen ? seen.addons : []) say({ text: `ADDONS  ${trouble}`, data: { trouble } })
+      for (const { text, data } of findings) say({ text, data })
       for (const failure of closed)
         say({
           text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
@@ -45,7 +52,10 @@ export function status(): Step {
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in seen && run.failures.size > 0) run.failures.set(cluster.name, seen.exit)
       stopIfFailed(run)
-      refuseUnready(run, seen, closed)
+      refuseUnready(run, seen, [
+        ...closed.map(({ message }) => message),
+        ...findings.flatMap(({ trouble }) => trouble ?? []),
+      ])
     },
   }
 }
@@ -168,7 +178,7 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
  * Throws `lab-not-ready` if the lab is not healthy, for scripts: exit 69 if a host or the cluster does not exist or
  * answer, 70 if all do and a node or a pod is not ready.
  */
-function refuseUnready(run: Run, seen: Seen | Unseen, firewalls: readonly Failure[] = []): void {
+function refuseUnready(run: Run, seen: Seen | Unseen, troubles: readonly string[] = []): void {
   const none = run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent')
   if (none && 'why' in seen)
     throw new AndamioError(
@@ -183,7 +193,7 @@ function refuseUnready(run: Run, seen: Seen | Unseen, firewalls: readonly Failur
   const notThere = [...hostsNotThere(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
   const unready = [
     ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...seen.addons] : []),
-    ...firewalls.map(({ message }) => message),
+    ...troubles,
   ]
   if (notThere.length + unready.length === 0) return
   throw new AndamioError(

@@ -48,7 +48,7 @@ it.each([
   [
     'two control planes',
     text.replace('  cp:', '  cp[1:2]:'),
-    /^lab\.yaml:10:3 hosts\.cp\[1:2\]: is a second control plane beside cp1 .*put cp2 into workers/,
+    /^lab\.yaml:10:3 hosts\.cp\[1:2\]: is a second control plane beside cp1 .*use the plays of up/,
   ],
   [
     'nodes that are not in the cluster',

@@ -10,8 +10,10 @@ import { configOf, loginOf, refuseMissingKeys, refuseUnplaced } from '../../../e
 import { refuseOddMachines } from '../../../engine/provider/vagrant/needs.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { surveyFact } from '../../../kube/control-plane/survey.ts'
 import { mostNodes, podSubnet, serviceSubnet } from '../../../kube/nodes/pod-network.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../../roles/systems/system.ts'
+import { controlPlaneNeeds } from './control-plane-needs.ts'
 import { appNeeds } from './lab-apps.ts'
 import { portNeeds } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
@@ -24,20 +26,11 @@ import * as roles from './roles.ts'
 export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
   const played = new Set(steps.flatMap(step => step.roles).map(({ name }) => name))
   const onHosts = new Set(steps.filter(({ groups }) => groups.length > 0).flatMap(step => step.roles))
+  const surveys = steps.some(step => step.tells?.includes(surveyFact))
   return (lab, refuse) => {
     for (const role of onHosts) if (ours.has(role)) refuseOddValues(role, known, lab, refuse)
     const inGroup = (group: string) => lab.groups.get(group) ?? []
-    if (played.has(roles.controlPlane.name)) {
-      const [first, second] = inGroup(controlPlaneGroup)
-      if (first === undefined)
-        refuse(
-          undefined,
-          `no host is in the group ${controlPlaneGroup}`,
-          `give one host { groups: [${controlPlaneGroup}] }`,
-        )
-      if (second !== undefined)
-        refuse(second, `is a second control plane beside ${first}`, `only one is supported: put ${second} into workers`)
-    }
+    if (played.has(roles.controlPlane.name)) controlPlaneNeeds(lab, refuse, surveys)
     if (played.has(roles.kubernetes.name)) {
       const nodes = new Set([...inGroup(controlPlaneGroup), ...inGroup('workers')])
       const outside = [...nodes].filter(node => !inGroup('cluster').includes(node))

@@ -18,6 +18,7 @@ import { failureReporter, reportersFor, type Surroundings } from '../../../engin
 import { quote } from '../../../engine/shell/quote.ts'
 import { useDigestKey } from '../../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { surveyFact } from '../../../kube/control-plane/survey.ts'
 import { workshopFact } from '../../../kube/images/build.ts'
 import { upstreamVars } from '../../../kube/upstream.ts'
 import { endOfLifeWarnings, versions } from '../../../kube/versions.ts'
@@ -40,7 +41,7 @@ import { findApp, type Round } from './watch.ts'
 const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
-const labFacts = ['source', 'registry', 'platform', 'builder', 'nodes that leave', workshopFact]
+const labFacts = ['source', 'registry', 'platform', 'builder', 'nodes that leave', workshopFact, surveyFact]
 
 /** Versions go together: an inventory cannot move one of them alone. */
 const setElsewhere = {
@@ -149,7 +150,7 @@ export async function runPlaybook(
         warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
         command,
         ...(about.quiet ? {} : { unread }),
-        leaseOn: ownRoles.hasCluster ? controlPlaneGroup : 'all',
+        leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
         facts: [...labFacts, ...credentialFacts(known)],
         known: { [systemsFact]: known, [selectedAppFact]: app, [prunedFact]: isPruned },
         outdated: round?.outdated,

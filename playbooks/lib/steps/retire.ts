@@ -7,6 +7,8 @@ import type { Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { OtherClients } from '../../../engine/resources/nfs-export.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
+import { ApiUnreachable } from '../../../kube/api/errors.ts'
+import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { onlyNodes, strayNodes } from '../../../kube/nodes/only-nodes.ts'
 
 const title = 'Remove what has left the inventory'
@@ -46,7 +48,10 @@ export function retire(after?: Step): Step {
       if (run.limited) return
       const began = performance.now()
       run.emit({ type: 'play.start', play: title, hosts: [cluster.name] })
-      const nodes = await strays(run)
+      // In check mode, the resources around this play report an API that does not answer as unknown.
+      const nodes = await strays(run).catch(error =>
+        run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
+      )
       const hosts = retiredHosts(run)
       if (nodes.length + hosts.length > 0) await confirm(run, [...new Set([...nodes, ...hosts])])
       if (nodes.length > 0) await removeNodes(run)
@@ -66,7 +71,7 @@ const staysAsItIs = (node: string, check: boolean): string =>
 
 const removeNodes = (run: Run): Promise<void> =>
   playList(run, title, cluster.name, false, async () => [
-    { resource: onlyNodes(run.lab.name, run.lab.groups.get('cluster') ?? []), role: 'worker' },
+    { resource: onlyNodes(run.lab.name, keptNodes(run)), role: 'worker' },
   ])
 
 /**
@@ -80,8 +85,14 @@ async function earlyStrays(run: Run): Promise<readonly string[]> {
 async function strays(run: Run): Promise<readonly string[]> {
   const session = await run.api(cluster)
   if (session.is !== 'present') return []
-  return strayNodes(session.state.reader, run.lab.name, run.lab.groups.get('cluster') ?? [])
+  return strayNodes(session.state.reader, run.lab.name, keptNodes(run))
 }
+
+/** A control plane that leaves has lost its node in an earlier play, also in the plan of check mode. */
+const keptNodes = (run: Run): readonly string[] => [
+  ...(run.lab.groups.get('cluster') ?? []),
+  ...(run.options.check ? surveyOf(run.view(cluster.name)).leavers.map(({ name }) => name) : []),
+]
 
 async function confirm(run: Run, hosts: readonly string[]): Promise<void> {
   const leaving = hosts.filter(host => !agreed.get(run)?.has(host))

@@ -97,8 +97,11 @@ async function platformOf(run: Run, host: string): Promise<Platform | undefined>
 
 /** Kubernetes patch version of the control plane, if its minor version is the one tested here. */
 async function controlPlaneVersion(run: Run): Promise<Answer<string>> {
-  const [host] = run.lab.groups.get(controlPlaneGroup) ?? []
-  if (host === undefined) return absent
+  const answers = await Promise.all((run.lab.groups.get(controlPlaneGroup) ?? []).map(host => versionOn(run, host)))
+  return answers.find(({ is }) => is === 'present') ?? answers.find(({ is }) => is === 'unknown') ?? absent
+}
+
+async function versionOn(run: Run, host: string): Promise<Answer<string>> {
   const { script, keys, parse } = dpkgProbe(['kubeadm', 'kubelet'])
   const answer = await run
     .reach()

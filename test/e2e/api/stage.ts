@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { AndamioError } from '../../../engine/errors.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
+import { noOtherTargets } from '../../../engine/play/testing/reach.ts'
 import { ask } from '../../../engine/resource/ask.ts'
 import { convergeList } from '../../../engine/resource/converge.ts'
 import { Late } from '../../../engine/resource/late.ts'
@@ -41,6 +42,7 @@ const reach = (adminConf: () => string): Reach => ({
   readOn: async (_, script) =>
     present(script.includes('admin.conf') ? adminConf() : await runKubernetes('sh', ['-c', script])),
   takesPart: () => true,
+  ...noOtherTargets,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: (_, what, __, detail) => waits.push(`${what}: ${detail}`),

@@ -1,0 +1,12 @@
+# One host on this machine that is control plane, worker, storage and registry. Needs root on Linux x86-64.
+#   npx zx playbooks/up.mjs --inventory single
+lab: single
+provider: local
+source: mirror
+hosts:
+  cp: { groups: [control-plane, workers, storage, registry], memory: 4G, cpus: 1 }
+groups:
+  cluster: { children: [control-plane, workers] }
+vars:
+  control-plane: { ignorePreflightErrors: [NumCPU] }
+  file-manager: { variant: advanced2 }

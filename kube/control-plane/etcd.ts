@@ -1,0 +1,121 @@
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { nodePaths } from '../kubeadm/config.ts'
+import { snapshotScript } from '../kubeadm/init-scripts.ts'
+import type { NodesReader, NodesWriter } from '../nodes/target.ts'
+
+const pki = '/etc/kubernetes/pki/etcd'
+
+/** Defines the shell function `etcdctl`. The program is only in etcd's image, so etcd must run on the host. */
+export const etcdctlScript = `etcdctl() {
+  etcd=$(pidof -s etcd) || { echo 'etcd is not running' >&2; return 1; }
+  "/proc/$etcd/root/usr/local/bin/etcdctl" \\
+    --cacert ${pki}/ca.crt --cert ${pki}/healthcheck-client.crt --key ${pki}/healthcheck-client.key "$@"
+}`
+
+export type EtcdMember = {
+  /** In hex. */
+  readonly id: string
+  /** Its host. Empty if it has never started. */
+  readonly name: string
+  readonly address: string
+  readonly isLearner: boolean
+  /** It takes part in a quorum. */
+  readonly isHealthy: boolean
+}
+
+/** The list is serializable, so that it can be read without a quorum. */
+const membersScript = `${etcdctlScript}
+members=$(etcdctl member list --consistency=s) || exit 1
+printf '%s\\n' "$members"
+endpoints=$(printf '%s\\n' "$members" | awk -F', ' '$5 != "" { printf "%s%s", comma, $5; comma = "," }')
+etcdctl endpoint health --endpoints "$endpoints" 2>&1 || :`
+
+export function parseMembers(output: string): readonly EtcdMember[] {
+  const rows = output.matchAll(/^([0-9a-f]+), (?:un)?started, (\S*), (\S+), (\S*), (true|false)$/gm)
+  // An alarm, such as a full quota, is reported only after the member has answered with a quorum.
+  const voting = [...output.matchAll(/^(\S+) is (?:healthy|unhealthy: .*Active Alarm)/gm)].map(([, url]) => url)
+  return [...rows].map(([, id = '', name = '', peerUrl = '', clientUrl, isLearner]) => ({
+    id,
+    name,
+    address: new URL(peerUrl).hostname,
+    isLearner: isLearner === 'true',
+    isHealthy: voting.includes(clientUrl),
+  }))
+}
+
+/** The members of etcd, as the first of these hosts sees them that has a quorum, or else answers. */
+export async function readMembers(
+  nodes: NodesReader,
+  hosts: readonly string[],
+): Promise<Answer<readonly EtcdMember[]>> {
+  let best: Answer<readonly EtcdMember[]> = unknown('no control plane runs')
+  for (const host of hosts) {
+    const answer = await nodes.read(host, membersScript, 60).catch((error: Error) => unknown(error.message))
+    if (answer.is === 'present') best = present(parseMembers(answer.state))
+    else if (answer.is === 'unknown' && best.is !== 'present') best = answer
+    if (best.is === 'present' && hasQuorum(best.state)) break
+  }
+  return best
+}
+
+export function hasQuorum(members: readonly EtcdMember[]): boolean {
+  const voters = members.filter(({ isLearner }) => !isLearner)
+  return voters.filter(({ isHealthy }) => isHealthy).length > voters.length / 2
+}
+
+export const nameOf = ({ name, address }: EtcdMember): string => name || address
+
+/** `2 of 3 members are healthy; cp2 is not`. */
+export function describeHealth(members: readonly EtcdMember[]): string {
+  const sick = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
+  const others = sick.length === 0 ? '' : `; ${sick.join(', ')} ${sick.length === 1 ? 'is' : 'are'} not`
+  return `${members.length - sick.length} of ${members.length} members are healthy${others}`
+}
+
+/**
+ * Removes a member through the etcd of another host. etcd refuses that until all members have been connected for 5 s,
+ * and while it elects a leader.
+ */
+export async function removeMember(
+  on: HostShell,
+  member: EtcdMember,
+  successor: EtcdMember | undefined,
+): Promise<void> {
+  const handOver =
+    member.isHealthy && successor
+      ? sh`etcdctl --endpoints ${`https://${member.address}:2379`} move-leader ${successor.id} >/dev/null 2>&1 || :`
+      : ''
+  const script = sh`${raw(etcdctlScript)}
+${raw(handOver)}
+for attempt in 1 2 3 4 5 6 7 8 9 10; do
+  etcdctl member remove ${member.id} >&2 || :
+  if members=$(etcdctl member list) && ! echo "$members" | grep -q ^${member.id},; then exit 0; fi
+  sleep 2
+done
+exit 1`
+  await on.run(script, { what: `etcdctl member remove ${nameOf(member)}`, timeoutSeconds: 180 })
+}
+
+const snapshotFolder = '/var/backups/andamio'
+
+/** Saves a snapshot on a host before the run's first change, with the keys of its Secrets. Keeps the newest three. */
+export async function saveSnapshot(nodes: NodesWriter, host: string): Promise<void> {
+  const { encryption } = nodePaths()
+  const script = sh`${raw(etcdctlScript)}
+umask 077
+folder=${snapshotFolder}/before-change-$(date -u +%Y%m%dT%H%M%SZ)
+mkdir -p "$folder"
+etcdctl snapshot save "$folder/etcd.db" >&2 || { rm -r "$folder"; exit 1; }
+if [ -e ${encryption} ]; then cp ${encryption} "$folder/encryption.yaml"; fi
+ls -dr ${snapshotFolder}/before-change-* | tail -n +4 | xargs rm -rf`
+  const on = await nodes.shell(host)
+  await nodes.once('snapshot', () => on.run(script, { what: 'etcdctl snapshot save', timeoutSeconds: 600 }))
+}
+
+/** In place of a snapshot, where etcd does not answer. */
+export async function copyEtcdData(on: HostShell, paths = nodePaths()): Promise<void> {
+  const script = sh`if [ -e ${paths.etcdMember}/wal ]; then sh -euc ${snapshotScript(paths)}; fi`
+  await on.run(script, { what: "copy etcd's data", timeoutSeconds: 300 })
+}

@@ -1,0 +1,195 @@
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseDocument } from 'yaml'
+import { AndamioError } from '../../engine/errors.ts'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { type Component, components, nodePaths } from '../kubeadm/config.ts'
+import { toldRun } from '../kubeadm/told-run.ts'
+import type { NodesWriter } from '../nodes/target.ts'
+import { copyEtcdData, describeHealth, hasQuorum, readMembers, saveSnapshot } from './etcd.ts'
+
+const paths = nodePaths()
+
+/** A new value makes a new pod, which the kubelet starts without the back-off of the old one. */
+export const restartAnnotation = 'andamio.dev/restart'
+
+/** One step of a rolling change: what to do on one control plane. */
+export interface Restart {
+  readonly host: string
+  /** Manifests of the components to restart. */
+  readonly manifests: ReadonlyMap<Component, string>
+  /** Runs first, in the same command, so that a killed run leaves no file that a component has not read. */
+  readonly prepare: string
+  readonly stdin?: string
+}
+
+/**
+ * The rolling procedure: waits for this host's turn and until etcd can spare it, saves a snapshot, restarts the
+ * components and waits until all are healthy. If one is not, the previous manifests are put back.
+ *
+ * A host that does not serve has nothing to protect, and may need others to come back with it, so it does not wait.
+ */
+export async function restartComponents(nodes: NodesWriter, restart: Restart): Promise<void> {
+  const { host, manifests } = restart
+  const on = await nodes.shell(host)
+  if (manifests.size === 0) return replaceManifests(on, restart)
+  const end = performance.now() + quorumLimitSeconds * 1000
+  for (;;) {
+    // Health is judged in the turn, because another host's restart disturbs it.
+    const outcome = await nodes.inTurn(host, async () => {
+      if (!(await isServing(on))) return 'down'
+      const obstacle = await whyNotSpare(nodes, host)
+      if (obstacle !== undefined) return { obstacle }
+      await saveSnapshot(nodes, host)
+      await replaceManifests(on, restart)
+      return 'done'
+    })
+    if (outcome === 'done') return
+    if (outcome === 'down') break
+    if (performance.now() > end) throw quorumAtRisk(host, outcome.obstacle)
+    on.waiting('the other members of etcd', quorumLimitSeconds, outcome.obstacle)
+    await sleep(2000, undefined, { signal: on.signal })
+  }
+  if (manifests.has('etcd')) await copyEtcdData(on)
+  await replaceManifests(on, restart, { isDown: true })
+}
+
+/** Defines the shell function `get`, which succeeds if a URL on this host answers 200. Hosts need not have curl. */
+const getScript = sh`get() {
+  kubectl --kubeconfig ${paths.adminConf} --server "$1" --insecure-skip-tls-verify --request-timeout 10s get --raw "$2" >/dev/null 2>&1
+}
+healthy() {
+  case $1 in
+    (etcd) get http://127.0.0.1:2381 /readyz ;;
+    (kube-apiserver) get https://127.0.0.1:6443 /readyz ;;
+    (kube-controller-manager) get https://127.0.0.1:10257 /healthz ;;
+    (kube-scheduler) get https://127.0.0.1:10259 /healthz ;;
+  esac
+}`
+
+/** etcd also fails this if its certificates have expired, because no API server can use it then. */
+async function isServing(on: HostShell): Promise<boolean> {
+  const script = `${getScript}\nif healthy etcd && healthy kube-apiserver; then echo yes; fi`
+  return (await on.run(script, { what: 'check the health of the control plane' })) === 'yes'
+}
+
+const quorumLimitSeconds = 240
+
+/** With one or two members, any restart interrupts the API: then it is enough that all are healthy. */
+async function whyNotSpare(nodes: NodesWriter, host: string): Promise<string | undefined> {
+  const answer = await readMembers(nodes, [host])
+  if (answer.is !== 'present') return answer.is === 'unknown' ? answer.why : 'etcd does not run'
+  const members = answer.state
+  const without = members.map(member => (member.name === host ? { ...member, isHealthy: false } : member))
+  return hasQuorum(without) || members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
+}
+
+const quorumAtRisk = (host: string, cause: string): AndamioError =>
+  new AndamioError({
+    code: 'quorum-at-risk',
+    message: `${host} was left unchanged, because etcd would lose its quorum without it`,
+    place: host,
+    cause,
+    next: 'Repair the other control planes first: check journalctl -u kubelet and /var/log/pods there.',
+  })
+
+const startLimitSeconds = 480
+const rolledBack = 'The previous manifests are back in place.'
+
+async function replaceManifests(on: HostShell, restart: Restart, { isDown = false } = {}): Promise<void> {
+  const what = 'the control plane'
+  const timeoutSeconds = 4 * startLimitSeconds
+  const { onStderrLine } = toldRun(on, what, startLimitSeconds)
+  try {
+    await on.run(restartScript(restart, isDown), { what, timeoutSeconds, onStderrLine, stdin: restart.stdin ?? '' })
+  } catch (error) {
+    throw error instanceof AndamioError ? explain(error, on.host) : error
+  }
+}
+
+function explain(error: AndamioError, host: string): AndamioError {
+  const lines = error.failure.stderr ?? []
+  const [, component] = /^(\S+) does not start$/m.exec(lines.join('\n')) ?? []
+  if (component === undefined) return error
+  const wasChanged = lines.includes(rolledBack)
+  return new AndamioError({
+    code: wasChanged ? 'setting-rolled-back' : 'control-plane-down',
+    message: `${component} does not start on ${host}${wasChanged ? ' with the new settings, which were rolled back' : ''}`,
+    place: host,
+    stderr: lines.filter(
+      line => !line.startsWith('[control-plane]') && !/ does not start$/.test(line) && line !== rolledBack,
+    ),
+    next: wasChanged
+      ? 'Correct the variables of control-plane in the inventory, then run again.'
+      : `Check journalctl -u kubelet and /var/log/pods on ${host}, fix the cause and run again.`,
+  })
+}
+
+function annotate(manifest: string): string {
+  const document = parseDocument(manifest)
+  document.setIn(['metadata', 'annotations', restartAnnotation], randomUUID())
+  return document.toString({ lineWidth: 0 })
+}
+
+/** A kubelet that has not reached the API since its start removes no pod, and so starts none in its place. */
+const forgetOldPods = `replaced=$(for name in $group; do ls "$work/$name.pid" 2>/dev/null || :; done)
+if [ -n "$replaced" ]; then
+  systemctl stop kubelet
+  for file in $replaced; do pidof "$(basename "$file" .pid)" | xargs -r kill -9 || :; done
+  systemctl start kubelet
+fi`
+
+/**
+ * etcd goes first and the API server second, because the next ones exit without them. Each manifest is replaced by a rename, from
+ * outside the folder that the kubelet reads. The script goes on if the operator's machine disconnects.
+ */
+function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
+  const staged = [...manifests].map(([name, manifest]) => sh`printf %s ${annotate(manifest)} >"$work"/new/${name}.yaml`)
+  return sh`trap '' PIPE HUP
+manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio
+${raw(getScript)}
+say() { echo "$*" >&2 || :; }
+# The logs of a component, without those of the pods that it had before the change.
+logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
+# Waits for a process other than the one before the change. A third restart means that it keeps crashing.
+await() {
+  say "[control-plane] waiting for $1"
+  old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
+  until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && healthy "$1"; do
+    if [ -e "$work/$1.pid" ] && [ -n "$(logs "$1" '[3-9].log')" ]; then return 1; fi
+    [ "$(date +%s)" -lt "$end" ] || return 1
+    sleep 2
+  done
+}
+# Installs the manifests of one folder, and sets $failed to a component that does not become healthy.
+roll() {
+  failed=
+  for group in etcd kube-apiserver 'kube-controller-manager kube-scheduler'; do
+    for name in $group; do
+      rm -f "$work/$name.pid"; : >"$work/$name.pods"
+      if [ -e "$work/$1/$name.yaml" ] && ! cmp -s "$work/$1/$name.yaml" "$manifests/$name.yaml"; then
+        pidof -s "$name" >"$work/$name.pid" || :
+        ls -d /var/log/pods/kube-system_"$name"-* >"$work/$name.pods" 2>/dev/null || :
+        sync "$work/$1/$name.yaml"; mv -f "$work/$1/$name.yaml" "$manifests/"
+      fi
+    done
+    ${raw(isDown ? forgetOldPods : '')}
+    for name in $group; do await "$name" || { failed=$name; return; }; done
+  done
+}
+rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"
+${raw(prepare)}
+umask 077
+${raw(staged.join('\n'))}
+for name in ${components}; do
+  if [ -e "$work/new/$name.yaml" ] && pidof -q "$name"; then cp "$manifests/$name.yaml" "$work/old/" || :; fi
+done
+roll new
+if [ -z "$failed" ]; then rm -rf "$work"; exit 0; fi
+broken=$failed
+log=$(logs "$broken" '*.log' | xargs -r grep -hE ' (Error|error|E[0-9]{4}|F[0-9]{4})|"fatal"|flag provided' | cut -d' ' -f4- | uniq | tail -n 6)
+if [ -e "$work/old/$broken.yaml" ]; then roll old; say ${rolledBack}; fi
+say "$log"; say "$broken does not start"
+exit 1`
+}

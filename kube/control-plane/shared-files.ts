@@ -1,0 +1,32 @@
+import { dirname } from 'node:path/posix'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { nodePaths } from '../kubeadm/config.ts'
+import { expectPresent, filesScript, type NodesReader, parseFiles } from '../nodes/target.ts'
+
+const { kubernetes, encryption } = nodePaths()
+
+/** Files that are equal on all control planes, and that cannot be made again. The last exists only with encryption. */
+export const sharedFiles: readonly string[] = [
+  ...['ca', 'front-proxy-ca', 'etcd/ca'].flatMap(name => [`${name}.crt`, `${name}.key`]),
+  ...['sa.key', 'sa.pub'],
+]
+  .map(name => `${kubernetes}/pki/${name}`)
+  .concat(encryption)
+
+/** For each shared file of the cluster, a host that has it. */
+export type Holders = { readonly [path: string]: string }
+
+/** Copies shared files to a control plane. They pass through this process's memory only. */
+export async function copySharedFiles(nodes: NodesReader, holders: Holders, to: HostShell): Promise<void> {
+  for (const holder of new Set(Object.values(holders))) {
+    const paths = Object.keys(holders).filter(path => holders[path] === holder)
+    const files = parseFiles(expectPresent(await nodes.read(holder, filesScript(paths)), `The CA of ${holder}`))
+    await to.run(sh`mkdir -p ${paths.map(path => dirname(path))}`, { what: "create kubeadm's folders" })
+    for (const [path, text] of files) {
+      const mode = /\.(crt|pub)$/.test(path) ? '0644' : '0600'
+      await to.upload({ path, content: new Secret(text).reveal(), mode, owner: 'root:root' })
+    }
+  }
+}

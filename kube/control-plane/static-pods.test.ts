@@ -1,0 +1,157 @@
+import { execFileSync } from 'node:child_process'
+import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { present } from '../../engine/resource/resource.ts'
+import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { configScript, type NodeSettings, nodePaths } from '../kubeadm/config.ts'
+import { Rendering } from '../kubeadm/render.ts'
+import { useNodeRoot } from '../kubeadm/testing/node-root.ts'
+import { kubeletScript } from '../nodes/kubelet.ts'
+import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
+import { compareCredential, credentials, nextExpiry } from './certificates.ts'
+import { desiredObjects } from './cluster-settings.ts'
+import { sharedFiles } from './shared-files.ts'
+import { droppedEncryption, planRepair, repairScript, staticPodsScript } from './static-pods.ts'
+import { evidenceScript, parseEvidence } from './survey.ts'
+
+// The real kubeadm writes to a folder of the test, which a mount namespace shows as /etc/kubernetes and /var/lib.
+suiteNeeds('root', 'kubeadm')
+
+const root = useNodeRoot()
+const paths = nodePaths()
+const template = mkdtempSync(join(tmpdir(), 'andamio-kubeadm-'))
+let settings: NodeSettings
+let rendered: Files
+
+function onNode(script: string, folder = root()): string {
+  const enter = `set -e; cd ${folder}; mkdir -p etc work lib
+mount -t overlay overlay -o lowerdir=/etc,upperdir=etc,workdir=work /etc; mount --bind lib /var/lib; set +e`
+  return execFileSync('unshare', ['--mount', '--net', 'sh', '-c', `${enter}\n${script}`], {
+    encoding: 'utf8',
+    stdio: 'pipe',
+  })
+}
+
+const nodes = (folder?: string) =>
+  ({ read: async (_: string, script: string) => present(onNode(script, folder)) }) as NodesReader
+const read = (): Files => parseFiles(onNode(staticPodsScript(paths, sharedFiles.slice(0, -1))) + running)
+const running = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
+  .map(name => `running:${name}\n`)
+  .join('')
+const plan = (wanted = settings, desired = rendered) => planRepair(read(), desired, wanted, {}, paths)
+const named = ({ changes }: { changes: readonly { attribute: string }[] }) => changes.map(({ attribute }) => attribute)
+const file = (name: string): string => join(root(), 'etc/kubernetes', name)
+const edit = (name: string, from: string | RegExp, to: string): void =>
+  writeFileSync(file(name), readFileSync(file(name), 'utf8').replace(from, to))
+
+beforeAll(async () => {
+  const kubernetesVersion = execFileSync('kubeadm', ['version', '--output', 'short'], { encoding: 'utf8' })
+    .trim()
+    .slice(1)
+  settings = {
+    lab: 'demo',
+    host: 'cp',
+    address: '10.0.0.10',
+    podSubnet: '10.244.0.0/16',
+    kubernetesVersion,
+    certSANs: ['127.0.0.1'],
+  }
+  const phases = ['certs all', 'kubeconfig all', 'control-plane all', 'etcd local']
+  const init = phases.map(phase => `kubeadm init phase ${phase} --config ${paths.initConfig}`)
+  onNode(['set -e', configScript(paths, settings), ...init, `mkdir -p ${paths.etcdMember}/wal`].join('\n'), template)
+  rendered = await new Rendering('static-pods', settings).files(nodes(template))
+}, 120_000)
+beforeEach(() => {
+  for (const folder of ['etc', 'lib']) cpSync(join(template, folder), join(root(), folder), { recursive: true })
+})
+afterAll(() => rmSync(template, { recursive: true }))
+
+test("a dry run gives what kubeadm has written, and the survey finds the lab's member", () => {
+  expect(plan()).toEqual({ changes: [], restart: [], reissue: [], fetch: [], strays: [], exposed: [] })
+  expect(existsSync(file('tmp'))).toBe(false)
+  expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({
+    ...{ cluster: 'demo', hasData: true, isUnfinished: false, isAdopted: false, usesProxy: false, encrypts: false },
+    sharedFiles: sharedFiles.slice(0, -1),
+  })
+})
+
+test('the probes only read, and print no private key', () => {
+  for (const script of [staticPodsScript(paths, sharedFiles), evidenceScript(), kubeletScript(paths)]) {
+    expect(whyNotRead(script)).toBeUndefined()
+    const output = onNode(script)
+    expect(output).not.toContain('client-key-data')
+    for (const key of ['pki/ca.key', 'pki/apiserver.key'])
+      expect(output).not.toContain(readFileSync(file(key), 'utf8').split('\n')[1])
+  }
+})
+
+test('names each manual change, and restarts only the components that it concerns', () => {
+  rmSync(file('manifests/kube-scheduler.yaml'))
+  edit('manifests/kube-apiserver.yaml', 'Node,RBAC', 'AlwaysAllow')
+  edit('manifests/etcd.yaml', /^/, '# a comment\n')
+  cpSync(file('manifests/etcd.yaml'), file('manifests/etcd.yaml.bak'))
+  chmodSync(file('pki/ca.key'), 0o644)
+  expect(plan()).toMatchObject({
+    changes: [
+      { attribute: 'kube-apiserver --authorization-mode', before: 'AlwaysAllow', after: 'Node,RBAC' },
+      { attribute: 'kube-scheduler', before: null },
+      { attribute: 'manifests/etcd.yaml.bak' },
+      { attribute: 'pki/ca.key mode' },
+    ],
+    restart: ['kube-apiserver', 'kube-scheduler'],
+  })
+})
+
+test('issues the certificates that differ again, with the same CA', () => {
+  const ca = readFileSync(file('pki/ca.crt'), 'utf8')
+  const wanted = { ...settings, certSANs: ['127.0.0.1', 'api.lab.test'], isHighlyAvailable: true }
+  rmSync(file('pki/etcd/peer.key'))
+  cpSync(file('pki/apiserver.crt'), file('pki/front-proxy-client.crt'))
+  const repair = plan(wanted)
+  expect(named(repair)).toEqual([
+    ...['pki/apiserver.crt SAN api.lab.test', 'pki/front-proxy-client.crt issuer', 'pki/etcd/peer.key'],
+    ...['admin.conf server', 'super-admin.conf server'],
+  ])
+  onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
+  expect([named(plan(wanted)), readFileSync(file('pki/ca.crt'), 'utf8')]).toEqual([[], ca])
+}, 60_000)
+
+test('renews in the last third of a lifetime', () => {
+  const files = read()
+  const due = (days: number) =>
+    credentials.flatMap(credential =>
+      compareCredential(credential, files, settings, paths, new Date(Date.now() + days * 86_400_000)),
+    )
+  expect(due(240)).toEqual([])
+  expect(due(245)).toHaveLength(credentials.length)
+  expect(Math.round(((nextExpiry(files, paths)?.at.getTime() ?? 0) - Date.now()) / 86_400_000)).toBe(365)
+})
+
+test('never drops an encryption setting, but adds one', async () => {
+  const encrypted = await new Rendering('static-pods', { ...settings, encryption: 'identity' }).files(nodes())
+  expect(droppedEncryption('cp', plan(settings, encrypted).changes)).toBeUndefined()
+  edit(
+    'manifests/kube-apiserver.yaml',
+    '- --profiling',
+    '- --encryption-provider-config=/etc/mine.yaml\n    - --profiling',
+  )
+  for (const desired of [rendered, encrypted])
+    expect(droppedEncryption('cp', plan(settings, desired).changes)).toMatchObject({ code: 'encryption-dropped' })
+}, 60_000)
+
+test("renders the kubelet's settings and the objects of the API", async () => {
+  const wanted = { ...settings, kubelet: { maxPods: 50 }, proxyMode: 'nftables', isHighlyAvailable: true }
+  expect((await new Rendering('kubelet', wanted).files(nodes())).get('config.yaml')).toContain('maxPods: 50')
+  const objects = desiredObjects(await new Rendering('objects', wanted).files(nodes()), { corefile: 'mine' })
+  expect(objects).toMatchObject([
+    { metadata: { name: 'kubeadm-config' }, data: { ClusterConfiguration: expect.stringContaining('127.0.0.1:6444') } },
+    { metadata: { name: 'kubelet-config' }, data: { kubelet: expect.not.stringContaining('maxPods') } },
+    { metadata: { name: 'kube-proxy' }, data: { 'config.conf': expect.stringContaining('mode: nftables') } },
+    { kind: 'DaemonSet' },
+    { apiVersion: 'apps/v1', kind: 'Deployment' },
+    { metadata: { name: 'coredns' }, data: { Corefile: 'mine' } },
+  ])
+}, 60_000)

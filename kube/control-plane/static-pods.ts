@@ -1,0 +1,207 @@
+import { basename } from 'node:path/posix'
+import type { Failure } from '../../engine/report/events.ts'
+import { absent, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { compareYaml, type Difference, parseMapping } from '../kubeadm/compare.ts'
+import {
+  type Component,
+  components,
+  configScript,
+  encryptionFlag,
+  type NodePaths,
+  type NodeSettings,
+  nodePaths,
+  resolveSettings,
+  type WantedSettings,
+} from '../kubeadm/config.ts'
+import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
+import { Rendering, recordOf } from '../kubeadm/render.ts'
+import { type Files, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
+import { certificatesScript, compareCredential, credentials, filesOf } from './certificates.ts'
+import { restartAnnotation, restartComponents } from './restart.ts'
+import { copySharedFiles, type Holders } from './shared-files.ts'
+
+interface StaticPods {
+  readonly settings: WantedSettings
+  /** Only a member has static pods to compare before its init or join has ended. */
+  readonly is: 'member' | 'founder' | 'joiner'
+  readonly holders: Holders
+}
+
+/** Differences from what kubeadm would write, and what removes them. */
+export type Repair = {
+  readonly changes: readonly Difference[]
+  readonly restart: readonly Component[]
+  /** Files of the credentials to issue again. */
+  readonly reissue: readonly string[]
+  /** Shared files to fetch from other control planes. */
+  readonly fetch: readonly string[]
+  /** Copies of manifests in the kubelet's folder, which it would run as well. */
+  readonly strays: readonly string[]
+  /** Private files that other users can read. */
+  readonly exposed: readonly string[]
+}
+
+type State = Repair & { readonly isRecorded: boolean }
+
+/** Without its data, a member with this flag fails. Without the flag it would found an empty cluster. */
+const neverFound = { 'initial-cluster-state': 'existing' }
+
+/** The manifests, certificates and kubeconfigs of one control plane, as kubeadm writes them for the inventory. */
+export function staticPods(
+  { settings: wanted, is: kind, holders }: StaticPods,
+  paths = nodePaths(),
+): Resource<State, NodesWriter> {
+  const { host, isHighlyAvailable, flags } = wanted
+  const settings = resolveSettings(wanted)
+  let rendering: Rendering | undefined
+  function render(): Rendering {
+    const etcd = { ...flags?.etcd, ...(isHighlyAvailable && neverFound) }
+    rendering ??= new Rendering('static-pods', { ...settings.now(), flags: { ...flags, etcd } }, paths)
+    return rendering
+  }
+  return {
+    kind: 'static-pods',
+    id: host,
+    // A controller exits when it loses its leadership, as while another host's etcd restarts.
+    waits: true,
+    probe: onNodes(async nodes => {
+      const output = await nodes.read(host, staticPodsScript(paths, Object.keys(holders)))
+      if (output.is !== 'present') return output
+      const files = parseFiles(output.state)
+      if (kind !== 'member' && files.get('cluster')?.trim() !== wanted.lab) return absent
+      if (settings.value === undefined) return unknown(`until ${settings.what} are known`)
+      const rendered = await render().read(nodes, files)
+      if (rendered.is !== 'present') return rendered
+      const repair = planRepair(files, rendered.state, settings.value, holders, paths)
+      return present({ ...repair, isRecorded: render().isRecorded(files) })
+    }),
+    diff(is) {
+      if (is.is === 'present') return is.state.changes
+      // A join writes this flag itself, and an init cannot have it.
+      return isHighlyAvailable && kind === 'founder'
+        ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
+        : []
+    },
+    refuse: is => (is.is === 'present' ? droppedEncryption(host, is.state.changes) : undefined),
+    async apply(nodes, is) {
+      if (is.is === 'absent') return
+      const on = await nodes.shell(host)
+      const { restart, fetch } = is.state
+      await copySharedFiles(nodes, Object.fromEntries(fetch.map(path => [path, holders[path] ?? ''])), on)
+      const rendered = await render().files(nodes)
+      await restartComponents(nodes, {
+        host,
+        manifests: new Map(restart.map(name => [name, rendered.get(`${name}.yaml`) ?? ''])),
+        prepare: repairScript(is.state, settings.now(), paths),
+      })
+      await render().record(nodes, on)
+    },
+    async adopt(writer, is) {
+      if (is.is === 'absent' || is.state.isRecorded) return
+      const nodes = await writer()
+      const on = await nodes.shell(host)
+      await on.run(configScript(paths, settings.now()), { what: "write kubeadm's configuration" })
+      await render().record(nodes, on)
+    },
+  }
+}
+
+/** Prints the processes of the control plane under the name `running`. */
+export const runningScript = sh`for name in ${components}; do if pidof -q "$name"; then echo "running:$name"; fi; done`
+
+export const stoppedComponents = (files: Files): readonly Component[] =>
+  components.filter(name => !files.get('running')?.split('\n').includes(name))
+
+/** Prints files as `filesScript` does, and a few findings in the same form. */
+export const staticPodsScript = (paths: NodePaths, shared: readonly string[]): string => sh`
+if [ -e ${paths.adminConf} ] && [ ! -e ${paths.initBegun} ] && [ ! -e ${paths.joinBegun} ]; then
+  sed -n '/^clusters:/,/^contexts:/s/^  name: /cluster:/p' ${paths.adminConf}
+fi
+grep -Has '' -- ${paths.manifests}/* ${recordOf('static-pods', paths)}
+${raw(certificatesScript(paths))}
+for file in ${shared}; do if [ ! -s "$file" ]; then echo "missing:$file"; fi; done
+find ${paths.kubernetes} -type f -perm /066 '(' -name '*.key' -o -name '*.conf' -o -path ${paths.encryption} ')' -printf 'exposed:%p\n' 2>/dev/null
+${raw(runningScript)}`
+
+/** Fields that differ by design: the first counts only at a member's first start. */
+const ignored = [' --initial-cluster', ` metadata.annotations.${restartAnnotation}`]
+
+export function planRepair(
+  files: Files,
+  rendered: Files,
+  settings: NodeSettings,
+  holders: Holders,
+  paths: NodePaths,
+): Repair {
+  const listed = (name: string): readonly string[] => files.get(name)?.trim().split('\n') ?? []
+  const relative = (path: string): string => path.slice(paths.kubernetes.length + 1)
+  const pods = components.map(name => {
+    const changes = compareYaml(name, files.get(`${paths.manifests}/${name}.yaml`), rendered.get(`${name}.yaml`) ?? '')
+    return { name, changes: changes.filter(({ attribute }) => !ignored.some(end => attribute.endsWith(end))) }
+  })
+  const invalid = credentials
+    .map(credential => ({ ...credential, changes: compareCredential(credential, files, settings, paths) }))
+    .filter(({ changes }) => changes.length > 0)
+  const strays = [...files].flatMap(([path, text]) => (isStray(path, text, paths) ? [path] : []))
+  const fetch = listed('missing').filter(path => holders[path] !== undefined)
+  const exposed = listed('exposed').toSorted()
+  const stopped = stoppedComponents(files)
+  const changed = new Set([
+    ...pods.flatMap(({ name, changes }) => (changes.length > 0 ? [name] : [])),
+    ...invalid.flatMap(({ usedBy }) => usedBy ?? []),
+  ])
+  // A component that is only not running is waited for, unless it may be waiting for this repair.
+  const isRepaired = changed.size + fetch.length + strays.length > 0
+  return {
+    changes: [
+      ...[...pods, ...invalid].flatMap(({ changes }) => changes),
+      ...fetch.map(path => ({ attribute: relative(path), before: null, after: `a copy from ${holders[path]}` })),
+      ...strays.map(path => ({ attribute: relative(path), before: 'a second manifest', after: null })),
+      ...exposed.map(path => ({ attribute: `${relative(path)} mode`, before: 'open to others', after: '0600' })),
+      ...stopped
+        .filter(name => !changed.has(name))
+        .map(name => ({ attribute: `${name} running`, before: false, after: true })),
+    ],
+    restart: components.filter(name => changed.has(name) || (isRepaired && stopped.includes(name))),
+    reissue: invalid.map(({ file }) => file),
+    fetch,
+    strays,
+    exposed,
+  }
+}
+
+function isStray(path: string, text: string, { manifests }: NodePaths): boolean {
+  if (!path.startsWith(`${manifests}/`) || components.some(name => basename(path) === `${name}.yaml`)) return false
+  const { name } = (parseMapping(text)?.metadata ?? {}) as { readonly name?: Component }
+  return name !== undefined && components.includes(name)
+}
+
+/** kubeadm keeps a certificate or kubeconfig that exists, even with other names or another server. */
+export function repairScript({ reissue, strays, exposed }: Repair, settings: NodeSettings, paths: NodePaths): string {
+  const invalid = credentials.filter(({ file }) => reissue.includes(file))
+  const aside = `${paths.kubernetes}/tmp`
+  return [
+    configScript(paths, settings),
+    settings.encryption ? createEncryptionScript(paths, identity) : '',
+    ...exposed.map(path => sh`chmod 600 ${path}`),
+    ...strays.map(path => sh`mkdir -p ${aside}; mv -f ${path} ${aside}/`),
+    ...invalid.map(
+      credential => sh`rm -f ${filesOf(credential).map(file => `${paths.kubernetes}/${file}`)}
+kubeadm init phase ${credential.phase.split(' ')} --config ${paths.initConfig} >/dev/null`,
+    ),
+  ].join('\n')
+}
+
+/** Secrets that were encrypted with another configuration could no longer be read. */
+export function droppedEncryption(host: string, changes: readonly Difference[]): Failure | undefined {
+  const file = changes.find(({ attribute }) => attribute === `kube-apiserver --${encryptionFlag}`)?.before
+  if (typeof file !== 'string') return undefined
+  return {
+    code: 'encryption-dropped',
+    message: `The API server on ${host} encrypts Secrets with ${file}, which the inventory does not name`,
+    place: host,
+    cause: 'Without that file, the Secrets could no longer be read.',
+    next: `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${file} } }, and add its folder to apiServerMounts.`,
+  }
+}

@@ -1,0 +1,210 @@
+import type { RoleView } from '../../engine/play/role.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { controlPlaneGroup, proxyPort } from '../api/cluster.ts'
+import { type NodePaths, nodePaths } from '../kubeadm/config.ts'
+import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
+import { recordOf } from '../kubeadm/render.ts'
+import { filesScript, parseFiles } from '../nodes/target.ts'
+import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
+import { type Holders, sharedFiles } from './shared-files.ts'
+
+/** What one host has of a control plane. */
+export interface Evidence {
+  /** By admin.conf, or else by the configuration that we gave kubeadm. */
+  readonly cluster: string | undefined
+  readonly hasData: boolean
+  /** An init or join of ours has begun and not ended. */
+  readonly isUnfinished: boolean
+  readonly hasKubelet: boolean
+  readonly ca: string | undefined
+  /** Of its kubeadm. */
+  readonly version: string | undefined
+  /** This release, or a later one, has compared the host's settings. */
+  readonly isAdopted: boolean
+  readonly hasProxy: boolean
+  readonly usesProxy: boolean
+  /** The API server has been given our EncryptionConfiguration. */
+  readonly encrypts: boolean
+  readonly keys: readonly string[]
+  readonly sharedFiles: readonly string[]
+}
+
+export const evidenceScript = (paths: NodePaths = nodePaths()): string => sh`
+for file in ${[...flagFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then echo "exists:$file"; fi; done
+${raw(filesScript([paths.ca]))}
+${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
+${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |${paths.encryption}`))}
+${raw(filesScript([paths.encryption], keyNameLine))}
+dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
+
+const flagFiles = (paths: NodePaths): readonly string[] => [
+  ...[`${paths.etcdMember}/wal`, paths.initBegun, paths.joinBegun, paths.kubeletConf],
+  ...[recordOf('kubelet', paths), paths.apiProxy],
+]
+
+export function parseEvidence(output: string, paths: NodePaths = nodePaths()): Evidence {
+  const files = parseFiles(output)
+  const text = (path: string): string => files.get(path) ?? ''
+  const exists = (path: string): boolean => text('exists').split('\n').includes(path)
+  const [admin, config] = [text(paths.adminConf), text(paths.initConfig)]
+  return {
+    cluster: (/^ {2}name: "?([^"\s]+)/m.exec(admin) ?? /^clusterName: "?([^"\s]+)/m.exec(config))?.[1],
+    hasData: exists(`${paths.etcdMember}/wal`),
+    isUnfinished: exists(paths.initBegun) || exists(paths.joinBegun),
+    hasKubelet: exists(paths.kubeletConf),
+    ca: files.get(paths.ca),
+    version: /^\d+\.\d+\.\d+/.exec(text('version'))?.[0],
+    isAdopted: exists(recordOf('kubelet', paths)),
+    hasProxy: exists(paths.apiProxy),
+    usesProxy: admin.includes(`:${proxyPort}\n`),
+    encrypts: (config + text(`${paths.manifests}/kube-apiserver.yaml`)).includes(paths.encryption),
+    keys: parseKeyNames(text(paths.encryption)),
+    sharedFiles: sharedFiles.filter(exists),
+  }
+}
+
+/** The control plane as a run has found it, before any change. */
+export interface Survey {
+  /** Hosts with a complete control plane of this lab, and those that cannot be asked: silence proves nothing. */
+  readonly members: readonly string[]
+  /** The host on which a cluster is founded, if there is no member. */
+  readonly founder: string | undefined
+  /** Members of etcd that are not among `members`: their hosts have left the group, or have lost their data. */
+  readonly leavers: readonly EtcdMember[]
+  /** Absent if there is no cluster yet. */
+  readonly ca: Answer<string>
+  readonly version: string | undefined
+  readonly holders: Holders
+  /** No host has data of etcd. */
+  readonly isNew: boolean
+  readonly encrypts: boolean
+  /** Names of the encryption keys on each member that answers. */
+  readonly keys: readonly (readonly string[])[]
+  readonly hasProxy: boolean
+  /** False while the user keeps manual changes to a lab of an earlier release. */
+  readonly managesSettings: boolean
+}
+
+export const surveyFact = 'control plane'
+
+/** Without the step `surveyControlPlane`, a playbook has one control plane, and leaves its settings alone. */
+export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
+  lab.fact<Survey>(surveyFact).value ?? {
+    ...summarize(lab.name, new Map(lab.hostsOf(controlPlaneGroup).map(host => [host, absent]))),
+    isNew: false,
+    managesSettings: false,
+  }
+
+/** The hosts that have a control plane before any other joins. */
+export const foundersOf = ({ members, founder }: Survey): readonly string[] => (founder ? [founder] : members)
+
+/** Evidence by host, in the order of the inventory. */
+export type Findings = ReadonlyMap<string, Answer<Evidence>>
+
+export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evidence): boolean =>
+  cluster === lab && hasData && !isUnfinished
+
+/** `etcd` are its members, if it has answered. */
+export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdMember[]): Survey {
+  const answered = [...findings].flatMap(([host, answer]) =>
+    answer.is === 'present' ? [{ host, ...answer.state }] : [],
+  )
+  const isListed = (host: string): boolean => !etcd || !hasQuorum(etcd) || etcd.some(({ name }) => name === host)
+  const complete = answered.filter(found => isComplete(lab, found) && isListed(found.host))
+  const members = [...findings].flatMap(([host, { is }]) =>
+    is === 'unknown' || complete.some(found => found.host === host) ? [host] : [],
+  )
+  const withData = answered.find(({ hasData }) => hasData)
+  const founder = withData ?? answered.find(({ isUnfinished }) => isUnfinished)
+  const sources = members.length === 0 && founder ? [founder] : complete
+  const ca = complete.find(found => found.ca)?.ca
+  const silent = members.length > complete.length && unknown(`until ${members.join(' or ')} answers`)
+  return {
+    members,
+    founder: members.length > 0 ? undefined : (founder?.host ?? [...findings.keys()][0]),
+    leavers: etcd?.filter(({ name }) => !members.includes(name)) ?? [],
+    ca: ca === undefined ? silent || absent : present(ca),
+    version: complete[0]?.version,
+    holders: Object.fromEntries(
+      complete.toReversed().flatMap(({ host, sharedFiles }) => sharedFiles.map(path => [path, host])),
+    ),
+    isNew: members.length === 0 && withData === undefined,
+    encrypts: sources.some(({ encrypts, keys }) => encrypts || keys.length > 0),
+    keys: sources.map(({ keys }) => keys),
+    hasProxy: complete.some(({ hasProxy }) => hasProxy),
+    managesSettings: true,
+  }
+}
+
+/** Returns why the control plane, as it was found, cannot become what the inventory says. */
+export function refuseSurvey(
+  survey: Survey,
+  findings: Findings,
+  etcd: Answer<readonly EtcdMember[]> | undefined,
+  addressOf: (host: string) => string | undefined,
+): Failure | undefined {
+  const answered = survey.members.flatMap(host => {
+    const answer = findings.get(host)
+    return answer?.is === 'present' ? [{ host, ...answer.state }] : []
+  })
+  if (answered.length === 0) return undefined
+  const other = answered.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
+  if (other) return twoClusters(other.host, survey.holders[nodePaths().ca] ?? '')
+  if (etcd === undefined) return undefined
+  if (etcd.is !== 'present' || !hasQuorum(etcd.state))
+    return noQuorum(
+      etcd.is === 'present' ? describeHealth(etcd.state) : etcd.is === 'unknown' ? etcd.why : 'it does not run',
+    )
+  const twin = survey.leavers.find(
+    ({ name, address, isHealthy }) => isHealthy && findings.has(name) && address !== (addressOf(name) ?? ''),
+  )
+  if (twin) return aliveElsewhere(twin)
+  const staying = etcd.state.filter(member => !survey.leavers.includes(member))
+  return hasQuorum(staying) ? undefined : quorumLost(survey.leavers, staying)
+}
+
+/** Returns a failure if a file that cannot be made again is on no member. */
+export function refuseLostKeys({ members, holders, encrypts, keys }: Survey): Failure | undefined {
+  const needed = sharedFiles.filter(path => encrypts || path !== nodePaths().encryption)
+  const lost = needed.filter(path => holders[path] === undefined)
+  const haveAllAnswered = members.length > 0 && keys.length === members.length
+  return haveAllAnswered && lost.length > 0 ? keysLost(members, lost) : undefined
+}
+
+export const twoClusters = (host: string, other: string): Failure => ({
+  code: 'foreign-cluster',
+  message: `${host} has another cluster than ${other}`,
+  place: host,
+  next: "Run kubeadm reset where the cluster is not this lab's; up then joins that host to the others.",
+})
+
+const keysLost = (hosts: readonly string[], paths: readonly string[]): Failure => ({
+  code: 'cluster-keys-lost',
+  message: `No control plane has ${paths.join(', ')}`,
+  place: hosts.join(', '),
+  cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
+  next: 'Put the files back, or restore a backup.',
+})
+
+const noQuorum = (cause: string): Failure => ({
+  code: 'no-quorum',
+  message: 'The members of the control plane cannot change, because etcd has no quorum',
+  cause,
+  next: 'Bring a majority of the members back, with the inventory that built them. If their data is lost, restore a backup.',
+})
+
+const quorumLost = (leavers: readonly EtcdMember[], staying: readonly EtcdMember[]): Failure => ({
+  code: 'quorum-at-risk',
+  message: `etcd would lose its quorum without ${leavers.map(nameOf).join(', ')}`,
+  cause: `Of those that stay, ${describeHealth(staying)}.`,
+  next: 'Repair those first, with the previous inventory.',
+})
+
+const aliveElsewhere = ({ name, address }: EtcdMember): Failure => ({
+  code: 'duplicate-node',
+  message: `Another running machine, ${address}, is already the control plane ${name} of this cluster`,
+  place: name,
+  next: 'Give the new host another name, or shut the other machine down.',
+})

@@ -1,0 +1,113 @@
+import pLimit from 'p-limit'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Json } from '../../engine/report/events.ts'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { type Answer, type ApiProbe, type ApiTarget, present, type Reach } from '../../engine/resource/probe.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { cluster, controlPlaneGroup } from '../api/cluster.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+
+export interface NodesReader {
+  /** Output of a read-only script; absent while the host does not exist. */
+  read(host: string, script: string, timeoutSeconds?: number): Promise<Answer<string>>
+  api(): Promise<Answer<ClusterReader>>
+}
+
+export interface NodesWriter extends NodesReader {
+  shell(host: string): Promise<HostShell>
+  /** Throws unless the cluster exists. */
+  apiWriter(): Promise<ClusterWriter>
+  /**
+   * A rolling change: runs `change` when no other host is being changed in this way. Once a change has failed, throws
+   * `rollout-stopped` for all that follow.
+   */
+  inTurn<T>(host: string, change: () => Promise<T>): Promise<T>
+  /** Does `work` only the first time that the run asks for this name. */
+  once(name: string, work: () => Promise<unknown>): Promise<unknown>
+}
+
+/** The hosts of the cluster together with its API, for state that one script on one host cannot judge. */
+export const nodes: ApiTarget<NodesReader, NodesWriter> = {
+  name: cluster.name,
+  group: controlPlaneGroup,
+  async open(lab: Reach) {
+    const reader = readerOf(lab)
+    const inTurn = turns()
+    const done = new Map<string, Promise<unknown>>()
+    const once: NodesWriter['once'] = (name, work) =>
+      done.set(name, done.get(name) ?? work()).get(name) as Promise<unknown>
+    async function apiWriter(target: string): Promise<ClusterWriter> {
+      return expectPresent(await lab.api(cluster), 'The cluster').writerFor(target)
+    }
+    return present({
+      reader,
+      writerFor: target => ({ ...reader, shell: lab.shellOn, apiWriter: () => apiWriter(target), inTurn, once }),
+      roundTrips: () => 0,
+      close: async () => undefined,
+    })
+  },
+}
+
+export const readerOf = (lab: Reach): NodesReader => ({
+  read: lab.readOn,
+  api: () => lab.api(cluster).then(session => (session.is === 'present' ? present(session.state.reader) : session)),
+})
+
+export const onNodes = <S extends Json>(
+  read: (reader: NodesReader) => Promise<Answer<S>>,
+): ApiProbe<S, NodesReader> => ({
+  of: 'api',
+  target: nodes,
+  read,
+})
+
+/** For `apply`, which cannot go on without the answer. */
+export function expectPresent<S>(answer: Answer<S>, what: string): S {
+  if (answer.is === 'present') return answer.state
+  throw new AndamioError({
+    code: 'state-unknown',
+    message: `${what} cannot be read`,
+    cause: answer.is === 'unknown' ? answer.why : 'it does not exist',
+    next: 'Fix the cause above, then run the same command again.',
+  })
+}
+
+export function turns(): NodesWriter['inTurn'] {
+  const limit = pLimit(1)
+  let failedOn: string | undefined
+  return (host, change) =>
+    limit(async () => {
+      if (failedOn !== undefined) throw rolloutStopped(host, failedOn)
+      return change().catch(error => {
+        failedOn = host
+        throw error
+      })
+    })
+}
+
+const rolloutStopped = (host: string, failedOn: string): AndamioError =>
+  new AndamioError({
+    code: 'rollout-stopped',
+    message: `${host} was left unchanged, because the change failed on ${failedOn}`,
+    place: host,
+    next: `Fix the error of ${failedOn}, then run the same command again.`,
+  })
+
+/** Texts by their paths. A file that is missing or empty has no entry. */
+export type Files = ReadonlyMap<string, string>
+
+/** Prints the lines of files that match `pattern`, each after its path. One process, however many files there are. */
+export const filesScript = (paths: readonly string[], pattern = ''): string =>
+  sh`grep -HasE -e ${pattern} -- ${paths} || :`
+
+export function parseFiles(output: string): Files {
+  const files = new Map<string, string>()
+  for (const line of output.split('\n')) {
+    const colon = line.indexOf(':')
+    if (colon < 0) continue
+    const path = line.slice(0, colon)
+    files.set(path, `${files.get(path) ?? ''}${line.slice(colon + 1)}\n`)
+  }
+  return files
+}

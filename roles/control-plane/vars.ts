@@ -1,0 +1,63 @@
+import type { Resolved, RoleView } from '../../engine/play/role.ts'
+import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { encryptionFlag, type Flags, type WantedSettings } from '../../kube/kubeadm/config.ts'
+import { identity, keyName } from '../../kube/kubeadm/encryption-config.ts'
+import { addons } from '../addons/role.ts'
+import { nodeSettingsOf } from '../kubelet/role.ts'
+
+export const name = 'control-plane'
+
+export const vars = {
+  /** Additional names and addresses of the API, for users with their own kubeconfig. */
+  certSANs: [] as readonly string[],
+  /** kubeadm checks that may fail, by kubeadm's names: `NumCPU`, `Mem`. */
+  ignorePreflightErrors: [] as readonly string[],
+  /** Flags without their dashes: `event-ttl: 2h`. */
+  apiServerFlags: {} as Flags,
+  controllerManagerFlags: {} as Flags,
+  schedulerFlags: {} as Flags,
+  etcdFlags: {} as Flags,
+  /** Folders of the host that the API server's flags name. */
+  apiServerMounts: [] as readonly string[],
+  /** Whether Secrets are encrypted in etcd. By default they are in a new lab, and stay as they are in an existing one. */
+  encryptSecrets: null as boolean | null,
+  /** Generation of the encryption key: raise it to rotate the key. */
+  encryptionKey: 1,
+}
+
+export type Vars = Resolved<typeof vars>
+
+/** The key that all Secrets should be stored with; undefined if the API server has no configuration of ours. */
+export function keyOf(
+  { encryptSecrets, encryptionKey, apiServerFlags }: Vars,
+  view: Pick<RoleView, 'lab'>,
+): string | undefined {
+  const { isNew, encrypts, keys } = surveyOf(view)
+  if (encryptionFlag in apiServerFlags) return undefined
+  const hasKey = keys.flat().some(key => key !== identity)
+  if (encryptSecrets ?? (isNew || hasKey)) return keyName(encryptionKey)
+  return encrypts ? identity : undefined
+}
+
+export function settingsOf(given: Vars, view: RoleView): WantedSettings {
+  const several = isHighlyAvailable(view.lab)
+  const key = keyOf(given, view)
+  return {
+    ...nodeSettingsOf(view),
+    // kubeadm adds the host's name anyway, and several hosts must agree on the list.
+    certSANs: [...(several ? [] : [view.host]), 'localhost', '127.0.0.1', ...given.certSANs],
+    ignorePreflightErrors: given.ignorePreflightErrors,
+    isHighlyAvailable: several,
+    flags: {
+      apiServer: given.apiServerFlags,
+      controllerManager: given.controllerManagerFlags,
+      scheduler: given.schedulerFlags,
+      etcd: given.etcdFlags,
+    },
+    apiServerMounts: given.apiServerMounts,
+    // Existing Secrets must stay readable until they are rewritten.
+    encryption: key && (surveyOf(view).isNew ? key : identity),
+    proxyMode: view.varsOf(addons).proxyMode,
+  }
+}

@@ -1,0 +1,61 @@
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import type { Json } from '../../engine/report/events.ts'
+import { type AnyResource, absent, type Ref } from '../../engine/resource/resource.ts'
+import { apiPort, apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { surveyOf } from '../../kube/control-plane/survey.ts'
+import type { WantedSettings } from '../../kube/kubeadm/config.ts'
+import { kubeletSettings } from '../../kube/nodes/kubelet.ts'
+import { controlPlaneTaint, nodeMarks, parseMarks } from '../../kube/nodes/labels.ts'
+import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { versionOf } from '../../kube/source.ts'
+
+export const kubelet = defineRole({
+  name: 'kubelet',
+  summary: "Keeps a node's kubelet configured as the inventory says, with valid certificates.",
+  vars: {
+    /** Fields of the KubeletConfiguration: `maxPods: 50`. */
+    config: {} as { readonly [field: string]: Json },
+    labels: {} as { readonly [key: string]: Json },
+    /** As for `kubectl taint`: `gpu=yes:NoSchedule`. */
+    taints: [] as readonly string[],
+  },
+  resources: ({ labels, taints }, view): readonly AnyResource[] => {
+    // Reports a mistake before any host is created.
+    parseMarks(labels, taints)
+    // A control plane's own role has it, also if the host is a worker too.
+    return view.groups.includes(controlPlaneGroup) ? [] : kubeletOf(view)
+  },
+})
+
+export function kubeletOf(view: RoleView): readonly AnyResource[] {
+  const { host, groups, lab } = view
+  const { members, ca, managesSettings } = surveyOf(view)
+  if (!managesSettings) return []
+  const isControlPlane = groups.includes(controlPlaneGroup)
+  return [
+    kubeletSettings({
+      settings: nodeSettingsOf(view),
+      server: isControlPlane ? lab.addressOf(host).map(address => `${address}:${apiPort}`) : apiServerOf(lab),
+      ca: isControlPlane && !members.includes(host) ? absent : ca,
+      signer: isControlPlane ? host : members[0],
+      isControlPlane,
+    }),
+  ]
+}
+
+/** An existing cluster keeps its version, whatever newer patch upstream offers. */
+export const nodeSettingsOf = (view: RoleView): WantedSettings => ({
+  lab: view.lab.name,
+  host: view.host,
+  address: view.lab.addressOf(view.host),
+  podSubnet,
+  kubernetesVersion: surveyOf(view).version ?? versionOf(view, 'kubernetes'),
+  kubelet: view.varsOf(kubelet).config,
+})
+
+/** Follows the init or join of the node. A control plane that is also a worker loses kubeadm's taint. */
+export function labelsOf(view: RoleView, join: Ref): AnyResource {
+  const { labels, taints } = view.varsOf(kubelet)
+  const takesPods = view.groups.includes(controlPlaneGroup) && view.groups.includes('workers')
+  return nodeMarks(view.host, { ...(takesPods && { [controlPlaneTaint]: null }), ...parseMarks(labels, taints) }, join)
+}
