@@ -1,0 +1,39 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
+import { filesScript, parseFiles, turns } from './target.ts'
+
+const root = useNodeRoot()
+
+test('reads whole files or some of their lines, and leaves out missing ones', () => {
+  const [file, missing] = [join(root(), 'a file'), join(root(), 'missing')]
+  const text = 'server: https://a:1\n\n  key: b\n'
+  write(file, text)
+  const read = (paths: readonly string[], pattern?: string) => [
+    ...parseFiles(execFileSync('sh', ['-euc', filesScript(paths, pattern)], { encoding: 'utf8' })),
+  ]
+  expect(read([missing, file])).toEqual([[file, text]])
+  expect(read([file], '^server|^-')).toEqual([[file, 'server: https://a:1\n']])
+  expect(read([missing])).toEqual([])
+})
+
+test('changes one host at a time, and none after a failure', async () => {
+  const inTurn = turns()
+  const log: string[] = []
+  const outcomes = ['cp', 'cp2', 'cp3'].map(host =>
+    inTurn(host, async () => {
+      log.push(`${host} begins`)
+      await setImmediate()
+      if (host === 'cp2') throw new Error('does not start')
+      log.push(`${host} ends`)
+    }),
+  )
+  expect(await Promise.allSettled(outcomes)).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { message: 'does not start' } },
+    { reason: { failure: { code: 'rollout-stopped', place: 'cp3', next: expect.stringContaining('cp2') } } },
+  ])
+  expect(log).toEqual(['cp begins', 'cp ends', 'cp2 begins'])
+})
