@@ -1,5 +1,5 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
-import type { AnyResource } from '../../engine/resource/resource.ts'
+import { type AnyResource, absent, type WillChange } from '../../engine/resource/resource.ts'
 import { apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type KubeadmJoin, kubeadmJoin } from '../../kube/kubeadm/join.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
@@ -29,7 +29,10 @@ export const joinOf = (view: RoleView): KubeadmJoin => ({
 /** A join, and what follows it on every node. */
 export function joined(view: RoleView, join: AnyResource, others: readonly AnyResource[] = []): readonly AnyResource[] {
   const { host } = view
-  const connected = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
+  const pods = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
+  // Until a control plane's node is replaced, the API shows the pods of the machine before it.
+  const isReplaced = (will: WillChange): boolean => view.groups.includes(controlPlaneGroup) && will.change(join)
+  const connected: typeof pods = { ...pods, diff: (is, will) => pods.diff(isReplaced(will) ? absent : is, will) }
   const alters = [...others, nodeReported(host), connected, labelsOf(view, join)]
   return [{ ...join, alters }, ...alters]
 }
