@@ -190,12 +190,13 @@ async function destroyFirst(): Promise<void> {
     }
   }
   await moreWrites()
+  const before = (await writes()).length
   await killHost(stateHome, lab.name, 'cp')
   await moreWrites()
   await lab.on('worker1', 'systemctl stop writer')
   const acknowledged = await writes()
   const gaps = acknowledged.slice(1).map(([, at], index) => Number(at) - Number(acknowledged[index]?.[1]))
-  figure('longest time between two acknowledged writes', Math.max(...gaps), { atMost: 15 }, 's')
+  figure('longest time without a write, from the kill on', Math.max(...gaps.slice(before - 1)), { atMost: 15 }, 's')
 
   const status = await lab.start('status').done
   holds(

@@ -83,6 +83,12 @@ const noProfiling = { profiling: false }
 
 const extraArgs = (flags: Flags) => Object.entries(flags).map(([name, value]) => ({ name, value: String(value) }))
 
+/**
+ * In milliseconds. With etcd's defaults, 100 and 1000, the members on busy hosts keep electing leaders, and the API is away
+ * for minutes. A dead leader is now replaced after 3 to 6 s.
+ */
+const patientEtcd = { 'heartbeat-interval': 300, 'election-timeout': 3000 }
+
 export const encryptionFlag = 'encryption-provider-config'
 
 const registration = ({ lab, host, address }: Pick<NodeSettings, 'lab' | 'host' | 'address'>) => ({
@@ -152,7 +158,7 @@ function clusterConfiguration(settings: NodeSettings): object {
     controllerManager: { extraArgs: extraArgs({ ...controller, ...flags.controllerManager }) },
     scheduler: { extraArgs: extraArgs({ ...controller, ...flags.scheduler }) },
     dns: { imageTag: tagOf(images.coredns) },
-    etcd: { local: { dataDir: '/var/lib/etcd', imageTag: tagOf(images.etcd), extraArgs: extraArgs(flags.etcd ?? {}) } },
+    etcd: { local: { dataDir: '/var/lib/etcd', imageTag: tagOf(images.etcd), extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags.etcd }) } },
   }
 }
 

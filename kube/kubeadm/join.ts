@@ -138,7 +138,7 @@ async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promis
 
 /** On tmpfs, so that the token is never on a disk; deleted when the script ends. */
 const joinFile = '/run/andamio/kubeadm-join.yaml'
-const joinCommand = ({ kubelet }: KubeadmJoin, paths = nodePaths()): string => sh`
+const joinCommand = ({ kubelet, controlPlane }: KubeadmJoin, paths = nodePaths()): string => sh`
 ${raw(patchesScript(paths, kubelet))}
 umask 077
 mkdir -p /run/andamio
@@ -147,8 +147,15 @@ trap 'exit 143' HUP INT TERM
 cat > ${joinFile}
 ignored=none
 ${raw(ignoreKernelCheckScript(paths))}
-kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" >&2
+join() { kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" "$@" >&2; }
+join ${raw(controlPlane ? resumeJoin(paths) : '')}
 rm -f ${paths.joinBegun}`
+
+/** kubeadm gives etcd 2 s to answer, just while the kubelet starts. The phases from there on can be repeated. */
+function resumeJoin({ bootstrapConf }: NodePaths): string {
+  const resume = sh`{ [ -e ${bootstrapConf} ] && join --skip-phases=preflight,control-plane-prepare,check-etcd,kubelet-start; }`
+  return ` || ${resume}`.repeat(4)
+}
 
 /** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. Then it runs again. */
 async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Promise<void> {
