@@ -38,8 +38,11 @@ const attributes = (result: PlaybookResult): readonly string[] =>
 const failures = (result: PlaybookResult): readonly string[] =>
   [...ends(result).map(({ failure }) => failure), result.end?.failure].flatMap(failure => failure?.code ?? []).sort()
 
-/** Runs check, up and up again. Whatever check knows, up must do, and nothing else. */
-async function converge(what: string): Promise<PlaybookResult> {
+/**
+ * Runs check, up and up again. Whatever check knows, up must do, and nothing else. `unsure` matches the resources that
+ * depend on an address which is known only after its host is created.
+ */
+async function converge(what: string, unsure?: RegExp): Promise<PlaybookResult> {
   const check = await lab.up('--check')
   holds(check.exit === 2 || check.exit === 3, `check finds changes (exit ${check.exit})`)
   const unknown = ends(check).flatMap(({ outcome, host, kind, id }) =>
@@ -48,7 +51,10 @@ async function converge(what: string): Promise<PlaybookResult> {
   const up = await lab.up()
   equal(up.exit, 0, 'exit status of up')
   const [predicted, actual] = [changedIds(check), changedIds(up).filter(id => !unknown.includes(id))]
-  const differing = [...actual.filter(id => !predicted.includes(id)), ...predicted.filter(id => !actual.includes(id))]
+  const differing = [
+    ...actual.filter(id => !predicted.includes(id)),
+    ...predicted.filter(id => !actual.includes(id) && !unsure?.test(id)),
+  ]
   for (const id of differing) say(`  differs: ${id}`)
   say(`${what}: ${predicted.length} predicted, ${unknown.length} unknown, ${Math.round(up.seconds)} s`)
   figure(`${what}: predicted changes that differ from actual ones`, differing.length, { atMost: 0 }, '')
@@ -204,7 +210,7 @@ async function destroyFirst(): Promise<void> {
     'status reaches the others, and names the member',
   )
   await lab.removeHost('cp')
-  await converge('first control plane replaced')
+  await converge('first control plane replaced', /^(?!cp ).*(\/etc\/hosts|nfs-export|api-proxy)/)
   equal(
     [await members('cp'), await lab.on('cp', 'cat /etc/kubernetes/pki/ca.crt')],
     [controlPlanes, ca],

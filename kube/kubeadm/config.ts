@@ -158,7 +158,13 @@ function clusterConfiguration(settings: NodeSettings): object {
     controllerManager: { extraArgs: extraArgs({ ...controller, ...flags.controllerManager }) },
     scheduler: { extraArgs: extraArgs({ ...controller, ...flags.scheduler }) },
     dns: { imageTag: tagOf(images.coredns) },
-    etcd: { local: { dataDir: '/var/lib/etcd', imageTag: tagOf(images.etcd), extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags.etcd }) } },
+    etcd: {
+      local: {
+        dataDir: '/var/lib/etcd',
+        imageTag: tagOf(images.etcd),
+        extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags.etcd }),
+      },
+    },
   }
 }
 
