@@ -1,10 +1,12 @@
-import type { Duplex, Readable } from 'node:stream'
+import type { Duplex, Readable, Writable } from 'node:stream'
 
 export interface ExecOptions {
   /** The command changes nothing: it may run in check mode, and is repeated if the connection breaks. */
   readonly reads?: true
   /** Sent completely, then closed. Without it, the command reads end-of-file. */
   readonly stdin?: string | Uint8Array | Readable
+  /** Receives the output in place of the result, and slows the command down to its own pace. It is not ended. */
+  readonly stdout?: Writable
   /** Files that the command writes from stdin; for logs only. */
   readonly files?: readonly UploadFile[]
   /** A random word in the script, which is ignored when two scripts are compared; for logs only. */

@@ -83,8 +83,9 @@ class ReconnectingConnection implements Connection {
   }
 }
 
-/** An input stream has been consumed when the connection breaks. */
-const mayRepeat = ({ reads, stdin }: ExecOptions): boolean => reads === true && !(stdin instanceof Readable)
+/** A stream has been used in part when the connection breaks. */
+const mayRepeat = ({ reads, stdin, stdout }: ExecOptions): boolean =>
+  reads === true && !(stdin instanceof Readable) && !stdout
 
 /** Enforces check mode: refuses every command that is not marked as a read, with `check-mode-write`. */
 export class ReadOnlyConnection implements Connection {

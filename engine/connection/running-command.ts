@@ -29,7 +29,8 @@ export async function attend(
   const stdout = new OutputTail(options.maxOutputBytes)
   const stderr = new OutputTail(options.maxOutputBytes)
   const lines = options.onStderrLine && new LineReader(options.onStderrLine)
-  running.stdout.on('data', (chunk: Buffer) => stdout.push(chunk))
+  if (options.stdout) running.stdout.pipe(options.stdout, { end: false })
+  else running.stdout.on('data', (chunk: Buffer) => stdout.push(chunk))
   running.stderr.on('data', (chunk: Buffer) => {
     stderr.push(chunk)
     lines?.push(chunk)

@@ -142,11 +142,11 @@ class SshConnection implements Connection {
     const simple = limited(command, options.timeoutSeconds)
     if (this.#user === 'root') return { running: await startOn(this.#link, simple, milliseconds), fed: options }
     const { stdin, ...fed } = options
-    if (!(stdin instanceof Readable)) {
+    if (!(stdin instanceof Readable) && !options.stdout) {
       const input = typeof stdin === 'string' ? Buffer.from(stdin) : stdin
       return { running: await this.#shells.start(simple, input, milliseconds), fed }
     }
-    // A stream of unknown length ends with its session, so it needs its own.
+    // A stream needs a session of its own: input ends with the session, and a shared shell cannot be slowed down.
     this.#shells.closeIdle()
     return { running: await this.#startAsRoot(simple, milliseconds), fed: options }
   }

@@ -1,3 +1,4 @@
+import type { Writable } from 'node:stream'
 import type { UploadFile } from '../connection/connection.ts'
 
 export type RunOptions = {
@@ -9,14 +10,20 @@ export type RunOptions = {
   readonly onStderrLine?: (line: string) => void
 } & (
   | {
-      /** Input of the script. Secrets reach a host only by this or by a file. */
-      readonly stdin?: string | Uint8Array
+      /**
+       * Input of the script. Secrets reach a host only by this or by a file. A function opens a stream, once for each
+       * attempt to take the host's lock.
+       */
+      readonly stdin?: string | Uint8Array | (() => AsyncIterable<Uint8Array>)
+      /** Receives the output, which is then not returned. It is not ended. */
+      readonly stdout?: Writable
       readonly file?: never
     }
   | {
       /** Written as by `upload` before the script starts; a small file takes no extra round trip. */
       readonly file?: UploadFile
       readonly stdin?: never
+      readonly stdout?: never
     }
 )
 

@@ -1,7 +1,9 @@
 import { uptime } from 'node:os'
+import { Readable } from 'node:stream'
 import {
   bytesOf,
   type Connection,
+  type ExecOptions,
   type ExecResult,
   type UploadDirectory,
   type UploadEntry,
@@ -75,14 +77,26 @@ export class HostWriterOverSsh implements HostWriter {
   #run(script: string, guard: string, options: RunOptions): Promise<ExecResult> {
     const { connection } = this.#parts
     const text = `set -eu\n${guard}\n${script}`
-    const limits = limitsOf(options)
-    if (options.stdin === undefined) return connection.exec('sh -s', { ...limits, stdin: `{ ${text}\n}\n` })
+    const { stdin, stdout } = options
+    const limits = { ...limitsOf(options), ...(stdout && { stdout }) }
+    if (stdin === undefined) return connection.exec('sh -s', { ...limits, stdin: `{ ${text}\n}\n` })
     // The first line makes the guard wait for stdin: it must check the time limit after the input has arrived.
     const command = `sh -c ${quote(`{ read -r _\n${text}\n}\n`)}`
-    return connection.exec(command, {
-      ...limits,
-      stdin: Buffer.concat([Buffer.from('\n'), bytesOf(options.stdin)]),
-    })
+    if (typeof stdin === 'function') return this.#feed(command, stdin(), limits)
+    return connection.exec(command, { ...limits, stdin: Buffer.concat([Buffer.from('\n'), bytesOf(stdin)]) })
+  }
+
+  /** Throws the error of `input`: the command sees only the end of its input, and may take a part for the whole. */
+  async #feed(command: string, input: AsyncIterable<Uint8Array>, options: ExecOptions): Promise<ExecResult> {
+    const stdin = Readable.from(input, { objectMode: false })
+    stdin.unshift('\n')
+    try {
+      const result = await this.#parts.connection.exec(command, { ...options, stdin })
+      if (stdin.errored) throw stdin.errored
+      return result
+    } finally {
+      stdin.destroy()
+    }
   }
 
   #putAndRun(file: UploadFile, script: string, guard: string, options: RunOptions) {
