@@ -182,6 +182,13 @@ export class Run implements RunCore {
     return opening
   }
 
+  /** For an API that has been replaced: the next caller opens a new session. */
+  async closeApi(target: ApiTarget<unknown, unknown>): Promise<void> {
+    const session = await this.#apis.get(target)?.catch(() => undefined)
+    this.#apis.delete(target)
+    if (session?.is === 'present') await session.state.close()
+  }
+
   /** Returns the writer of a running host, whose next upload also writes `bundle`. */
   async hostWriter(host: string, bundle: readonly UploadEntry[] = []): Promise<HostWriter> {
     const { connection, facts } = await this.session(host)

@@ -15,7 +15,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controlPlaneTrouble } from '../nodes/control-plane.ts'
 import { drainNode } from '../nodes/only-nodes.ts'
-import { readiness } from '../nodes/readiness.ts'
+import { readiness, restored } from '../nodes/readiness.ts'
 import {
   ignoreKernelCheckScript,
   joinConfig,
@@ -133,7 +133,8 @@ function differences(worker: Worker): readonly Change[] {
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
   if (worker.node && hasJoined(worker)) await drainNode(api, on.host)
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
-  if (worker.node) await api.delete(nodeOf(on.host), worker.node.uid)
+  // A restored Node keeps its labels, taints and pods.
+  if (worker.node && worker.node.why !== restored) await api.delete(nodeOf(on.host), worker.node.uid)
 }
 
 /** On tmpfs, so that the token is never on a disk; deleted when the script ends. */

@@ -6,6 +6,9 @@ export type Readiness = { readonly ready: boolean; readonly why: string }
 const ready: Readiness = { ready: true, why: '' }
 const notReady = (why: string): Readiness => ({ ready: false, why })
 
+/** Why a Node of a restored cluster is not ready, until its host has joined again. */
+export const restored = 'it was restored from a backup'
+
 export function readiness(node: Node): Readiness {
   const condition = conditionOf(node.status.conditions, 'Ready')
   if (condition?.status === 'True') return ready

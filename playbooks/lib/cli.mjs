@@ -14,6 +14,8 @@ const commands = {
   verify: 'run the acceptance checks',
   stop: 'shut the hosts down and keep their data; up starts them again',
   down: 'remove the lab',
+  backup: "write the cluster's objects, keys and volumes into one encrypted file",
+  restore: 'bring the lab back to a backup, on its hosts or on new ones',
   logs: "follow the logs of an app's pods",
   restart: 'replace all pods of a system',
   ssh: 'open a shell on a host',

@@ -10,8 +10,10 @@ import { nfsExportAbsent } from '../../engine/resources/nfs-export.ts'
 import { sysctlAbsent } from '../../engine/resources/sysctl.ts'
 import { systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
+import { timerFolder } from '../../kube/backup/snapshot.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { wipeNodeScript } from '../../kube/nodes/wipe.ts'
+import { noSnapshotTimer } from '../etcd-snapshots/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
@@ -68,7 +70,7 @@ export const noSoftware = defineRole({
       inUse: inUseScript(view),
     }
     return [
-      isNode && systemdUnitAbsent('api-proxy'),
+      isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer],
       isStorage && noStorageServices(view),
       packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
       isNode && noNodeSettings(),
@@ -82,13 +84,14 @@ const builderFolder = '/var/lib/andamio/builder'
 
 const inUseScript = (view: RoleView): string => sh`
 grep -hs '^[[:space:]]*[^#[:space:]]' /etc/exports /etc/exports.d/*.exports | cut -d ' ' -f 1 |
-  grep -qvxF -e ${view.varsOf(nfsServer).path} && echo nfs-kernel-server
+  grep -qvxF -e ${view.varsOf(nfsServer).path} -e ${timerFolder} && echo nfs-kernel-server
 grep -qsE '^[^#].*[[:space:]]nfs4?[[:space:]]' /etc/fstab && echo nfs-common
 [ -e /etc/haproxy/lab ] || [ -e /etc/api-proxy ] || echo haproxy
 [ -e ${builderFolder} ] || printf '%s\n' buildah netavark`
 
 const noStorageServices = (view: RoleView): readonly AnyResource[] => [
   nfsExportAbsent(view.varsOf(nfsServer).path),
+  nfsExportAbsent(timerFolder),
   fileAbsent('/etc/nfs.conf.d/andamio.conf'),
   ...['docker-registry', 'docker-registry-pull'].map(systemdUnitAbsent),
   ...['tls.crt', 'tls.key', 'htpasswd', 'push.yml', 'pull.yml'].map(name => fileAbsent(`/etc/docker/registry/${name}`)),

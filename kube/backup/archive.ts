@@ -1,0 +1,148 @@
+// The file of a backup: one tar archive, encrypted with age. It consists of sections, each a folder as a host's tar has
+// packed it, then the lab's state, then an index. Nothing but the last two is ever held in memory.
+import { createReadStream } from 'node:fs'
+import { rename, rm, writeFile } from 'node:fs/promises'
+import { ReadableStream } from 'node:stream/web'
+import * as z from 'zod'
+import { tar } from '../../engine/archive/tar.ts'
+import { type AndamioError, usageError } from '../../engine/errors.ts'
+import type { BackupKey } from './key.ts'
+
+const indexName = 'backup.json'
+/** The names of the state's files, which are written to this machine. */
+const stateName = /^state\/(pki\/)?\w[\w.-]*$/
+
+const index = z.object({
+  format: z.literal(1),
+  lab: z.string(),
+  /** When the backup began. */
+  time: z.iso.datetime(),
+  kubernetesVersion: z.string(),
+  /** The cluster's CA, PEM. */
+  ca: z.string(),
+  /** Address of the NFS server, which volumes name. */
+  storageAddress: z.string().optional(),
+  volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),
+  /** Position of each section in the tar archive. */
+  sections: z.record(z.string(), z.object({ start: z.number(), bytes: z.number() })),
+})
+
+type Index = z.infer<typeof index>
+
+/** Files of the lab's state folder, by their relative paths. */
+export type State = ReadonlyMap<string, Buffer>
+
+export interface Contents extends Omit<Index, 'format' | 'sections'> {
+  readonly state: State
+  /** By name. Each opens a stream of tar entries without an end marker. */
+  readonly sections: ReadonlyMap<string, () => AsyncIterable<Uint8Array>>
+}
+
+/** A backup that has been read to its end and is intact. */
+export interface Backup extends Index {
+  readonly file: string
+  readonly key: BackupKey
+  readonly state: State
+}
+
+/** The file gets its name only after it has been read back. */
+export async function writeBackup(file: string, key: BackupKey, contents: Contents): Promise<void> {
+  const { Encrypter } = await import('age-encryption')
+  const encrypter = new Encrypter()
+  encrypter.addRecipient(key.recipient)
+  const partial = `${file}.partial`
+  try {
+    await rm(partial, { force: true })
+    const encrypted = await encrypter.encrypt(ReadableStream.from(tarOf(contents)))
+    await writeFile(partial, encrypted, { flag: 'wx', mode: 0o600, flush: true })
+    await readBackup(partial, key)
+    await rename(partial, file)
+  } finally {
+    await rm(partial, { force: true })
+  }
+}
+
+async function* tarOf({ state, sections: sources, ...about }: Contents): AsyncGenerator<Uint8Array> {
+  const sections: Index['sections'] = {}
+  let position = 0
+  for (const [name, open] of sources) {
+    const start = position
+    for await (const chunk of open()) {
+      position += chunk.length
+      yield chunk
+    }
+    sections[name] = { start, bytes: position - start }
+  }
+  const text = `${JSON.stringify({ format: 1, ...about, sections } satisfies Index, undefined, 2)}\n`
+  const files = [...state].map(([path, content]) => ({ path: `state/${path}`, mode: 0o600, content }))
+  yield tar([...files, { path: indexName, mode: 0o600, content: text }])
+}
+
+/** Reads the whole file: age authenticates every chunk, and the end. Throws `backup-key-wrong` or `backup-damaged`. */
+export async function readBackup(file: string, key: BackupKey): Promise<Backup> {
+  const { Parser } = await import('tar')
+  const entries: Promise<[string, Buffer]>[] = []
+  const parser = new Parser({
+    filter: path => path === indexName || stateName.test(path),
+    onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
+  })
+  for await (const chunk of decrypt(file, key)) parser.write(chunk)
+  parser.end()
+  const files = new Map(await Promise.all(entries))
+  const text = files.get(indexName)?.toString()
+  if (text === undefined) throw damaged(file, `it has no ${indexName}`)
+  const parsed = index.safeParse(JSON.parse(text))
+  if (!parsed.success) throw damaged(file, `this release of andamio does not understand its ${indexName}`)
+  files.delete(indexName)
+  const state = new Map([...files].map(([path, content]) => [path.replace('state/', ''), content]))
+  return { ...parsed.data, file, key, state }
+}
+
+/** The tar entries of one section. */
+export async function* readSection({ file, key, sections }: Backup, name: string): AsyncGenerator<Uint8Array> {
+  const section = sections[name]
+  if (!section) throw damaged(file, `it has no ${name}`)
+  const end = section.start + section.bytes
+  let position = 0
+  for await (const chunk of decrypt(file, key)) {
+    if (position + chunk.length > section.start)
+      yield chunk.subarray(Math.max(0, section.start - position), end - position)
+    position += chunk.length
+    if (position >= end) return
+  }
+  throw damaged(file, `it ends within ${name}`)
+}
+
+async function* decrypt(file: string, key: BackupKey): AsyncGenerator<Buffer> {
+  const { Decrypter } = await import('age-encryption')
+  const decrypter = new Decrypter()
+  decrypter.addIdentity(key.identity.reveal())
+  const input = createReadStream(file)
+  try {
+    for await (const chunk of await decrypter.decrypt(ReadableStream.from(input)))
+      yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length)
+  } catch (error) {
+    const { message, syscall } = error as NodeJS.ErrnoException
+    if (message.includes('no identity matched')) throw wrongKey(file, key)
+    throw damaged(file, syscall ? message : `it is truncated, altered, or not encrypted with age (${message})`)
+  } finally {
+    input.destroy()
+  }
+}
+
+const damaged = (file: string, cause: string): AndamioError =>
+  usageError({
+    code: 'backup-damaged',
+    message: `${file} cannot be read as a backup`,
+    place: file,
+    cause,
+    next: 'Check the path, copy the file again, or take another backup.',
+  })
+
+const wrongKey = (file: string, key: BackupKey): AndamioError =>
+  usageError({
+    code: 'backup-key-wrong',
+    message: `${file} was not encrypted for the key ${key.file}`,
+    place: file,
+    next: 'Name the key of the machine that made the backup: --key FILE.',
+  })

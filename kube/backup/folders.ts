@@ -1,0 +1,122 @@
+// Streams a host's folders into a backup and back, with the host's own tar.
+import { addAbortSignal, PassThrough } from 'node:stream'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+
+/** A broken connection is noticed much earlier, by its keepalives. */
+const transferSeconds = 24 * 3600
+
+const blockBytes = 512
+const recordBytes = 64 * 1024
+const endMarker = Buffer.alloc(2 * blockBytes)
+const tar = `LC_ALL=C tar --blocking-factor ${recordBytes / blockBytes} --numeric-owner --acls --xattrs --xattrs-include='*'`
+
+/** The output of a script, as fast as it is read. Ends with the script's error. */
+async function* outputOf(
+  on: HostShell,
+  script: string,
+  options: { readonly what: string; readonly onStderrLine?: (line: string) => void },
+): AsyncGenerator<Buffer> {
+  const stdout = addAbortSignal(on.signal, new PassThrough())
+  on.run(script, { ...options, stdout, timeoutSeconds: transferSeconds }).then(
+    () => stdout.end(),
+    error => stdout.destroy(error),
+  )
+  yield* stdout
+}
+
+/**
+ * Packs the folder that the script `enter` changes to, as the section `name`. Files are read while they are in use;
+ * `onChanged` gets those that tar saw changing.
+ */
+export function packFolder(
+  on: HostShell,
+  enter: string,
+  name: string,
+  onChanged: (file: string) => void = () => undefined,
+): AsyncGenerator<Buffer> {
+  const rename = `s,^[.],${name.replace(/[,&\\]/g, '\\$&')},S`
+  // The folder's own entry is repeated at the end, for `withoutEndMarker`. Status 1 means that files have changed.
+  const script = sh`${raw(enter)}
+${raw(tar)} --create --format posix --sparse --transform ${rename} . --no-recursion . || [ $? = 1 ]`
+  function onStderrLine(line: string): void {
+    const [, file] = /^tar: \.(.*): (?:file changed as we|File removed before|File shrank)/.exec(line) ?? []
+    if (file !== undefined) onChanged(file)
+  }
+  return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
+}
+
+/** Drops the zero blocks at the end of an archive whose last entry has no content, so that more entries can follow. */
+async function* withoutEndMarker(archive: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const held: Buffer[] = []
+  let heldBytes = 0
+  for await (const chunk of archive) {
+    held.push(chunk)
+    heldBytes += chunk.length
+    for (let first = held[0]; first && heldBytes - first.length >= 2 * recordBytes; first = held[0]) {
+      held.shift()
+      heldBytes -= first.length
+      yield first
+    }
+  }
+  const rest = Buffer.concat(held)
+  const zeros = rest.length - 1 - rest.findLastIndex(byte => byte !== 0)
+  yield rest.subarray(0, rest.length - Math.floor(zeros / blockBytes) * blockBytes)
+}
+
+/** Replaces the content of a folder by the section `name`. The folder stays, because it may be exported or mounted. */
+export async function unpackFolder(
+  on: HostShell,
+  folder: string,
+  name: string,
+  open: () => AsyncIterable<Uint8Array>,
+): Promise<void> {
+  // Only mount points survive the second find.
+  const script = sh`mkdir -p ${folder}; cd ${folder}
+find . ! -type d -delete
+find . -mindepth 1 -delete 2>/dev/null || :
+${raw(tar)} --extract --read-full-records --transform ${`s,^.\\{${Buffer.byteLength(name)}\\},.,S`}
+sync -f .`
+  async function* stdin(): AsyncGenerator<Uint8Array> {
+    yield* open()
+    yield endMarker
+  }
+  const what = `tar into ${folder}`
+  on.waiting(what, transferSeconds)
+  await on.run(script, { what, stdin, timeoutSeconds: transferSeconds })
+}
+
+export interface HostFile {
+  readonly on: HostShell
+  readonly path: string
+}
+
+/** A host runs one command at a time, so it cannot stream to itself. */
+export async function copyFile(from: HostFile, to: HostFile): Promise<void> {
+  const options = { what: `copy of ${from.path}`, timeoutSeconds: transferSeconds }
+  const stdin = () => outputOf(from.on, sh`cat ${from.path}`, options)
+  if (from.on.host === to.on.host) await to.on.run(sh`cp ${from.path} ${to.path}`, options)
+  else await to.on.run(sh`cat >${to.path}`, { ...options, stdin })
+}
+
+export interface Usage {
+  /** On the file system that has the folder, or would get it. */
+  readonly freeBytes: number
+  /** Undefined if there is no such folder. */
+  readonly diskBytes: number | undefined
+  readonly newerFiles: number
+}
+
+/** Reads only. Counts the files that were modified after `since`. */
+export const usageScript = (folder: string, since: Date): string => sh`
+parent=${folder}
+while [ ! -d "$parent" ]; do parent=$(dirname "$parent"); done
+echo $(($(stat -fc '%a * %S' "$parent/")))
+cd ${folder} 2>/dev/null || exit 0
+du -sB1 . 2>/dev/null | cut -f 1
+find . -type f -newermt ${`@${since.getTime() / 1000}`} -printf . 2>/dev/null | wc -c`
+
+export function parseUsage(output: string): Usage {
+  const [freeBytes = 0, diskBytes, newerFiles = 0] = output.trim().split('\n').map(Number)
+  return { freeBytes, diskBytes, newerFiles }
+}

@@ -1,0 +1,42 @@
+import { mkdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import { configsFolder } from '../../engine/play/folders.ts'
+import { secretFile } from '../../engine/play/operator-secrets.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+
+/** An age identity. */
+export interface BackupKey {
+  readonly file: string
+  readonly identity: Secret
+  readonly recipient: string
+}
+
+/** One key for all labs, outside the folders that `down` removes. */
+export const defaultKeyFile = (): string => join(configsFolder(), 'backup.key')
+
+/** Writes a new key as `age-keygen` does. Never replaces a file. */
+export async function createKey(file: string): Promise<void> {
+  const { generateX25519Identity, identityToRecipient } = await import('age-encryption')
+  const identity = await generateX25519Identity()
+  const text = `# public key: ${await identityToRecipient(identity)}\n${identity}\n`
+  await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+  await writeFile(file, text, { flag: 'wx', mode: 0o600, flush: true })
+}
+
+/** Throws `secret-unreadable` or `backup-key-wrong`. */
+export async function readKey(file: string): Promise<BackupKey> {
+  const { identityToRecipient } = await import('age-encryption')
+  const [identity = ''] = /^AGE-SECRET-KEY-\S+/m.exec(secretFile(file).reveal()) ?? []
+  try {
+    return { file, recipient: await identityToRecipient(identity), identity: new Secret(identity) }
+  } catch {
+    // The library's message quotes the key.
+    throw usageError({
+      code: 'backup-key-wrong',
+      message: `${file} is not an age key`,
+      place: file,
+      next: 'Name a file with a line AGE-SECRET-KEY-..., as age-keygen writes it.',
+    })
+  }
+}

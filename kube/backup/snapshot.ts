@@ -1,0 +1,47 @@
+// Takes a snapshot of etcd.
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { etcdctlScript } from '../control-plane/etcd.ts'
+import { sharedFiles } from '../control-plane/shared-files.ts'
+import { nodePaths } from '../kubeadm/config.ts'
+import { packFolder } from './folders.ts'
+
+/** The section of a backup with `snapshot.db`, and the cluster's keys below their own paths. */
+export const controlPlaneSection = 'control-plane'
+
+/** Where the timer keeps its snapshots on the storage host. */
+export const timerFolder = '/var/backups/etcd-snapshots'
+
+/** Defines the shell function `intact FILE`. A snapshot ends with the SHA-256 of the rest. */
+export const intactScript = `intact() {
+  [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -vtx1 | tr -d ' \\n')" ]
+}`
+
+/** Defines the shell function `save_snapshot FILE`, for a script under `set -e` on a control plane. */
+export const saveScript = `${etcdctlScript}
+${intactScript}
+save_snapshot() {
+  etcdctl snapshot save "$1" >&2
+  intact "$1" || { echo "$1 has a wrong checksum" >&2; exit 1; }
+  "/proc/$(pidof -s etcd)/root/usr/local/bin/etcdutl" snapshot status "$1" >&2
+}`
+
+/** Reads only, and fails without a quorum. Prints the version of Kubernetes, then the cluster's CA. */
+export const identityScript = sh`${raw(etcdctlScript)}
+etcdctl endpoint health >&2 || exit
+sed -n 's/^ *image: .*kube-apiserver:v//p' ${nodePaths().manifests}/kube-apiserver.yaml
+cat ${nodePaths().ca}`
+
+export function packControlPlane(on: HostShell): AsyncIterable<Uint8Array> {
+  const work = `${nodePaths().ours}/backup`
+  const enter = sh`${raw(saveScript)}
+trap ${`rm -rf ${work}`} EXIT
+trap 'exit 143' HUP INT TERM PIPE
+rm -rf ${work}; mkdir -p -m 0700 ${work}
+save_snapshot ${work}/snapshot.db
+for file in ${sharedFiles}; do
+  if [ -e "$file" ]; then (cd /; cp -p --parents ".$file" ${work}); fi
+done
+cd ${work}`
+  return packFolder(on, enter, controlPlaneSection)
+}

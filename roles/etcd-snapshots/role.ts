@@ -1,0 +1,76 @@
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { directory } from '../../engine/resources/directory.ts'
+import { file } from '../../engine/resources/file.ts'
+import { nfsExport, nfsExportAbsent } from '../../engine/resources/nfs-export.ts'
+import { template } from '../../engine/resources/template.ts'
+import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { saveScript, timerFolder } from '../../kube/backup/snapshot.ts'
+
+const here = (name: string): URL => new URL(name, import.meta.url)
+const script = '/usr/local/sbin/etcd-snapshot'
+const [service, timer] = ['etcd-snapshot.service', 'etcd-snapshot.timer']
+
+export const etcdSnapshots = defineRole({
+  name: 'etcd-snapshots',
+  summary: 'Saves snapshots of etcd on the storage host, by a timer on the control planes.',
+  vars: {
+    /** Number of snapshots that are kept; 0 takes none. */
+    keep: 0,
+    /** As OnCalendar in systemd.time(7). */
+    schedule: 'hourly',
+  },
+  resources({ keep, schedule }, view) {
+    if (!Number.isInteger(keep) || keep < 0) throw new TypeError(`keep is ${keep}, not a number of snapshots`)
+    if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a calendar event of systemd`)
+    if (keep === 0 || !view.groups.includes(controlPlaneGroup)) return [noSnapshotTimer]
+    return [
+      file({ path: script, mode: '0755', content: template(here('etcd-snapshot.eta'), { saveScript, keep }) }),
+      systemdUnit({ name: service, unitFile: template(here(service), { script, source: mountSource(view) }) }),
+      systemdUnit({
+        name: timer,
+        unitFile: template(here(timer), { schedule }),
+        enabled: true,
+        running: true,
+        validate: sh`systemd-analyze calendar ${schedule}`,
+      }),
+    ]
+  },
+})
+
+function mountSource({ host, lab }: RoleView) {
+  const [storage] = lab.hostsOf('storage')
+  if (storage === undefined)
+    throw new TypeError('the snapshots are kept on a host in the group storage, and there is none')
+  if (storage === host) return `--bind ${timerFolder}`
+  return lab.addressOf(storage).map(address => `-t nfs -o nfsvers=4.1 ${address}:${timerFolder}`)
+}
+
+const timerAbsent = systemdUnitAbsent(timer)
+export const noSnapshotTimer: AnyResource = {
+  ...timerAbsent,
+  async apply(on, is) {
+    await on.run(sh`rm -f ${script} /etc/systemd/system/${service}`, { what: `remove ${service}` })
+    await timerAbsent.apply(on, is)
+  },
+}
+
+/** Not the user of pods, whose export any node may mount. */
+const uid = 10002
+
+export const etcdSnapshotStore = defineRole({
+  name: 'etcd-snapshot-store',
+  summary:
+    "Exports a folder for etcd's snapshots to the control planes alone. Snapshots stay when the timer is removed.",
+  vars: {},
+  resources(_, { lab }) {
+    const isUsed = lab.hostsOf(controlPlaneGroup).some(host => lab.varsOf(host, etcdSnapshots).keep > 0)
+    if (!isUsed) return [nfsExportAbsent(timerFolder)]
+    const to = Late.all('addresses of the control planes', lab.hostsOf(controlPlaneGroup).map(lab.addressOf))
+    const options = ['rw', 'sync', 'no_subtree_check', 'all_squash', `anonuid=${uid}`, `anongid=${uid}`]
+    return [directory({ path: timerFolder, owner: uid, mode: '0700' }), nfsExport({ path: timerFolder, to, options })]
+  },
+})
