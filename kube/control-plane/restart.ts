@@ -188,7 +188,7 @@ done
 roll new
 if [ -z "$failed" ]; then rm -rf "$work"; exit 0; fi
 broken=$failed
-log=$(logs "$broken" '*.log' | xargs -r grep -hE ' (Error|error|E[0-9]{4}|F[0-9]{4})|"fatal"|flag provided' | cut -d' ' -f4- | uniq | tail -n 6)
+log=$(logs "$broken" '*.log' | xargs -r grep -hE ' F ([Ee]rror|[EF][0-9]{4}|flag provided|."level":"(error|fatal)")' | cut -d' ' -f4- | uniq | tail -n 6)
 if [ -e "$work/old/$broken.yaml" ]; then roll old; say ${rolledBack}; fi
 say "$log"; say "$broken does not start"
 exit 1`
