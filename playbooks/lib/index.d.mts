@@ -113,6 +113,8 @@ interface Options {
   readonly playbook: string;
   /** Name or path. */
   readonly inventory: string;
+  /** Nothing has selected an inventory, so suggested commands need not name it. */
+  readonly isDefaultInventory?: boolean;
   readonly limit?: string;
   /** Role names, separated by commas. */
   readonly only?: string;
@@ -249,7 +251,7 @@ interface LabHosts {
   readonly file: string;
   /** The command line's options for it; left out if there were none. */
   readonly asked?: {
-    readonly inventory: string;
+    readonly inventory: string | undefined;
     readonly source?: 'mirror' | 'upstream' | undefined;
   };
   readonly provider: 'local' | 'static' | 'ec2' | 'vagrant' | 'multipass' | 'docker';
@@ -292,10 +294,7 @@ interface UploadFile extends UploadDirectory {
   readonly content: string | Uint8Array;
 }
 type UploadEntry = UploadFile | UploadDirectory;
-/**
- * Lets `apply` act on one host. Scripts run as root under `set -eu`, one at a time per host: a lock makes a new run
- * wait for commands that a killed run left behind.
- */
+/** Lets `apply` act on one host. */
 type HostWriter = any;
 /** Read once per run and host, in one script. */
 interface HostFacts {
@@ -389,7 +388,7 @@ type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe<S>;
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
 interface ApiTarget<R, W> {
   readonly name: string;
-  /** The group whose first host it runs on. */
+  /** The group whose hosts it runs on. `--limit` decides by the first of them. */
   readonly group?: string;
   /** Opens one session for the run, or returns that the target does not exist yet, or why that is unknown. */
   open(lab: Reach): Promise<Answer<ApiSession<R, W>>>;
@@ -670,9 +669,14 @@ declare function confirmName(consequence: string): Step;
 declare function askToSpend(): Step;
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host. The lock file stays, because this run holds it until the end.
+ * provider still finds a host, unless they are meant to stay. The lock file stays, because this run holds it until the
+ * end.
  */
-declare function forgetLab(): Step;
+declare function forgetLab({
+  hostsStay
+}?: {
+  hostsStay?: boolean | undefined;
+}): Step;
 /** Has the inventory's provider create the hosts that are missing and start those that are stopped. */
 declare function hosts$1(): Step;
 /** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
@@ -1593,7 +1597,7 @@ declare const resources: Functions;
 type ClusterReader = any;
 /** Write access to the cluster, including reads. */
 type ClusterWriter = any;
-/** The lab's Kubernetes cluster. Absent until its control plane has an admin.conf. */
+/** The lab's Kubernetes cluster. Absent until a control plane has an admin.conf. */
 declare const cluster: ApiTarget<ClusterReader, ClusterWriter>;
 /** `digest` is `sha256:<hex>`. */
 type Blob = {
@@ -1626,6 +1630,16 @@ interface RegistryReader {
 interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>;
 }
+interface BackupOptions {
+  /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
+  readonly out?: string | undefined;
+  /** File of an age key. Default: one that the first backup creates. */
+  readonly key?: string | undefined;
+  /** Whether the NFS export and the nodes' volumes are included. Default true. */
+  readonly volumes?: boolean;
+}
+/** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
+declare const backup$1: (options?: BackupOptions) => Step;
 /** Shows what the inventory's lab would cost; needs no account. */
 declare const estimate: () => Step;
 /** Shows the cost of each lab in the account, per hour and so far. */
@@ -1698,6 +1712,22 @@ interface LogOptions {
 declare function logs(name: string, options: LogOptions): Step;
 /** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
 declare const deletePods: (name: string) => Step;
+interface RestoreOptions {
+  readonly file: string;
+  readonly key?: string | undefined;
+  /** Whether the backup's volumes replace those of the hosts. Default true, unless `snapshot` is given. */
+  readonly volumes?: boolean;
+  /** Name of one of the timer's snapshots, which replaces the backup's own. */
+  readonly snapshot?: string | undefined;
+}
+interface RestoreSteps {
+  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  readonly begin: Step;
+  readonly beforeControlPlane: Step;
+  readonly afterControlPlane: Step;
+}
+declare function restore(options: RestoreOptions): RestoreSteps;
+declare const needNoRestore: () => Step;
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
  * that are not ready, and other causes of trouble for pods. A host or cluster that does not answer is reported as such.
@@ -1730,7 +1760,11 @@ interface OwnRoles {
 }
 /** Of an inventory without the key `roles`. */
 declare const ownRoles: OwnRoles;
-declare const addons: Role<{}>;
+declare const addons: Role<{
+  /** How kube-proxy routes Services: iptables, nftables or ipvs. */readonly proxyMode: "iptables"; /** CoreDNS's whole configuration, in place of kubeadm's. */
+  readonly corefile: "";
+}>;
+declare const apiProxy: Role<{}>;
 declare const base: Role<{
   /** Minimum size of the file system that holds /var, for images and the data of pods. */readonly minDiskGiB: 10; /** Minimum free space on it, also when the host is full of images. */
   readonly minFreeMiB: 512;
@@ -1742,10 +1776,26 @@ declare const fileManager: Role<{
   readonly variant: "none";
 }>;
 declare const containerd: Role<{}>;
+/** Command line flags without their dashes. */
+type Flags = {
+  readonly [name: string]: Json;
+};
 declare const controlPlane: Role<{
-  /** Additional names and addresses of the API, for users with their own kubeconfig. */readonly certSANs: readonly string[]; /** kubeadm checks that may fail, by kubeadm's names: `NumCPU`, `Mem`. */
-  readonly ignorePreflightErrors: readonly string[];
+  certSANs: readonly string[];
+  ignorePreflightErrors: readonly string[];
+  apiServerFlags: Flags;
+  controllerManagerFlags: Flags;
+  schedulerFlags: Flags;
+  etcdFlags: Flags;
+  apiServerMounts: readonly string[];
+  encryptSecrets: boolean | null;
+  encryptionKey: number;
 }>;
+declare const etcdSnapshots: Role<{
+  /** Number of snapshots that are kept; 0 takes none. */readonly keep: 0; /** As OnCalendar in systemd.time(7). */
+  readonly schedule: "hourly";
+}>;
+declare const etcdSnapshotStore: Role<{}>;
 declare const flannel: Role<{}>;
 declare const images: Role<{
   /** Folders of images/, in addition to those of the lab's systems. */readonly names: readonly ["probe"]; /** If the inventory sets it, it replaces the platform of the nodes. */
@@ -1756,6 +1806,15 @@ declare const images: Role<{
   readonly user: ""; /** File on this machine with the password, absolute or in `~/`, readable only by its owner. */
   readonly passwordFile: ""; /** File on this machine with the registry's certificate authority, if it is not a public one. */
   readonly caFile: "";
+}>;
+declare const kubelet: Role<{
+  /** Fields of the KubeletConfiguration: `maxPods: 50`. */readonly config: {
+    readonly [field: string]: Json;
+  };
+  readonly labels: {
+    readonly [key: string]: Json;
+  }; /** As for `kubectl taint`: `gpu=yes:NoSchedule`. */
+  readonly taints: readonly string[];
 }>;
 declare const kubernetes: Role<{}>;
 declare const loadBalancer: Role<{
@@ -1791,12 +1850,25 @@ declare const registry: Role<{
 }>;
 declare const worker: Role<{}>;
 declare namespace roles_d_exports {
-  export { addons, base, clients, containerd, controlPlane, fileManager, flannel, images, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, worker };
+  export { addons, apiProxy, base, clients, containerd, controlPlane, etcdSnapshotStore, etcdSnapshots, fileManager, flannel, images, kubelet, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, worker };
 }
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;
+/** Throws unless all hosts are running. Unlike `needPlatform`, it logs in to none of them then. */
+declare const needRunningHosts: () => Step;
+/**
+ * Builds new images into the cache if this machine builds them. That needs nothing of the lab, so other steps may run
+ * meanwhile, and so does the request for the lease that the push will need.
+ */
+declare const buildAhead: () => Step;
 /** Prints where the apps answer, with the NodePorts that the cluster has given them. */
 declare const appAddresses: () => Step;
+/** Before any setting changes: without leader election, only one control plane may be left. */
+declare const removeControlPlanes: () => Step;
+declare const joinControlPlanes: () => Step;
+declare const encryptSecrets: () => Step;
+/** After every client has the address of the one control plane. That host is last, because the survey asks it. */
+declare const removeApiProxy: () => Step;
 /** This machine as a target of plays, under the name that summaries use for what hosts share. */
 declare const thisMachine: {
   group?: string;
@@ -1816,8 +1888,8 @@ declare function noClients(): Step;
  */
 declare function imageBuilder(): Step;
 /**
- * Points the kubeconfig in the lab's folder at the control plane, whose public address or published port changes when it
- * is started again. Does nothing if none was fetched.
+ * Points the kubeconfig in the lab's folder at a control plane that runs, whose public address or published port changes
+ * when it is started again, and renews its certificate. Does nothing if none was fetched.
  */
 declare const updateKubeconfig: () => Step;
 /** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
@@ -1839,10 +1911,17 @@ declare function needUpstream(): Step;
 declare function supply(): Step;
 /** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
 declare function noSupply(): Step;
+/**
+ * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
+ * and whether a cluster is to be founded. Refuses what would lose the quorum or found a second cluster. Changes nothing.
+ */
+declare const surveyControlPlane: () => Step;
+/** Asks, then removes what `up` has installed from hosts that existed before the lab. */
+declare function uninstall(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, defineRole, deletePods, demo, diagnose, doctor, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, kubeconfig, kubectl, login, logs, mirror, needCluster, needPlatform, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, resources, retire, roles_d_exports as roles, secretFile, status, stopHosts, strictWords, supply, thisMachine, updateKubeconfig, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, defineRole, deletePods, demo, diagnose, doctor, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;
