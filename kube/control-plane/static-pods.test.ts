@@ -63,7 +63,7 @@ beforeAll(async () => {
   const init = phases.map(phase => `kubeadm init phase ${phase} --config ${paths.initConfig}`)
   onNode(['set -e', configScript(paths, settings), ...init, `mkdir -p ${paths.etcdMember}/wal`].join('\n'), template)
   rendered = await new Rendering('static-pods', settings).files(nodes(template))
-}, 120_000)
+})
 beforeEach(() => {
   for (const folder of ['etc', 'lib']) cpSync(join(template, folder), join(root(), folder), { recursive: true })
 })
@@ -117,7 +117,7 @@ test('issues the certificates that differ again, with the same CA', () => {
   ])
   onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
   expect([named(plan(wanted)), readFileSync(file('pki/ca.crt'), 'utf8')]).toEqual([[], ca])
-}, 60_000)
+})
 
 test('renews in the last third of a lifetime', () => {
   const files = read()
@@ -140,7 +140,7 @@ test('never drops an encryption setting, but adds one', async () => {
   )
   for (const desired of [rendered, encrypted])
     expect(droppedEncryption('cp', plan(settings, desired).changes)).toMatchObject({ code: 'encryption-dropped' })
-}, 60_000)
+})
 
 test("renders the kubelet's settings and the objects of the API", async () => {
   const wanted = { ...settings, kubelet: { maxPods: 50 }, proxyMode: 'nftables', isHighlyAvailable: true }
@@ -154,4 +154,4 @@ test("renders the kubelet's settings and the objects of the API", async () => {
     { apiVersion: 'apps/v1', kind: 'Deployment' },
     { metadata: { name: 'coredns' }, data: { Corefile: 'mine' } },
   ])
-}, 60_000)
+})

@@ -150,7 +150,8 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
   const stateFolder = await mkdtemp(join(tmpdir(), 'andamio-kubeconfig-'))
   const events: Event[] = []
   const run = {
-    lab: {},
+    lab: { groups: new Map([['control-plane', ['cp']]]) },
+    found: new Map([['cp', { is: 'running' }]]),
     ports: { isDirect: async () => true },
     stateFolder,
     emit: (event: Event) => events.push(event),
