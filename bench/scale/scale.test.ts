@@ -76,4 +76,4 @@ it('has answers to all current scripts of a run; if not, run `npm run bench:scal
   } finally {
     await hosts.close()
   }
-}, 30_000)
+})

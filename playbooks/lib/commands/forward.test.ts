@@ -27,6 +27,7 @@ async function openLab() {
   })
   const run = {
     lab,
+    found: new Map([['cp', { is: 'running' }]]),
     ports,
     signal: interrupt.signal,
     view: (host: string) => inventoryView(lab, host),
