@@ -1,9 +1,9 @@
 import type { X509Certificate } from 'node:crypto'
 import { isDue, namesOf, parseCertificate, sortNames } from '../../engine/pki/standing.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { apiPort, proxyPort } from '../api/cluster.ts'
+import { apiPort } from '../api/cluster.ts'
 import type { Difference } from '../kubeadm/compare.ts'
-import type { Component, NodePaths, NodeSettings } from '../kubeadm/config.ts'
+import { type Component, endpointOf, type NodePaths, type NodeSettings } from '../kubeadm/config.ts'
 import { apiServiceAddress } from '../nodes/pod-network.ts'
 import { type Files, filesScript } from '../nodes/target.ts'
 
@@ -115,8 +115,8 @@ const compareNames = (file: string, actual: readonly string[], desired: readonly
     .map(name => ({ attribute: `${file} SAN ${name}`, before: actual.includes(name), after: desired.includes(name) }))
 
 /** Components use the API server of their own host; administrators use any. */
-const serverOf = ({ usedBy }: Credential, { address, isHighlyAvailable }: NodeSettings): string =>
-  isHighlyAvailable && !usedBy ? `127.0.0.1:${proxyPort}` : `${address}:${apiPort}`
+const serverOf = ({ usedBy }: Credential, settings: NodeSettings): string =>
+  usedBy ? `${settings.address}:${apiPort}` : endpointOf(settings)
 
 export function compareServer(file: string, kubeconfig: string | undefined, server: string): readonly Difference[] {
   const [, before = null] = /^ *server: (\S+)/m.exec(kubeconfig ?? '') ?? []

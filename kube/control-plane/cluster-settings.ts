@@ -3,13 +3,12 @@ import { parse, stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { absent, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { apiPort, proxyPort } from '../api/cluster.ts'
 import { type AnyObject, type ConfigMap, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { type AddonSettings, addons, parseAddon } from '../kubeadm/addons.ts'
 import { compareFields, compareLines, compareYaml, type Difference, parseMapping } from '../kubeadm/compare.ts'
-import { type NodeSettings, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
+import { endpointOf, type NodeSettings, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
 import { statusOf } from '../manifest/status.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
@@ -100,7 +99,9 @@ async function findFixes(
     const found = actual[index]
     return found ? [(object.kind === 'ConfigMap' ? fixData : fixContainer)(found, object)] : []
   })
-  return [...fixes, ...(info ? [fixServer(info, settings)] : [])].filter(({ changes }) => changes.length > 0)
+  return [...fixes, ...(info ? [fixServer(info, endpointOf(settings))] : [])].filter(
+    ({ changes }) => changes.length > 0,
+  )
 }
 
 /** A whole init uploads what it has found on its own host, and every join decides it again. */
@@ -142,8 +143,7 @@ export function fixContainer(actual: AnyObject, desired: AnyObject): Fix {
 }
 
 /** A joining node takes the API's address from here. */
-function fixServer(info: ConfigMap, { address, isHighlyAvailable }: NodeSettings): Fix {
-  const server = isHighlyAvailable ? `127.0.0.1:${proxyPort}` : `${address}:${apiPort}`
+function fixServer(info: ConfigMap, server: string): Fix {
   const text = info.data?.kubeconfig ?? ''
   const config = parseMapping(text) ? parse(text) : {}
   for (const { cluster } of config.clusters ?? []) cluster.server = `https://${server}`

@@ -128,6 +128,10 @@ export function initConfig(settings: NodeSettings, paths = nodePaths()): string 
   ])
 }
 
+/** Where the clients on a control plane's host reach any API server: `127.0.0.1:6444`. */
+export const endpointOf = ({ address, isHighlyAvailable }: NodeSettings): string =>
+  isHighlyAvailable ? `127.0.0.1:${proxyPort}` : `${address}:${apiPort}`
+
 function clusterConfiguration(settings: NodeSettings): object {
   const { lab, kubernetesVersion, podSubnet, certSANs = [], isHighlyAvailable, flags = {}, encryption } = settings
   // With a single control plane, leader election would only write twice every two seconds, and stop the component if a
@@ -140,7 +144,7 @@ function clusterConfiguration(settings: NodeSettings): object {
     kind: 'ClusterConfiguration',
     clusterName: lab,
     kubernetesVersion: `v${kubernetesVersion}`,
-    ...(isHighlyAvailable && { controlPlaneEndpoint: `127.0.0.1:${proxyPort}` }),
+    ...(isHighlyAvailable && { controlPlaneEndpoint: endpointOf(settings) }),
     networking: { podSubnet },
     apiServer: {
       extraArgs: extraArgs({ ...noProfiling, ...encrypting, ...flags.apiServer }),

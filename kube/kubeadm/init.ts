@@ -157,7 +157,7 @@ function differences(state: ControlPlane, lab: string): readonly Change[] {
 }
 
 /** The host runs a cluster of another lab. */
-export const foreignControlPlane = (host: string, cluster: string | null): Failure => ({
+const foreignControlPlane = (host: string, cluster: string | null): Failure => ({
   code: 'foreign-cluster',
   message: `${host} belongs to another cluster${cluster ? `, "${cluster}"` : ''}`,
   place: host,
