@@ -40,13 +40,16 @@ interface Line {
   readonly answer: Answer<Json>
 }
 
+/** Their probes ask a target, which knows itself that a host does not exist. */
+const ofNodes = ['kubelet-settings', 'static-pods', 'cluster-settings', 'node-labels']
+
 /** Merges the answers of all hosts into one record. They must be equal except for the host's name. */
 function merge(lines: readonly Line[]): Recorded {
   const record: Record<string, Answer<Json>> = {}
   const providers = new Set([...(lab?.provider.create().hosts.values() ?? [])].flat().map(({ kind }) => kind))
   for (const { target, kind, id, answer } of lines) {
     // The provider's own resources belong to this machine and are not recorded.
-    if (!sorts.includes(target) || providers.has(kind)) continue
+    if (!sorts.includes(target) || providers.has(kind) || ofNodes.includes(kind)) continue
     const key = withoutName(keyOf(kind, id), target)
     const general = withoutDebianVersions(forget(withoutName(answer, target)))
     const before = record[key]
