@@ -5,7 +5,7 @@ import { heading, section } from '../../engine/resources/path-state.ts'
 interface LabPackages {
   /** Removed if apt's history shows that andamio has installed them. */
   readonly ifOurs: readonly string[]
-  /** Removed whoever has installed them. */
+  /** Removed even if the lab has not installed them. */
   readonly always: readonly string[]
   /** Read-only script that prints the names of packages that the host uses for something else. */
   readonly inUse: string

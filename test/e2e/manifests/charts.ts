@@ -20,7 +20,7 @@ const chart = {
   'templates/hooks.yaml': textOf([hook('after', 'post-install'), hook('before', 'pre-install'), hook('test', 'test')]),
 }
 
-/** Renders the chart anew, as each run does. */
+/** Renders the chart again, as each run does. */
 async function labWithChart({ controlPlane: { folder } }: Cluster, values: AppEntry['values'] = {}): Promise<Lab> {
   for (const [name, text] of Object.entries(chart)) {
     mkdirSync(dirname(join(folder, 'chart', name)), { recursive: true })
