@@ -1,9 +1,21 @@
+import type { RoleView } from '../../engine/play/role.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
+import { controlPlaneGroup } from '../api/cluster.ts'
 import { nodePaths } from '../kubeadm/config.ts'
 import { snapshotScript } from '../kubeadm/init-scripts.ts'
 import type { NodesReader, NodesWriter } from '../nodes/target.ts'
+
+export const etcdGroup = 'etcd'
+
+type Groups = Pick<RoleView['lab'], 'hostsOf'>
+
+export const hasExternalEtcd = (lab: Groups): boolean => lab.hostsOf(etcdGroup).length > 0
+
+/** The hosts that run a member of etcd: the group `etcd`, or else the control planes. */
+export const etcdHostsOf = (lab: Groups): readonly string[] =>
+  lab.hostsOf(hasExternalEtcd(lab) ? etcdGroup : controlPlaneGroup)
 
 const pki = '/etc/kubernetes/pki/etcd'
 
