@@ -1,0 +1,81 @@
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, existsSync, readFileSync } from 'node:fs'
+import { createServer, type RequestListener } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import { type AddressInfo, connect } from 'node:net'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { nodePaths } from '../kubeadm/config.ts'
+import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
+import { asidePath, startScript, stopScript, whileStopped, whyUnhealthy } from './components.ts'
+
+const root = useNodeRoot()
+const paths = () => nodePaths(root())
+const manifest = () => `${paths().manifests}/etcd.yaml`
+const shell = (script: string) =>
+  promisify(execFile)('sh', ['-euc', script], { env: { PATH: `${root()}/bin:${process.env.PATH}` } })
+
+test('stopping moves the manifest aside and kills the process; starting puts it back', async () => {
+  const etcd = spawn('sleep', ['60'])
+  const ended = once(etcd, 'exit')
+  // The real pidof would find any etcd on this machine.
+  write(`${root()}/bin/pidof`, `#!/bin/sh\nkill -0 ${etcd.pid} 2>/dev/null && echo ${etcd.pid}`)
+  chmodSync(`${root()}/bin/pidof`, 0o755)
+  write(manifest(), 'original')
+  write(`${paths().etcdMember}/wal`)
+  await shell(stopScript('etcd', paths()))
+  expect([await ended, existsSync(manifest())]).toEqual([[null, 'SIGKILL'], false])
+  await shell(startScript('etcd', paths()))
+  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths()))]).toEqual(['original', false])
+})
+
+test('starting keeps a manifest that was written meanwhile, and removes the copy', async () => {
+  write(manifest(), 'new')
+  write(asidePath('etcd', paths()), 'old')
+  await shell(startScript('etcd', paths()))
+  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths()))]).toEqual(['new', false])
+})
+
+test('an etcd without data is not started', async () => {
+  write(asidePath('etcd', paths()), 'old')
+  await expect(shell(startScript('etcd', paths()))).rejects.toThrow('may found an empty cluster')
+  expect(existsSync(manifest())).toBe(false)
+})
+
+/** A run whose every host has this server at every port. */
+async function runWith(listener: RequestListener, { tls = false, log = [] as string[] } = {}): Promise<Run> {
+  const pair = tls ? await makeServer(await makeAuthority('test', 1), ['other'], 1) : undefined
+  const server = pair ? createTlsServer({ cert: pair.certificate, key: pair.key }, listener) : createServer(listener)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close().closeAllConnections())
+  const forward = async () => connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const hostWriter = async (host: string) => ({
+    async run(_: string, { what }: { what: string }) {
+      log.push(`${what} on ${host}`)
+      if (host === 'dead') throw new Error('no route')
+    },
+  })
+  const session = async () => ({ connection: { forward } })
+  return { signal: new AbortController().signal, session, hostWriter } as unknown as Run
+}
+
+test('a part says which of its checks fail, or does not answer in time', async () => {
+  const failing = await runWith((_, answer) => answer.writeHead(500).end('[+]ping ok\n[-]etcd failed\n'), { tls: true })
+  expect(await whyUnhealthy(failing, { host: 'cp', name: 'kube-apiserver' })).toBe('/readyz answers 500 (etcd)')
+  const silent = await runWith(() => undefined)
+  expect(await whyUnhealthy(silent, { host: 'cp', name: 'etcd' }, 0.05)).toMatch(/timeout/)
+})
+
+test('parts are started again if the work fails, or if one of them cannot be stopped', async () => {
+  const log: string[] = []
+  const run = await runWith((_, answer) => answer.end('ok'), { log })
+  const work = () => Promise.reject(new Error('it failed'))
+  await expect(whileStopped(run, [{ host: 'cp', name: 'etcd' }], work)).rejects.toThrow('it failed')
+  expect(log.splice(0)).toEqual(['stop etcd on cp', 'start etcd on cp'])
+  const parts = ['dead', 'worker1'].map(host => ({ host, name: 'kubelet' as const }))
+  await expect(whileStopped(run, parts, work)).rejects.toThrow('no route')
+  expect(log).toContain('start kubelet on worker1')
+})

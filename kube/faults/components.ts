@@ -1,0 +1,135 @@
+// Stops and starts the parts of a cluster, for drills and for checks that disturb it. No data is touched.
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { connect } from 'node:tls'
+import { unlessAborted } from '../../engine/connection/failures.ts'
+import { loopback } from '../../engine/play/ports.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { apiPort } from '../api/cluster.ts'
+import type { KubeObject } from '../api/objects.ts'
+import { clusterOf, until } from '../checks/cluster-reader.ts'
+import { reason, wordsOf } from '../checks/http.ts'
+import { type Component, type NodePaths, nodePaths } from '../kubeadm/config.ts'
+
+export const units = ['kubelet', 'containerd'] as const
+export type Unit = (typeof units)[number]
+
+/** A static pod or a systemd unit on one host. */
+export interface Part {
+  readonly host: string
+  readonly name: Component | Unit
+}
+
+const isUnit = (name: Part['name']): name is Unit => units.some(unit => unit === name)
+
+/** Where the manifest of a stopped component is kept: beside the kubelet's folder, where administrators put it too. */
+export const asidePath = (name: Component, paths = nodePaths()): string => `${paths.kubernetes}/${name}.yaml`
+
+/** The kubelet starts a container again that ends before it has seen the manifest go, so the process must stay away. */
+export function stopScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
+  if (isUnit(name)) return sh`systemctl stop ${name}`
+  const manifest = `${paths.manifests}/${name}.yaml`
+  return sh`if [ -e ${manifest} ]; then mv -f ${manifest} ${asidePath(name, paths)}; fi
+quiet=0
+while [ "$quiet" -lt 3 ]; do
+  if pids=$(pidof ${name}); then kill -9 $pids || :; quiet=0; else quiet=$((quiet + 1)); fi
+  sleep 0.5
+done`
+}
+
+/** Keeps a manifest that is back already. An etcd without data stays off, because it may found an empty cluster. */
+export function startScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
+  if (isUnit(name)) return sh`systemctl start ${name}`
+  const [manifest, aside] = [`${paths.manifests}/${name}.yaml`, asidePath(name, paths)]
+  return sh`if [ -e ${manifest} ]; then rm -f ${aside}; exit 0; fi
+if [ ! -e ${aside} ]; then echo ${`${aside} is gone; up writes the manifest again`} >&2; exit 1; fi
+if [ ${name} = etcd ] && [ ! -d ${paths.etcdMember} ]; then
+  echo ${`${paths.etcdMember} is gone: without it, etcd may found an empty cluster`} >&2; exit 1
+fi
+mv ${aside} ${manifest}`
+}
+
+/** Runs a script on every part's host, and waits for all of them before it throws the first failure. */
+async function runOnAll(run: Run, parts: readonly Part[], verb: string, scriptOf: (name: Part['name']) => string) {
+  const results = await Promise.allSettled(
+    parts.map(async ({ host, name }) => (await run.hostWriter(host)).run(scriptOf(name), { what: `${verb} ${name}` })),
+  )
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+}
+
+/** A component ends as in a crash, so a leader does not release its lease. The pods of a stopped unit keep running. */
+export const stopParts = (run: Run, parts: readonly Part[]): Promise<void> => runOnAll(run, parts, 'stop', stopScript)
+
+/** Does not wait; see `untilHealthy`. Starting a part that runs changes nothing. */
+export const startParts = (run: Run, parts: readonly Part[]): Promise<void> =>
+  runOnAll(run, parts, 'start', startScript)
+
+const startLimitSeconds = 300
+
+/** Returns the seconds that it took. */
+export const untilHealthy = (run: Run, parts: readonly Part[]): Promise<number> =>
+  until(run, parts.map(({ host, name }) => `${name} on ${host}`).join(', '), startLimitSeconds, async () => {
+    const troubles = parts.map(async part => {
+      const trouble = await whyUnhealthy(run, part)
+      return trouble === undefined ? [] : `${part.name} on ${part.host}: ${trouble}`
+    })
+    return (await Promise.all(troubles)).flat().join('; ') || undefined
+  })
+
+/** Stops the parts during `work`. They are started again in any case, also after an interrupt, and then awaited. */
+export async function whileStopped<T>(run: Run, parts: readonly Part[], work: () => Promise<T>): Promise<T> {
+  try {
+    await stopParts(run, parts)
+    return await work()
+  } finally {
+    await startParts(run, parts)
+    if (!run.signal.aborted) await untilHealthy(run, parts)
+  }
+}
+
+const healthUrls = {
+  etcd: `http://${loopback}:2381/readyz`,
+  'kube-apiserver': `https://${loopback}:${apiPort}/readyz`,
+  'kube-controller-manager': `https://${loopback}:10257/healthz`,
+  'kube-scheduler': `https://${loopback}:10259/healthz`,
+  kubelet: `http://${loopback}:10248/healthz`,
+}
+
+/** Asks the part itself, through SSH, so it needs no API. Undefined if it is healthy. */
+export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds = 10): Promise<string | undefined> {
+  if (name === 'containerd') {
+    const answer = await run.reach().readOn(host, 'systemctl is-active --quiet containerd')
+    return answer.is === 'present' ? undefined : 'it is not active'
+  }
+  const limit = AbortSignal.any([AbortSignal.timeout(limitSeconds * 1000), run.signal])
+  const { protocol, port, pathname: path } = new URL(healthUrls[name])
+  try {
+    const { connection } = await run.session(host)
+    const socket = await unlessAborted(limit, connection.forward(loopback, Number(port)), late => late.destroy())
+    // SSH has authenticated the host, nothing secret is sent, and the controllers sign their own certificates.
+    const createConnection = () => (protocol === 'https:' ? connect({ socket, rejectUnauthorized: false }) : socket)
+    const question = request({ path, createConnection, signal: limit }).on('error', () => undefined)
+    const [answer] = (await once(question.end(), 'response')) as [IncomingMessage]
+    const failing = [...(await wordsOf(answer)).matchAll(/^\[-\](\S+)/gm)].map(([, check]) => check)
+    // An API server without anonymous access does not say more than that it answers.
+    if (answer.statusCode === 200 || answer.statusCode === 401) return undefined
+    return `${path} answers ${answer.statusCode}${failing.length > 0 ? ` (${failing.join(', ')})` : ''}`
+  } catch (error) {
+    return reason(error, limit)
+  }
+}
+
+interface Lease extends KubeObject {
+  readonly spec: { readonly holderIdentity?: string }
+}
+
+/** The host that holds a controller's Lease. Undefined with one control plane, where nothing is elected. */
+export async function leaderOf(
+  run: Run,
+  name: 'kube-controller-manager' | 'kube-scheduler',
+): Promise<string | undefined> {
+  const ref = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', namespace: 'kube-system', name }
+  const lease = await (await clusterOf(run)).get<Lease>(ref)
+  return lease?.spec.holderIdentity?.split('_')[0] || undefined
+}
