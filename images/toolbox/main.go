@@ -1,8 +1,10 @@
 // Toolbox has what the lab's checks do inside pods.
 //
 //	toolbox serve [FOLDER]     answers on port 8080 with the pod's name; /?work=20ms computes for that long first;
-//	                           /files/ has the folder; after /hang the program runs on, and its port is closed
-//	toolbox get URL            prints the answer
+//	                           /files/ has the folder; /peer answers with the client's address;
+//	                           after /hang the program runs on, and its port is closed
+//	toolbox get URL...         prints the answers, each from a connection of its own
+//	toolbox lookup NAME...     prints for each one its addresses, or why it has none; exits with 0
 //	toolbox load URL 100ms     sends one request after the other, with this pause, until it is ended
 //	toolbox dial HOST:PORT...  prints for each one whether it can be reached; exits with 0
 //	toolbox write FILE TEXT    toolbox read FILE    toolbox remove FILE
@@ -38,8 +40,16 @@ func run(words []string) error {
 	switch {
 	case command == "serve" && len(rest) <= 1:
 		return serve(rest...)
-	case command == "get" && len(rest) == 1:
-		return get(rest[0])
+	case command == "get" && len(rest) > 0:
+		for _, url := range rest {
+			if err := get(url); err != nil {
+				return err
+			}
+		}
+		return nil
+	case command == "lookup" && len(rest) > 0:
+		lookup(rest)
+		return nil
 	case command == "load" && len(rest) == 2:
 		pause, err := time.ParseDuration(rest[1])
 		if err != nil {
@@ -60,7 +70,7 @@ func run(words []string) error {
 	case command == "raise" && len(rest) == 2:
 		return raise(rest[0], rest[1])
 	}
-	return fmt.Errorf("unknown command %q; there are serve, get, load, dial, write, read, remove and raise", words)
+	return fmt.Errorf("unknown command %q; there are serve, get, lookup, load, dial, write, read, remove and raise", words)
 }
 
 func serve(folders ...string) error {
@@ -69,6 +79,10 @@ func serve(folders ...string) error {
 		return err
 	}
 	http.HandleFunc("/", answer)
+	http.HandleFunc("/peer", func(w http.ResponseWriter, r *http.Request) {
+		address, _, _ := net.SplitHostPort(r.RemoteAddr)
+		fmt.Fprintln(w, address)
+	})
 	http.HandleFunc("/hang", func(http.ResponseWriter, *http.Request) {
 		fmt.Fprintln(os.Stderr, "hangs: port 8080 is closed")
 		listener.Close()
@@ -99,8 +113,10 @@ func answer(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, name)
 }
 
+// client opens a connection for each request, so that a Service spreads them over its pods.
+var client = http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+
 func get(url string) error {
-	client := http.Client{Timeout: 10 * time.Second}
 	response, err := client.Get(url)
 	if err != nil {
 		return err
@@ -112,9 +128,17 @@ func get(url string) error {
 	return errors.New(response.Status)
 }
 
-// load opens a connection for each request, so that a Service spreads them over its pods.
+func lookup(names []string) {
+	for _, name := range names {
+		if addresses, err := net.LookupHost(name); err != nil {
+			fmt.Println(name, err)
+		} else {
+			fmt.Println(name, strings.Join(addresses, " "))
+		}
+	}
+}
+
 func load(url string, pause time.Duration) error {
-	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	for {
 		if response, err := client.Get(url); err != nil {
 			fmt.Fprintln(os.Stderr, err)
