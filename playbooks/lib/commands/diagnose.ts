@@ -24,6 +24,7 @@ const questions: Readonly<Record<string, string>> = {
     echo "== $log"; tail -n 200 "$log"
   done
 done`,
+  'containers.txt': 'ctr --namespace k8s.io containers list; ctr --namespace k8s.io tasks list',
   'nfs.log': 'journalctl -u nfs-server -u nfs-mountd -u rpcbind --no-pager -n 200',
   'registry.log': 'journalctl -u docker-registry -u docker-registry-pull --no-pager -n 200',
   'warnings.log': 'journalctl -p warning -b --no-pager -n 400',
@@ -50,7 +51,7 @@ export function diagnose(file: string | undefined): Step {
     async perform(run: Run): Promise<void> {
       const path = resolve(file ?? `andamio-${run.lab.name}-diagnose.tar.gz`)
       await refuseUnwritable(path)
-      const gathered = await Promise.all([...run.lab.hosts.map(({ name }) => ofHost(run, name)), ofCluster(run)])
+      const gathered = await gather(run)
       const missing = missingWords(gathered)
       if (gathered.every(({ why }) => why !== undefined)) throw nothingToGather(run, missing)
       const entries = gathered
@@ -64,7 +65,11 @@ export function diagnose(file: string | undefined): Step {
   }
 }
 
-interface Gathered {
+/** What the archive holds, before secrets are masked. */
+export const gather = (run: Run): Promise<readonly Gathered[]> =>
+  Promise.all([...run.lab.hosts.map(({ name }) => ofHost(run, name)), ofCluster(run)])
+
+export interface Gathered {
   readonly from: string
   readonly parts: readonly Part[]
   /** Why nothing was collected here; the parts then contain only that. */
@@ -124,17 +129,24 @@ function notReached(folder: string, from: string, error: unknown): Gathered {
   return { from, why: failure.cause ?? failure.message, parts }
 }
 
+const kinds = [
+  ...['Node', 'Pod', 'Event', 'Service', 'PersistentVolume', 'PersistentVolumeClaim'].map(kind => ({
+    apiVersion: 'v1',
+    kind,
+  })),
+  { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
+]
+
 async function ofCluster(run: Run): Promise<Gathered> {
   try {
     const session = await run.api(cluster)
     if (session.is !== 'present')
       return none('cluster', 'cluster', session.is === 'unknown' ? session.why : 'there is none', session)
     const reader = session.state.reader
-    const kinds = ['Node', 'Pod', 'Event', 'Service', 'PersistentVolume', 'PersistentVolumeClaim'] as const
-    const lists = await Promise.all(kinds.map(kind => reader.list({ apiVersion: 'v1', kind })))
+    const lists = await Promise.all(kinds.map(kind => reader.list(kind)))
     const pods = lists[1] as unknown as readonly Pod[]
     const states = kinds.map(
-      (kind, at): Part => ({
+      ({ kind }, at): Part => ({
         path: `cluster/${kind.toLowerCase()}s.json`,
         content: JSON.stringify(lists[at], undefined, 2),
       }),
