@@ -41,7 +41,7 @@ export const imagePrograms: MirrorStep = {
 }
 
 /** A root file system with these programs, their libraries, and the links of a merged /usr. */
-async function slimRoot(work: StepWork, root: string, to: string, programs: readonly string[]): Promise<void> {
+export async function slimRoot(work: StepWork, root: string, to: string, programs: readonly string[]): Promise<void> {
   work.progress(`gathering ${basename(to)}`)
   const readElf = (file: string) => work.run('readelf', ['--dynamic', '--program-headers', '--wide', file])
   for (const program of programs) await copyFileInto(root, to, program, program.replace(/^bin\//, 'usr/bin/'))
