@@ -56,7 +56,7 @@ export const hostImages: Readonly<Record<DebianRelease, Readonly<Record<ImageFla
 }
 
 /** Groups whose hosts need the packages in the image `lab`. */
-const packagedGroups = ['cluster', 'storage', 'registry']
+const packagedGroups = ['cluster', 'etcd', 'storage', 'registry']
 
 /** An inventory can set `base` or `cloud`. With packages from upstream, the mirror's own must not be there already. */
 export function flavourOf({ source }: Pick<LabHosts, 'source'>, { groups, size }: InventoryHost): ImageFlavour {

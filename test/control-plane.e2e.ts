@@ -10,11 +10,12 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { etcdctlScript } from '../kube/control-plane/etcd.ts'
+import { attributes, converge, failures } from './e2e/control-plane/converge.ts'
 import { type ManualChange, ofControlPlane, ofObjectsAndWorkers } from './e2e/control-plane/manual-changes.ts'
 import { killHost } from './e2e/local-lab.ts'
-import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
+import { equal, figure, holds, proof, proveSteps } from './e2e/proof.ts'
 import { checkOut, runPlaybookOf } from './e2e/release.ts'
-import { changedIds, type PlaybookResult } from './e2e/run-playbook.ts'
+import { changedIds } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
 
 const { values, positionals } = parseArgs({ options: { in: { type: 'string' } }, allowPositionals: true })
@@ -30,38 +31,6 @@ function declare(count: number, controlPlane: object = {}, others: object = {}):
     hosts: { ...Object.fromEntries(controlPlanes.slice(0, count).map(name => [name, { ...cp }])), ...rest },
     vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'], ...controlPlane }, ...others },
   })
-}
-
-const ends = ({ events }: PlaybookResult) => events.filter(event => event.type === 'resource.end')
-const attributes = (result: PlaybookResult): readonly string[] =>
-  ends(result).flatMap(({ host, changes }) => changes.map(({ attribute }) => `${host}: ${attribute}`))
-const failures = (result: PlaybookResult): readonly string[] =>
-  [...ends(result).map(({ failure }) => failure), result.end?.failure].flatMap(failure => failure?.code ?? []).sort()
-
-/**
- * Runs check, up and up again. Whatever check knows, up must do, and nothing else. `unsure` matches the resources that
- * depend on an address which is known only after its host is created.
- */
-async function converge(what: string, unsure?: RegExp): Promise<PlaybookResult> {
-  const check = await lab.up('--check')
-  holds(check.exit === 2 || check.exit === 3, `check finds changes (exit ${check.exit})`)
-  const unknown = ends(check).flatMap(({ outcome, host, kind, id }) =>
-    outcome === 'unknown' ? [`${host} ${kind} ${id}`] : [],
-  )
-  const up = await lab.up()
-  equal(up.exit, 0, 'exit status of up')
-  const [predicted, actual] = [changedIds(check), changedIds(up).filter(id => !unknown.includes(id))]
-  const differing = [
-    ...actual.filter(id => !predicted.includes(id)),
-    ...predicted.filter(id => !actual.includes(id) && !unsure?.test(id)),
-  ]
-  for (const id of differing) say(`  differs: ${id}`)
-  say(`${what}: ${predicted.length} predicted, ${unknown.length} unknown, ${Math.round(up.seconds)} s`)
-  figure(`${what}: predicted changes that differ from actual ones`, differing.length, { atMost: 0 }, '')
-  const second = await lab.up()
-  equal(second.exit, 0, 'exit status of the second up')
-  figure(`${what}: changes of a second up`, changedIds(second).length, { atMost: 0 }, '')
-  return up
 }
 
 const secret = 'kept-through-every-change'
@@ -97,7 +66,7 @@ async function takeOver(): Promise<void> {
   const unasked = await lab.start('up').done
   equal([unasked.exit, settings(changedIds(unasked))], [0, []], 'a run that cannot ask')
   holds(unasked.stderr.includes('worker1: config.yaml maxPods: 42 -> not set'), 'it shows the manual change')
-  await converge('takeover')
+  await converge(lab, 'takeover')
 }
 
 async function repair(changes: readonly ManualChange[], what: string): Promise<number> {
@@ -107,7 +76,7 @@ async function repair(changes: readonly ManualChange[], what: string): Promise<n
     .map(({ host, named }) => `${host}: ${named}`)
     .filter(name => !attributes(drift).includes(name))
   equal([drift.exit, unnamed], [2, []], 'exit status of drift, and the changes that it does not name')
-  await converge(what)
+  await converge(lab, what)
   return changes.length
 }
 
@@ -131,7 +100,7 @@ async function variables(): Promise<void> {
   const corefile = '.:53 {\n  health\n  ready\n  kubernetes cluster.local\n  cache 10\n}\n'
   const kubelet = { config: { maxPods: 50 }, labels: { disktype: 'ssd' }, taints: ['slow=yes:PreferNoSchedule'] }
   await declare(1, controlPlane, { kubelet, addons: { proxyMode: 'nftables', corefile } })
-  const changed = attributes(await converge('variables'))
+  const changed = attributes(await converge(lab, 'variables'))
   const expected = [
     ...['pki/apiserver.crt SAN api.lab.test', 'kube-apiserver --audit-log-path', 'kube-scheduler --v'],
     ...['kube-apiserver spec.volumes[var-log-kubernetes].name', 'etcd --quota-backend-bytes', 'config.yaml maxPods'],
@@ -147,13 +116,13 @@ async function variables(): Promise<void> {
   equal((await lab.on('cp', node)).trim(), '50 ssd', "the worker's capacity and label")
   equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
   await declare(1)
-  await converge('variables removed')
+  await converge(lab, 'variables removed')
 }
 
 async function encryption(): Promise<void> {
   holds((await storedSecret()).includes(secret), 'an earlier release has stored the Secret in plain text')
   await declare(1, { encryptSecrets: true })
-  await converge('encryption')
+  await converge(lab, 'encryption')
   holds((await storedSecret()).includes('k8s:enc:secretbox:v1:key1:'), 'the Secret is encrypted')
   equal(
     (await lab.on('cp', `grep -c ${secret} /var/lib/etcd/member/snap/db || :`)).trim(),
@@ -165,7 +134,7 @@ async function encryption(): Promise<void> {
 
 async function grow(): Promise<void> {
   await declare(3)
-  await converge('1 -> 3')
+  await converge(lab, '1 -> 3')
   equal(await members('cp3'), controlPlanes, 'members of etcd')
   await hasData('cp3')
 }
@@ -210,7 +179,7 @@ async function destroyFirst(): Promise<void> {
     'status reaches the others, and names the member',
   )
   await lab.removeHost('cp')
-  await converge('first control plane replaced', /^(?!cp ).*(\/etc\/hosts|nfs-export|api-proxy)/)
+  await converge(lab, 'first control plane replaced', /^(?!cp ).*(\/etc\/hosts|nfs-export|api-proxy)/)
   equal(
     [await members('cp'), await lab.on('cp', 'cat /etc/kubernetes/pki/ca.crt')],
     [controlPlanes, ca],
@@ -242,7 +211,7 @@ async function rollBack(): Promise<void> {
 
 async function rotate(): Promise<void> {
   await declare(3, { encryptionKey: 2 })
-  await converge('rotation')
+  await converge(lab, 'rotation')
   holds((await storedSecret()).includes('k8s:enc:secretbox:v1:key2:'), 'the Secret has the new key')
   await hasData('cp2')
 }
@@ -266,14 +235,14 @@ kubeadm certs renew all --config /run/short.yaml`
   )
   const status = await lab.start('status').done
   holds(status.exit !== 0 && /CERTIFICATES .* expired on/.test(status.stderr), 'status names an expired certificate')
-  await converge('expired certificates')
+  await converge(lab, 'expired certificates')
   holds(/CERTIFICATES .* in 36\d days/.test((await lab.start('status').done).stderr), 'status shows the next expiry')
   await hasData('cp2')
 }
 
 async function shrink(): Promise<void> {
   await declare(1, { encryptionKey: (await storedSecret()).includes(':key2:') ? 2 : 1 })
-  await converge('3 -> 1')
+  await converge(lab, '3 -> 1')
   equal(await members('cp'), ['cp'], 'members of etcd')
   await hasData()
   equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
@@ -293,12 +262,8 @@ const steps: Readonly<Record<string, readonly [string, () => Promise<void>]>> = 
   shrink: ['three control planes become one', shrink],
 }
 
-async function run(): Promise<void> {
-  for (const name of positionals.length > 0 ? positionals : Object.keys(steps)) {
-    const step = steps[name]
-    holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
-    await prove(...step)
-  }
-}
-
-await proof('the control plane is state', run, () => lab.end())
+await proof(
+  'the control plane is state',
+  () => proveSteps(steps, positionals),
+  () => lab.end(),
+)

@@ -17,7 +17,7 @@ import type { Event } from '../engine/report/events.ts'
 import { companionsOf, images, versions } from '../kube/versions.ts'
 import { buildMirror } from '../mirror/build-mirror.ts'
 import { servedSteps } from '../mirror/other-kubernetes.ts'
-import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
+import { equal, figure, holds, proof, proveSteps, say } from './e2e/proof.ts'
 import { changedIds, type PlaybookResult } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
 
@@ -207,12 +207,8 @@ const steps: Readonly<Record<string, readonly [string, () => Promise<void>]>> = 
   keep: ['the lab cannot go back, and a new worker gets its version', keepVersion],
 }
 
-async function run(): Promise<void> {
-  for (const name of positionals.length > 0 ? positionals : Object.keys(steps)) {
-    const step = steps[name]
-    holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
-    await prove(...step)
-  }
-}
-
-await proof('upgrades of Kubernetes', run, () => lab.end())
+await proof(
+  'upgrades of Kubernetes',
+  () => proveSteps(steps, positionals),
+  () => lab.end(),
+)

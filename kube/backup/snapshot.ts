@@ -4,7 +4,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../control-plane/etcd.ts'
 import { sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { packFolder } from './folders.ts'
+import { copyFile, packFolder } from './folders.ts'
 
 /** The section of a backup with `snapshot.db`, and the cluster's keys below their own paths. */
 export const controlPlaneSection = 'control-plane'
@@ -17,7 +17,7 @@ export const intactScript = `intact() {
   [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -vtx1 | tr -d ' \\n')" ]
 }`
 
-/** Defines the shell function `save_snapshot FILE`, for a script under `set -e` on a control plane. */
+/** Defines the shell function `save_snapshot FILE`, for a script under `set -e` on a host that runs etcd. */
 export const saveScript = `${etcdctlScript}
 ${intactScript}
 save_snapshot() {
@@ -26,22 +26,41 @@ save_snapshot() {
   "/proc/$(pidof -s etcd)/root/usr/local/bin/etcdutl" snapshot status "$1" >&2
 }`
 
-/** Reads only, and fails without a quorum. Prints the version of Kubernetes, then the cluster's CA. */
-export const identityScript = sh`${raw(etcdctlScript)}
-etcdctl endpoint health >&2 || exit
-sed -n 's/^ *image: .*kube-apiserver:v//p' ${nodePaths().manifests}/kube-apiserver.yaml
+/** Reads only, and fails without a quorum. */
+export const quorumScript = `${etcdctlScript}\netcdctl endpoint health >&2`
+
+/** Reads only. Prints the version of Kubernetes, then the cluster's CA. */
+export const identityScript = sh`
+sed -n 's/^ *image: .*kube-apiserver:v//p' ${nodePaths().manifests}/kube-apiserver.yaml || exit
 cat ${nodePaths().ca}`
 
-export function packControlPlane(on: HostShell): AsyncIterable<Uint8Array> {
-  const work = `${nodePaths().ours}/backup`
-  const enter = sh`${raw(saveScript)}
-trap ${`rm -rf ${work}`} EXIT
+const work = `${nodePaths().ours}/backup`
+const snapshot = `${work}/snapshot.db`
+const emptyWorkScript = sh`rm -rf ${work}; mkdir -p -m 0700 ${work}`
+const takeSnapshotScript = sh`${raw(saveScript)}
+${raw(emptyWorkScript)}
+save_snapshot ${snapshot}`
+
+/** The keys of a control plane, with a snapshot of `member`, which is the same host unless etcd is external. */
+export async function* packControlPlane(on: HostShell, member = on): AsyncIterable<Uint8Array> {
+  const isExternal = member.host !== on.host
+  if (isExternal) await fetchSnapshot(member, on)
+  const enter = sh`trap ${`rm -rf ${work}`} EXIT
 trap 'exit 143' HUP INT TERM PIPE
-rm -rf ${work}; mkdir -p -m 0700 ${work}
-save_snapshot ${work}/snapshot.db
+${raw(isExternal ? `${intactScript}\nintact ${snapshot}` : takeSnapshotScript)}
 for file in ${sharedFiles}; do
   if [ -e "$file" ]; then (cd /; cp -p --parents ".$file" ${work}); fi
 done
 cd ${work}`
-  return packFolder(on, enter, controlPlaneSection)
+  yield* packFolder(on, enter, controlPlaneSection)
+}
+
+async function fetchSnapshot(member: HostShell, to: HostShell): Promise<void> {
+  try {
+    await member.run(takeSnapshotScript, { what: 'etcdctl snapshot save', timeoutSeconds: 600 })
+    await to.run(emptyWorkScript, { what: `create ${work}` })
+    await copyFile({ on: member, path: snapshot }, { on: to, path: snapshot })
+  } finally {
+    await member.run(sh`rm -rf ${work}`, { what: `remove ${work}` })
+  }
 }

@@ -3,7 +3,7 @@ import { isDue, namesOf, parseCertificate, sortNames } from '../../engine/pki/st
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
 import type { Difference } from '../kubeadm/compare.ts'
-import { type Component, endpointOf, type NodePaths, type NodeSettings } from '../kubeadm/config.ts'
+import { type Component, endpointOf, initConfig, type NodePaths, type NodeSettings } from '../kubeadm/config.ts'
 import { apiServiceAddress } from '../nodes/pod-network.ts'
 import { type Files, filesScript } from '../nodes/target.ts'
 
@@ -33,13 +33,14 @@ const kubeconfig = (name: string, usedBy?: Component): Credential => ({
 })
 
 const serving = pair('apiserver', 'ca', 'kube-apiserver')
+export const etcdClient = pair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver')
 /** Only an init creates it, and kubeadm's manual advises moving it off the host. */
 const superAdmin = kubeconfig('super-admin')
 
 export const credentials: readonly Credential[] = [
   serving,
   pair('apiserver-kubelet-client', 'ca', 'kube-apiserver'),
-  pair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver'),
+  etcdClient,
   pair('front-proxy-client', 'front-proxy-ca', 'kube-apiserver'),
   pair('etcd/server', 'etcd/ca', 'etcd'),
   pair('etcd/peer', 'etcd/ca', 'etcd'),
@@ -49,6 +50,25 @@ export const credentials: readonly Credential[] = [
   kubeconfig('controller-manager', 'kube-controller-manager'),
   kubeconfig('scheduler', 'kube-scheduler'),
 ]
+
+/** Those that a host with these settings has. */
+export function credentialsOf({ isEtcdHost, etcdServers }: NodeSettings): readonly Credential[] {
+  const isOfMember = ({ file }: Credential): boolean => file.startsWith('pki/etcd/')
+  return credentials.filter(credential => (isOfMember(credential) ? !etcdServers : !isEtcdHost))
+}
+
+/**
+ * Issues a credential again. kubeadm keeps one that exists, even with other names or another server, and uses etcd's CA
+ * only if its configuration names no external etcd.
+ */
+export function issueScript(credential: Credential, settings: NodeSettings, paths: NodePaths): string {
+  const isSkipped = credential === etcdClient && settings.etcdServers !== undefined
+  const config = isSkipped ? `${paths.ours}/kubeadm-etcd-client.yaml` : paths.initConfig
+  return sh`rm -f ${filesOf(credential).map(file => `${paths.kubernetes}/${file}`)}
+${raw(isSkipped ? sh`printf %s ${initConfig({ ...settings, etcdServers: undefined }, paths)} >${config}` : '')}
+kubeadm init phase ${credential.phase.split(' ')} --config ${config} >/dev/null
+${raw(isSkipped ? sh`rm ${config}` : '')}`
+}
 
 const isKubeconfig = ({ file }: Credential): boolean => file.endsWith('.conf')
 const authorities = [...new Set(credentials.map(({ ca }) => ca))]

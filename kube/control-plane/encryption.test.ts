@@ -80,6 +80,7 @@ class Servers {
       apiWriter: async () => api,
       inTurn: (_: string, change: () => Promise<unknown>) => change(),
       once: (_: string, work: () => Promise<unknown>) => work(),
+      hostsOf: () => [],
     } as unknown as NodesWriter
   }
 }

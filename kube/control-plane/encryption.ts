@@ -15,7 +15,7 @@ import {
   parseKeys,
 } from '../kubeadm/encryption-config.ts'
 import { expectPresent, filesScript, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
-import { etcdctlScript } from './etcd.ts'
+import { etcdctlScript, findEtcdHost } from './etcd.ts'
 import { restartComponents } from './restart.ts'
 
 const paths = nodePaths()
@@ -102,7 +102,7 @@ async function installKeys(nodes: NodesWriter, host: string, keys: readonly Key[
 /** The API server stores an object again, even for an empty patch, if another key than its first has decrypted it. */
 async function rewriteSecrets(nodes: NodesWriter, host: string, name: string): Promise<void> {
   const api = await nodes.apiWriter()
-  const on = await nodes.shell(host)
+  const on = await nodes.shell(await findEtcdHost(nodes, host))
   await api.until(`all Secrets to be stored with ${name}`, 600, async () => {
     const kind = { apiVersion: 'v1', kind: 'Secret', resource: 'secrets', namespaced: true }
     const secrets = await api.listMetadata(kind, {})

@@ -3,15 +3,20 @@ import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
-import { nodePaths } from '../kubeadm/config.ts'
+import { type NodeSettings, nodePaths } from '../kubeadm/config.ts'
 import { snapshotScript } from '../kubeadm/init-scripts.ts'
-import type { NodesReader, NodesWriter } from '../nodes/target.ts'
+import { expectPresent, type NodesReader, type NodesWriter } from '../nodes/target.ts'
 
 export const etcdGroup = 'etcd'
 
 type Groups = Pick<RoleView['lab'], 'hostsOf'>
 
-export const hasExternalEtcd = (lab: Groups): boolean => lab.hostsOf(etcdGroup).length > 0
+/** A group `etcd` with nodes in it, as Kubespray's inventories have, means the usual stacked etcd. */
+export const hasExternalEtcd = (lab: Groups): boolean =>
+  lab.hostsOf(etcdGroup).length > 0 && !lab.hostsOf(etcdGroup).some(host => lab.hostsOf('cluster').includes(host))
+
+export const externalEtcdHostsOf = (lab: Groups): readonly string[] =>
+  hasExternalEtcd(lab) ? lab.hostsOf(etcdGroup) : []
 
 /** The hosts that run a member of etcd: the group `etcd`, or else the control planes. */
 export const etcdHostsOf = (lab: Groups): readonly string[] =>
@@ -86,28 +91,69 @@ export function describeHealth(members: readonly EtcdMember[]): string {
   return `${members.length - sick.length} of ${members.length} members are healthy${others}`
 }
 
+/** A healthy member among these hosts, or else the first of them. */
+export async function findHealthyMember(nodes: NodesWriter, hosts: readonly string[]) {
+  const all = expectPresent(await readMembers(nodes, hosts), 'etcd')
+  const self = all.find(({ name, isHealthy }) => isHealthy && hosts.includes(name))
+  return { all, self, shell: await nodes.shell(self?.name ?? hosts[0] ?? '') }
+}
+
+/** Where `etcdctl` works for a control plane: on a healthy member of an external etcd, or else on its own host. */
+export async function findEtcdHost(nodes: NodesWriter, host: string): Promise<string> {
+  const answer = await readMembers(nodes, externalEtcdHostsOf(nodes))
+  return (answer.is === 'present' && answer.state.find(({ isHealthy }) => isHealthy)?.name) || host
+}
+
 /**
- * Removes a member through the etcd of another host. etcd refuses that until all members have been connected for 5 s,
- * and while it elects a leader.
+ * Repeats `etcdctl member ARGS` until `isDone` succeeds with the list of members as its input. etcd refuses a change until
+ * all members have been connected for 5 s, while it elects a leader, and while a learner is behind.
  */
+async function changeMembers(on: HostShell, args: readonly string[], isDone: string, limitSeconds = 60): Promise<void> {
+  const script = sh`${raw(etcdctlScript)}
+end=$(($(date +%s) + ${limitSeconds}))
+while :; do
+  said=$(etcdctl member ${args} 2>&1) || :
+  if members=$(etcdctl member list) && echo "$members" | { ${raw(isDone)}; }; then exit 0; fi
+  [ "$(date +%s)" -lt "$end" ] || { echo "$said" >&2; exit 1; }
+  sleep 2
+done`
+  await on.run(script, { what: `etcdctl member ${args.slice(0, 2).join(' ')}`, timeoutSeconds: limitSeconds + 120 })
+}
+
+/** Removes a member through the etcd of another host. */
 export async function removeMember(
   on: HostShell,
   member: EtcdMember,
   successor: EtcdMember | undefined,
 ): Promise<void> {
-  const handOver =
-    member.isHealthy && successor
-      ? sh`etcdctl --endpoints ${`https://${member.address}:2379`} move-leader ${successor.id} >/dev/null 2>&1 || :`
-      : ''
-  const script = sh`${raw(etcdctlScript)}
-${raw(handOver)}
-for attempt in 1 2 3 4 5 6 7 8 9 10; do
-  etcdctl member remove ${member.id} >&2 || :
-  if members=$(etcdctl member list) && ! echo "$members" | grep -q ^${member.id},; then exit 0; fi
-  sleep 2
-done
-exit 1`
-  await on.run(script, { what: `etcdctl member remove ${nameOf(member)}`, timeoutSeconds: 180 })
+  if (member.isHealthy && successor) {
+    const handOver = sh`etcdctl --endpoints ${`https://${member.address}:2379`} move-leader ${successor.id} >/dev/null 2>&1 || :`
+    await on.run(`${etcdctlScript}\n${handOver}`, { what: 'etcdctl move-leader' })
+  }
+  await changeMembers(on, ['remove', member.id], sh`! grep -q ^${member.id},`)
+}
+
+/** Announces a new member through the etcd of another host. Returns its id, and its value of `--initial-cluster`. */
+export async function addLearner(
+  nodes: NodesReader,
+  on: HostShell,
+  { host, address }: Pick<NodeSettings, 'host' | 'address'>,
+): Promise<{ readonly id: string; readonly cluster: string }> {
+  const peerUrl = (at: string): string => `https://${at}:2380`
+  await changeMembers(on, ['add', host, '--learner', '--peer-urls', peerUrl(address)], sh`grep -qF ${peerUrl(address)}`)
+  const members = expectPresent(await readMembers(nodes, [on.host]), 'etcd')
+  return {
+    id: members.find(member => member.address === address)?.id ?? '',
+    cluster: members.map(member => `${member.name || host}=${peerUrl(member.address)}`).join(','),
+  }
+}
+
+const catchUpLimitSeconds = 480
+
+/** Gives a learner its vote, as soon as it has started and has all data. */
+export async function promoteLearner(on: HostShell, id: string): Promise<void> {
+  on.waiting('the new member of etcd to catch up', catchUpLimitSeconds)
+  await changeMembers(on, ['promote', id], sh`grep -q ${`^${id},.*false$`}`, catchUpLimitSeconds)
 }
 
 const snapshotFolder = '/var/backups/andamio'

@@ -4,10 +4,10 @@ import { parseDocument } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { type Component, components, nodePaths } from '../kubeadm/config.ts'
+import { type Component, components, nodePaths, runsHereScript } from '../kubeadm/config.ts'
 import { toldRun } from '../kubeadm/told-run.ts'
 import type { NodesWriter } from '../nodes/target.ts'
-import { copyEtcdData, describeHealth, hasQuorum, readMembers, saveSnapshot } from './etcd.ts'
+import { copyEtcdData, describeHealth, findEtcdHost, hasQuorum, readMembers, saveSnapshot } from './etcd.ts'
 
 const paths = nodePaths()
 
@@ -39,9 +39,10 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
     // Health is judged in the turn, because another host's restart disturbs it.
     const outcome = await nodes.inTurn(host, async () => {
       if (!(await isServing(on))) return 'down'
-      const obstacle = await whyNotSpare(nodes, host)
+      const member = await findEtcdHost(nodes, host)
+      const obstacle = await whyNotSpare(nodes, host, member)
       if (obstacle !== undefined) return { obstacle }
-      await saveSnapshot(nodes, host)
+      await saveSnapshot(nodes, member)
       await replaceManifests(on, restart)
       return 'done'
     })
@@ -55,11 +56,17 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   await replaceManifests(on, restart, { isDown: true })
 }
 
-/** Defines the shell function `get`, which succeeds if a URL on this host answers 200. Hosts need not have curl. */
-const getScript = sh`get() {
-  kubectl --kubeconfig ${paths.adminConf} --server "$1" --insecure-skip-tls-verify --request-timeout 10s get --raw "$2" >/dev/null 2>&1
+/**
+ * Defines the shell functions `get`, which succeeds if a URL on this host answers 200, and `healthy`, which also does for a
+ * component of another host. Hosts need not have curl.
+ */
+const getScript = sh`${raw(runsHereScript(paths))}
+get() {
+  case $1 in (https:*) login=${paths.adminConf} ;; (*) login=/dev/null ;; esac
+  kubectl --kubeconfig "$login" --server "$1" --insecure-skip-tls-verify --request-timeout 10s get --raw "$2" >/dev/null 2>&1
 }
 healthy() {
+  runs_here "$1" || return 0
   case $1 in
     (etcd) get http://127.0.0.1:2381 /readyz ;;
     (kube-apiserver) get https://127.0.0.1:6443 /readyz ;;
@@ -77,8 +84,8 @@ async function isServing(on: HostShell): Promise<boolean> {
 const quorumLimitSeconds = 240
 
 /** With one or two members, any restart interrupts the API: then it is enough that all are healthy. */
-async function whyNotSpare(nodes: NodesWriter, host: string): Promise<string | undefined> {
-  const answer = await readMembers(nodes, [host])
+async function whyNotSpare(nodes: NodesWriter, host: string, asked: string): Promise<string | undefined> {
+  const answer = await readMembers(nodes, [asked])
   if (answer.is !== 'present') return answer.is === 'unknown' ? answer.why : 'etcd does not run'
   const members = answer.state
   const without = members.map(member => (member.name === host ? { ...member, isHealthy: false } : member))
@@ -154,6 +161,7 @@ say() { echo "$*" >&2 || :; }
 logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
 # Waits for a process other than the one before the change. A third restart means that it keeps crashing.
 await() {
+  runs_here "$1" || return 0
   say "[control-plane] waiting for $1"
   old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
   until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && healthy "$1"; do

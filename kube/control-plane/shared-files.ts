@@ -15,10 +15,16 @@ export const sharedFiles: readonly string[] = [
   .map(name => `${kubernetes}/pki/${name}`)
   .concat(encryption)
 
+/** Those that the members of an external etcd have too. */
+export const etcdCaFiles: readonly string[] = sharedFiles.filter(path => path.includes('/pki/etcd/'))
+
 /** For each shared file of the cluster, a host that has it. */
 export type Holders = { readonly [path: string]: string }
 
-/** Copies shared files to a control plane. They pass through this process's memory only. */
+export const heldBy = (host: string, paths: readonly string[]): Holders =>
+  Object.fromEntries(paths.map(path => [path, host]))
+
+/** Copies shared files to a host. They pass through this process's memory only. */
 export async function copySharedFiles(nodes: NodesReader, holders: Holders, to: HostShell): Promise<void> {
   for (const holder of new Set(Object.values(holders))) {
     const paths = Object.keys(holders).filter(path => holders[path] === holder)

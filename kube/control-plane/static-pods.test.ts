@@ -15,7 +15,14 @@ import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
 import { compareCredential, credentials, nextExpiry } from './certificates.ts'
 import { desiredObjects } from './cluster-settings.ts'
 import { sharedFiles } from './shared-files.ts'
-import { droppedEncryption, planRepair, repairScript, staticPods, staticPodsScript } from './static-pods.ts'
+import {
+  droppedEncryption,
+  planRepair,
+  repairScript,
+  runningScript,
+  staticPods,
+  staticPodsScript,
+} from './static-pods.ts'
 import { evidenceScript, parseEvidence } from './survey.ts'
 
 // The real kubeadm writes to a folder of the test, which a mount namespace shows as /etc/kubernetes and /var/lib.
@@ -164,4 +171,31 @@ test("renders the kubelet's settings and the objects of the API", async () => {
     { apiVersion: 'apps/v1', kind: 'Deployment' },
     { metadata: { name: 'coredns' }, data: { Corefile: 'mine' } },
   ])
+})
+
+test('with an external etcd, a control plane has no member, and issues its own client certificate', async () => {
+  const wanted = { ...settings, etcdServers: ['10.0.0.21', '10.0.0.22'] }
+  const external = await new Rendering('static-pods', wanted).files(nodes())
+  for (const name of ['manifests/etcd.yaml', 'pki/etcd/peer.key', 'pki/apiserver-etcd-client.key']) rmSync(file(name))
+  const repair = plan(wanted, external)
+  expect(repair.changes.filter(({ attribute }) => !attribute.endsWith('--leader-elect'))).toMatchObject([
+    { attribute: 'kube-apiserver --etcd-servers', after: 'https://10.0.0.21:2379,https://10.0.0.22:2379' },
+    { attribute: 'pki/apiserver-etcd-client.key' },
+  ])
+  onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
+  expect(plan(wanted, external).reissue).toEqual([])
+  expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({ cluster: 'demo', usesExternalEtcd: true })
+  expect(parseFiles(onNode(runningScript)).get('elsewhere')).toBe('etcd\n')
+})
+
+test('a host of an external etcd needs only the manifest and the certificates of its member', () => {
+  const wanted = { ...settings, isEtcdHost: true }
+  for (const name of ['manifests/kube-apiserver.yaml', 'admin.conf', 'pki/apiserver.crt', 'pki/etcd/peer.key'])
+    rmSync(file(name))
+  const repair = plan(wanted)
+  expect([named(repair), repair.restart]).toEqual([['pki/etcd/peer.key'], ['etcd']])
+  onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
+  const files = parseFiles(onNode(staticPodsScript(paths, [], true)))
+  expect([named(plan(wanted)), files.get('cluster')]).toEqual([[], 'demo\n'])
+  expect(files.get('elsewhere')).toBe('kube-apiserver\nkube-controller-manager\nkube-scheduler\n')
 })

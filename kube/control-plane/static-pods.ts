@@ -6,18 +6,20 @@ import { compareYaml, type Difference, parseMapping } from '../kubeadm/compare.t
 import {
   type Component,
   components,
+  componentsOf,
   configScript,
   encryptionFlag,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   resolveSettings,
+  runsHereScript,
   type WantedSettings,
 } from '../kubeadm/config.ts'
 import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
 import { type Files, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
-import { certificatesScript, compareCredential, credentials, filesOf } from './certificates.ts'
+import { certificatesScript, compareCredential, credentials, credentialsOf, issueScript } from './certificates.ts'
 import { restartAnnotation, restartComponents } from './restart.ts'
 import { copySharedFiles, type Holders } from './shared-files.ts'
 
@@ -66,7 +68,7 @@ export function staticPods(
     // A controller exits when it loses its leadership, as while another host's etcd restarts.
     waits: true,
     probe: onNodes(async nodes => {
-      const output = await nodes.read(host, staticPodsScript(paths, Object.keys(holders)))
+      const output = await nodes.read(host, staticPodsScript(paths, Object.keys(holders), wanted.isEtcdHost))
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       if (kind !== 'member' && files.get('cluster')?.trim() !== wanted.lab) return absent
@@ -80,7 +82,7 @@ export function staticPods(
       // On a slow host, a new controller exits until the API server answers, and the kubelet starts it again.
       if (is.is === 'present') return is.state.changes.filter(change => kind === 'member' || !isStopped(change))
       // A join writes this flag itself, and an init cannot have it.
-      return isHighlyAvailable && kind === 'founder'
+      return isHighlyAvailable && kind === 'founder' && !wanted.etcdServers
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
     },
@@ -110,17 +112,26 @@ export function staticPods(
 
 const isStopped = ({ attribute }: Difference): boolean => attribute.endsWith(' running')
 
-/** Prints the processes of the control plane under the name `running`. */
-export const runningScript = sh`for name in ${components}; do if pidof -q "$name"; then echo "running:$name"; fi; done`
+/** Prints the processes of the control plane under the name `running`, and those of other hosts under `elsewhere`. */
+export const runningScript = sh`${raw(runsHereScript(nodePaths()))}
+for name in ${components}; do
+  if ! runs_here "$name"; then echo "elsewhere:$name"; elif pidof -q "$name"; then echo "running:$name"; fi
+done`
 
 export const stoppedComponents = (files: Files): readonly Component[] =>
-  components.filter(name => !files.get('running')?.split('\n').includes(name))
+  components.filter(name => !['running', 'elsewhere'].some(list => files.get(list)?.split('\n').includes(name)))
+
+/** Prints the name of the cluster, once the host's init or join has ended. */
+function clusterNameScript(paths: NodePaths, isEtcdHost: boolean): string {
+  const [file, pattern] = isEtcdHost
+    ? [paths.initConfig, 's/^clusterName: /cluster:/p']
+    : [paths.adminConf, '/^clusters:/,/^contexts:/s/^  name: /cluster:/p']
+  return sh`if [ -e ${file} ] && [ ! -e ${paths.initBegun} ] && [ ! -e ${paths.joinBegun} ]; then sed -n ${pattern} ${file}; fi`
+}
 
 /** Prints files as `filesScript` does, and a few findings in the same form. */
-export const staticPodsScript = (paths: NodePaths, shared: readonly string[]): string => sh`
-if [ -e ${paths.adminConf} ] && [ ! -e ${paths.initBegun} ] && [ ! -e ${paths.joinBegun} ]; then
-  sed -n '/^clusters:/,/^contexts:/s/^  name: /cluster:/p' ${paths.adminConf}
-fi
+export const staticPodsScript = (paths: NodePaths, shared: readonly string[], isEtcdHost = false): string => sh`
+${raw(clusterNameScript(paths, isEtcdHost))}
 grep -Has '' -- ${paths.manifests}/* ${recordOf('static-pods', paths)}
 ${raw(certificatesScript(paths))}
 for file in ${shared}; do if [ ! -s "$file" ]; then echo "missing:$file"; fi; done
@@ -139,17 +150,17 @@ export function planRepair(
 ): Repair {
   const listed = (name: string): readonly string[] => files.get(name)?.trim().split('\n') ?? []
   const relative = (path: string): string => path.slice(paths.kubernetes.length + 1)
-  const pods = components.map(name => {
+  const pods = componentsOf(settings).map(name => {
     const changes = compareYaml(name, files.get(`${paths.manifests}/${name}.yaml`), rendered.get(`${name}.yaml`) ?? '')
     return { name, changes: changes.filter(({ attribute }) => !ignored.some(end => attribute.endsWith(end))) }
   })
-  const invalid = credentials
+  const invalid = credentialsOf(settings)
     .map(credential => ({ ...credential, changes: compareCredential(credential, files, settings, paths) }))
     .filter(({ changes }) => changes.length > 0)
   const strays = [...files].flatMap(([path, text]) => (isStray(path, text, paths) ? [path] : []))
   const fetch = listed('missing').filter(path => holders[path] !== undefined)
   const exposed = listed('exposed').toSorted()
-  const stopped = stoppedComponents(files)
+  const stopped = stoppedComponents(files).filter(name => componentsOf(settings).includes(name))
   const changed = new Set([
     ...pods.flatMap(({ name, changes }) => (changes.length > 0 ? [name] : [])),
     ...invalid.flatMap(({ usedBy }) => usedBy ?? []),
@@ -180,7 +191,6 @@ function isStray(path: string, text: string, { manifests }: NodePaths): boolean 
   return name !== undefined && components.includes(name)
 }
 
-/** kubeadm keeps a certificate or kubeconfig that exists, even with other names or another server. */
 export function repairScript({ reissue, strays, exposed }: Repair, settings: NodeSettings, paths: NodePaths): string {
   const invalid = credentials.filter(({ file }) => reissue.includes(file))
   const aside = `${paths.kubernetes}/tmp`
@@ -189,10 +199,7 @@ export function repairScript({ reissue, strays, exposed }: Repair, settings: Nod
     settings.encryption ? createEncryptionScript(paths, identity) : '',
     ...exposed.map(path => sh`chmod 600 ${path}`),
     ...strays.map(path => sh`mkdir -p ${aside}; mv -f ${path} ${aside}/`),
-    ...invalid.map(
-      credential => sh`rm -f ${filesOf(credential).map(file => `${paths.kubernetes}/${file}`)}
-kubeadm init phase ${credential.phase.split(' ')} --config ${paths.initConfig} >/dev/null`,
-    ),
+    ...invalid.map(credential => issueScript(credential, settings, paths)),
   ].join('\n')
 }
 

@@ -3,7 +3,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup, proxyPort } from '../api/cluster.ts'
-import { type NodePaths, nodePaths } from '../kubeadm/config.ts'
+import { componentsMark, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
 import { recordOf } from '../kubeadm/render.ts'
 import { filesScript, parseFiles } from '../nodes/target.ts'
@@ -15,6 +15,8 @@ export interface Evidence {
   /** By admin.conf, or else by the configuration that we gave kubeadm. */
   readonly cluster: string | undefined
   readonly hasData: boolean
+  /** Its API server has been set up for an external etcd. */
+  readonly usesExternalEtcd: boolean
   /** An init or join of ours has begun and not ended. */
   readonly isUnfinished: boolean
   readonly hasKubelet: boolean
@@ -35,7 +37,7 @@ export const evidenceScript = (paths: NodePaths = nodePaths()): string => sh`
 for file in ${[...flagFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then echo "exists:$file"; fi; done
 ${raw(filesScript([paths.ca]))}
 ${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
-${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |${paths.encryption}`))}
+${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsMark}|${paths.encryption}`))}
 ${raw(filesScript([paths.encryption], keyNameLine))}
 dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
 
@@ -52,6 +54,7 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
   return {
     cluster: (/^ {2}name: "?([^"\s]+)/m.exec(admin) ?? /^clusterName: "?([^"\s]+)/m.exec(config))?.[1],
     hasData: exists(`${paths.etcdMember}/wal`),
+    usesExternalEtcd: config.startsWith(`${componentsMark} kube-apiserver`),
     isUnfinished: exists(paths.initBegun) || exists(paths.joinBegun),
     hasKubelet: exists(paths.kubeletConf),
     ca: files.get(paths.ca),
@@ -65,18 +68,22 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
   }
 }
 
-/** The control plane as a run has found it, before any change. */
-export interface Survey {
-  /** Hosts with a complete control plane of this lab, and those that cannot be asked: silence proves nothing. */
+/** The hosts of the control plane, or of an external etcd, as a run has found them. */
+export interface Members {
+  /** Hosts that are complete members in this lab, and those that cannot be asked: silence proves nothing. */
   readonly members: readonly string[]
   /** The host on which a cluster is founded, if there is no member. */
   readonly founder: string | undefined
   /** Members of etcd that are not among `members`: their hosts have left the group, or have lost their data. */
   readonly leavers: readonly EtcdMember[]
+  readonly holders: Holders
+}
+
+/** The control plane before any change. */
+export interface Survey extends Members {
   /** Absent if there is no cluster yet. */
   readonly ca: Answer<string>
   readonly version: string | undefined
-  readonly holders: Holders
   /** No host has data of etcd. */
   readonly isNew: boolean
   readonly encrypts: boolean
@@ -85,6 +92,8 @@ export interface Survey {
   readonly hasProxy: boolean
   /** False while the user keeps manual changes to a lab of an earlier release. */
   readonly managesSettings: boolean
+  /** Set if etcd is external. The control planes then have no leavers. */
+  readonly etcd?: Members
 }
 
 export const surveyFact = 'control plane'
@@ -98,19 +107,20 @@ export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
   }
 
 /** The hosts that have a control plane before any other joins. */
-export const foundersOf = ({ members, founder }: Survey): readonly string[] => (founder ? [founder] : members)
+export const foundersOf = ({ members, founder }: Members): readonly string[] => (founder ? [founder] : members)
 
 /** Evidence by host, in the order of the inventory. */
 export type Findings = ReadonlyMap<string, Answer<Evidence>>
+
+export const answeredIn = (findings: Findings): readonly (Evidence & { readonly host: string })[] =>
+  [...findings].flatMap(([host, answer]) => (answer.is === 'present' ? [{ host, ...answer.state }] : []))
 
 export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evidence): boolean =>
   cluster === lab && hasData && !isUnfinished
 
 /** `etcd` are its members, if it has answered. */
 export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdMember[]): Survey {
-  const answered = [...findings].flatMap(([host, answer]) =>
-    answer.is === 'present' ? [{ host, ...answer.state }] : [],
-  )
+  const answered = answeredIn(findings)
   const isListed = (host: string): boolean => !etcd || !hasQuorum(etcd) || etcd.some(({ name }) => name === host)
   const complete = answered.filter(found => isComplete(lab, found) && isListed(found.host))
   const members = [...findings].flatMap(([host, { is }]) =>
@@ -145,10 +155,7 @@ export function refuseSurvey(
   etcd: Answer<readonly EtcdMember[]> | undefined,
   addressOf: (host: string) => string | undefined,
 ): Failure | undefined {
-  const answered = survey.members.flatMap(host => {
-    const answer = findings.get(host)
-    return answer?.is === 'present' ? [{ host, ...answer.state }] : []
-  })
+  const answered = answeredIn(findings).filter(({ host }) => survey.members.includes(host))
   if (answered.length === 0) return undefined
   const other = answered.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
   if (other) return twoClusters(other.host, survey.holders[nodePaths().ca] ?? '')

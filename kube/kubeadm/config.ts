@@ -29,6 +29,10 @@ export interface NodeSettings {
   readonly ignorePreflightErrors?: readonly string[]
   /** There are several control planes. */
   readonly isHighlyAvailable?: boolean
+  /** Addresses of the members of an external etcd. Without them, each control plane has a member. */
+  readonly etcdServers?: readonly string[] | undefined
+  /** The host runs a member of an external etcd, and is not a node. */
+  readonly isEtcdHost?: boolean
   readonly flags?: { readonly [component in 'apiServer' | 'controllerManager' | 'scheduler' | 'etcd']?: Flags }
   /** Folders of the host that the API server may read and write. */
   readonly apiServerMounts?: readonly string[]
@@ -39,15 +43,18 @@ export interface NodeSettings {
 }
 
 /** The same as a role declares it, before the host exists. */
-export interface WantedSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion'> {
+export interface WantedSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion' | 'etcdServers'> {
   readonly address: Late<string>
   readonly kubernetesVersion: Eventual<string>
+  readonly etcdServers?: Eventual<readonly string[]> | undefined
 }
 
 export const resolveSettings = (wanted: WantedSettings): Late<NodeSettings> =>
   new Late(`the settings of ${wanted.host}`, () => {
     const [address, kubernetesVersion] = [wanted.address.value, known(wanted.kubernetesVersion)]
-    return address && kubernetesVersion ? { ...wanted, address, kubernetesVersion } : undefined
+    const etcdServers = known(wanted.etcdServers)
+    if (!address || !kubernetesVersion || (wanted.etcdServers && !etcdServers)) return undefined
+    return { ...wanted, address, kubernetesVersion, etcdServers }
   })
 
 interface JoinSettings {
@@ -136,10 +143,10 @@ export const endpointOf = ({ address, isHighlyAvailable }: NodeSettings): string
 function clusterConfiguration(settings: NodeSettings): object {
   const { lab, kubernetesVersion, podSubnet, certSANs = [], isHighlyAvailable, flags = {}, encryption } = settings
   // With a single control plane, leader election would only write twice every two seconds, and stop the component if a
-  // slow host answers late.
-  const controller = isHighlyAvailable ? noProfiling : { ...noProfiling, 'leader-elect': false }
+  // slow host answers late. With an external etcd, a control plane that has left the inventory works until it is reset.
+  const controller = isHighlyAvailable || settings.etcdServers ? noProfiling : { ...noProfiling, 'leader-elect': false }
   const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
-  const { etcd, coredns } = companionsOf(kubernetesVersion)
+  const { coredns } = companionsOf(kubernetesVersion)
   const mounts = [...(encryption ? [dirname(nodePaths().encryption)] : []), ...(settings.apiServerMounts ?? [])]
   return {
     apiVersion: kubeadmApi,
@@ -164,12 +171,26 @@ function clusterConfiguration(settings: NodeSettings): object {
     controllerManager: { extraArgs: extraArgs({ ...controller, ...flags.controllerManager }) },
     scheduler: { extraArgs: extraArgs({ ...controller, ...flags.scheduler }) },
     dns: { imageTag: `v${coredns}` },
-    etcd: {
-      local: {
-        dataDir: '/var/lib/etcd',
-        imageTag: `${settings.etcdVersion ?? etcd}-0`,
-        extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags.etcd }),
-      },
+    etcd: settings.etcdServers ? externalEtcd(settings.etcdServers) : localEtcd(settings),
+  }
+}
+
+const localEtcd = ({ etcdVersion, kubernetesVersion, isHighlyAvailable, flags }: NodeSettings): object => ({
+  local: {
+    dataDir: '/var/lib/etcd',
+    imageTag: `${etcdVersion ?? companionsOf(kubernetesVersion).etcd}-0`,
+    extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags?.etcd }),
+  },
+})
+
+function externalEtcd(addresses: readonly string[]): object {
+  const pki = `${nodePaths().kubernetes}/pki`
+  return {
+    external: {
+      endpoints: addresses.map(address => `https://${address}:2379`),
+      caFile: `${pki}/etcd/ca.crt`,
+      certFile: `${pki}/apiserver-etcd-client.crt`,
+      keyFile: `${pki}/apiserver-etcd-client.key`,
     },
   }
 }
@@ -177,7 +198,7 @@ function clusterConfiguration(settings: NodeSettings): object {
 /** Writes the input of `kubeadm init` and its phases, with the parts that depend on the host. */
 export const configScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(patchesScript(paths, settings.kubelet))}
-{ printf %s ${initConfig(settings, paths)}
+{ printf %s ${componentsComment(settings) + initConfig(settings, paths)}
 ${raw(kubeletConfigScript(paths))}
 ${raw(proxyConfigScript(paths, settings.proxyMode))}
 } > ${paths.initConfig}`
@@ -200,6 +221,26 @@ printf '%s\n' ${JSON.stringify(kubelet)} > ${patches}/kubeletconfiguration+merge
 /** The static pods of a control plane, etcd first. Each has a program, a container and a manifest of this name. */
 export const components = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const
 export type Component = (typeof components)[number]
+
+/** Those that run on a host with these settings. */
+export function componentsOf(
+  settings: Pick<NodeSettings | WantedSettings, 'etcdServers' | 'isEtcdHost'>,
+): readonly Component[] {
+  if (settings.isEtcdHost) return ['etcd']
+  return settings.etcdServers ? components.filter(name => name !== 'etcd') : components
+}
+
+/** Starts the line of `initConfig` that lists the components of a host which does not run all. */
+export const componentsMark = '# components:'
+
+const componentsComment = (settings: NodeSettings): string =>
+  componentsOf(settings) === components ? '' : `${componentsMark} ${componentsOf(settings).join(' ')}\n`
+
+/** Defines the shell function `runs_here COMPONENT`, for scripts that do not know the host's settings. */
+export const runsHereScript = ({ initConfig }: NodePaths): string => sh`runs_here() {
+  listed=; if [ -e ${initConfig} ]; then read -r listed <${initConfig} || :; fi
+  case "$listed " in (${componentsMark}*" $1 "*) ;; (${componentsMark}*) return 1 ;; esac
+}`
 
 /**
  * Prints further lines for the kubelets' configuration, the last document of `initConfig`. Containers see the disk of

@@ -28,7 +28,7 @@ export const initScript = (paths: NodePaths, settings: NodeSettings): string => 
 ${raw(configScript(paths, settings))}
 ${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : refuseEncrypted(paths))}
 ignored=none
-for file in ${paths.initBegun} ${paths.adminConf} ${paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
+for file in ${paths.initBegun} ${paths.adminConf} ${settings.etcdServers ? `${paths.kubernetes}/pki/sa.key` : paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
   if [ -e "$file" ]; then ignored=${leftovers}; fi
 done
 if [ "$ignored" = none ]; then : > ${paths.initBegun}; fi

@@ -13,6 +13,7 @@ import {
   type NodeSettings,
   nodePaths,
   resolveSettings,
+  runsHereScript,
   strangeAddress,
   type WantedSettings,
 } from './config.ts'
@@ -24,6 +25,8 @@ interface KubeadmInit extends WantedSettings {
   readonly own: Late<readonly string[]>
   /** The host is one of several members of an existing control plane: it is never initialized or reset. */
   readonly hasPeers?: boolean
+  /** Runs before each `kubeadm init`. */
+  readonly prepare?: ((on: HostWriter) => Promise<void>) | undefined
   /** Removes another cluster from this host, or our own that does not start, after a snapshot. */
   readonly takeOver: boolean
 }
@@ -82,8 +85,10 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
   }
 
   async function bringUp(on: HostWriter, unfinished: boolean): Promise<void> {
-    if (unfinished) await runInit(on, paths, settings.now())
-    else await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
+    if (unfinished) {
+      await wish.prepare?.(on)
+      await runInit(on, paths, settings.now())
+    } else await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
     await untilComplete(await on.on(cluster))
   }
 
@@ -104,7 +109,11 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
 
   /** Checks the current state of the host, which may have changed since the probe. */
   async function clearIfAllowed(on: HostWriter, failure: AndamioError): Promise<void> {
-    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
+    const script = `${evidenceScript(paths)}\n${runsHereScript(paths)}\nruns_here etcd || echo external`
+    const output = await on.run(script, { what: 'look how far init came' })
+    // A reset would lose the keys, and leave the objects that need them in the external etcd.
+    if (output.split('\n').includes('external')) throw failure
+    const evidence = readEvidence(output)
     if (takeOver) return clear(on)
     if (mayReset(evidence)) return resetNode(on, paths)
     throw controlPlaneDown(host, failure, await snapshot(on).catch(() => undefined))

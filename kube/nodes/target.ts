@@ -15,6 +15,7 @@ export interface NodesReader {
 }
 
 export interface NodesWriter extends NodesReader {
+  hostsOf(group: string): readonly string[]
   shell(host: string): Promise<HostShell>
   /** Throws unless the cluster exists. */
   apiWriter(): Promise<ClusterWriter>
@@ -42,7 +43,14 @@ export const nodes: ApiTarget<NodesReader, NodesWriter> = {
     }
     return present({
       reader,
-      writerFor: target => ({ ...reader, shell: lab.shellOn, apiWriter: () => apiWriter(target), inTurn, once }),
+      writerFor: target => ({
+        ...reader,
+        hostsOf: lab.hostsOf,
+        shell: lab.shellOn,
+        apiWriter: () => apiWriter(target),
+        inTurn,
+        once,
+      }),
       roundTrips: () => 0,
       close: async () => undefined,
     })

@@ -4,7 +4,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { criSocket, labLabel, nodePaths } from '../kubeadm/config.ts'
 import { podNetworkGone } from './pod-network.ts'
 
-const { adminConf, kubeletConf, ours } = nodePaths()
+const { adminConf, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()
 
 /**
  * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is given up as a
@@ -21,6 +21,16 @@ for task in $(ctr --namespace k8s.io tasks list --quiet 2>/dev/null); do
 done
 rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
 ${raw(podNetworkGone)}`
+
+/** Wipes a node. If it has data of etcd, that is moved aside, with the keys that belong to it. */
+export const clearNodeScript = sh`
+aside=/var/backups/andamio/before-restore-$(date -u +%Y%m%dT%H%M%SZ)
+if [ -e ${etcdMember} ]; then
+  mkdir -p -m 0700 "$aside"
+  if [ -e ${kubernetes} ]; then cp -a ${kubernetes} "$aside"; fi
+fi
+${raw(wipeNodeScript)}
+if [ -e ${etcdMember} ]; then mv ${etcdMember} "$aside"; fi`
 
 /** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
 const foreignScript = (lab: string): string => sh`

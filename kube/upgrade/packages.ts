@@ -19,7 +19,7 @@ const query = dpkgProbe(programs)
 
 /** A host that has not joined a cluster counts as having no packages. */
 const installedScript = sh`
-[ -e ${nodePaths().kubeletConf} ] || [ -e ${nodePaths().adminConf} ] || exit 0
+[ -e ${nodePaths().kubeletConf} ] || [ -e ${nodePaths().adminConf} ] || [ -e ${nodePaths().etcdMember} ] || exit 0
 ${raw(query.script(query.keys))}`
 
 export function parseInstalled(output: string): Installed {

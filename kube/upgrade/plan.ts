@@ -3,6 +3,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
 import { compareVersions } from '../../engine/resources/dpkg-probe.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
+import { etcdGroup } from '../control-plane/etcd.ts'
 import { surveyOf } from '../control-plane/survey.ts'
 import { pinnedVersion } from '../source.ts'
 import { companionsOf, kubernetesMinors, minorOf, versions } from '../versions.ts'
@@ -38,7 +39,9 @@ export const oldestControlPlane = (view: View): string | undefined =>
 export function interimEtcd(view: View, running: string | undefined): string | undefined {
   const version = upgradeOf(view)?.version
   if (!version || !running || minorOf(running) === minorOf(version)) return undefined
-  return view.lab.hostsOf(controlPlaneGroup).length > 1 ? companionsOf(version).etcdBefore : undefined
+  return view.lab.hostsOf(surveyOf(view).etcd ? etcdGroup : controlPlaneGroup).length > 1
+    ? companionsOf(version).etcdBefore
+    : undefined
 }
 
 /** Packages by host, control planes first. */

@@ -3,7 +3,7 @@ import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import type { Node } from '../api/objects.ts'
-import { components } from '../kubeadm/config.ts'
+import type { Component } from '../kubeadm/config.ts'
 import { readiness } from '../nodes/readiness.ts'
 import { expectPresent, type NodesReader, type NodesWriter, nodes as nodesTarget, onNodes } from '../nodes/target.ts'
 import { companionsOf } from '../versions.ts'
@@ -27,6 +27,8 @@ async function applySettings(nodes: NodesWriter, { kind, id, probe, diff, apply,
   return differs
 }
 
+const restartKubelet = 'systemctl daemon-reload; systemctl restart kubelet'
+
 const changed = (attribute: string, before: string, after: string): readonly Change[] =>
   before === after ? [] : [{ attribute, before: before || null, after }]
 
@@ -36,16 +38,35 @@ const changed = (attribute: string, before: string, after: string): readonly Cha
  */
 export function controlPlaneUpgrade(
   { host, version, settings }: Turn,
+  components: readonly Component[],
   from: string,
   etcd = companionsOf(from).etcd,
 ): Resource<boolean, NodesWriter> {
-  const changes = [
-    ...changed('etcd', etcd, companionsOf(version).etcd),
-    ...components.slice(1).flatMap(name => changed(name, from, version)),
-  ]
+  const changes = components.flatMap(name =>
+    name === 'etcd' ? changed(name, etcd, companionsOf(version).etcd) : changed(name, from, version),
+  )
   return task({ kind: 'control-plane-upgrade', id: host }, nodesTarget, changes, async nodes => {
     await installHeld(await nodes.shell(host), ['kubeadm'], version)
     await applySettings(nodes, settings)
+  })
+}
+
+/** The same for a member of an external etcd, with all its packages: it has no node to drain. */
+export function etcdUpgrade(
+  { host, version, settings }: Turn,
+  installed: Installed,
+  etcd = companionsOf(installed.kubeadm).etcd,
+): Resource<boolean, NodesWriter> {
+  const changes = [
+    ...changed('etcd', etcd, companionsOf(version).etcd),
+    ...programs.flatMap(name => changed(name, installed[name], version)),
+  ]
+  return task({ kind: 'etcd-upgrade', id: host }, nodesTarget, changes, async nodes => {
+    const on = await nodes.shell(host)
+    await installHeld(on, ['kubeadm', 'kubelet'], version)
+    await on.run(restartKubelet, { what: 'restart the kubelet' })
+    await applySettings(nodes, settings)
+    await installHeld(on, ['kubectl'], version)
   })
 }
 
@@ -73,8 +94,7 @@ export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean):
       const [on, api] = await Promise.all([nodes.shell(host), nodes.apiWriter()])
       async function replaceKubelet(): Promise<void> {
         await installHeld(on, ['kubeadm', 'kubelet'], version)
-        if (!(await applySettings(nodes, settings)))
-          await on.run('systemctl daemon-reload; systemctl restart kubelet', { what: 'restart the kubelet' })
+        if (!(await applySettings(nodes, settings))) await on.run(restartKubelet, { what: 'restart the kubelet' })
         await api.until(`${host} to be ready with the new kubelet`, readyLimitSeconds, async () => {
           const node = await api.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host })
           if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'it has not reported yet'

@@ -30,9 +30,11 @@ spec:
           image: <%= it.image('monitoring/control-plane-exporter') %>
           args:
             - -listen=$(HOST_IP):9110
+<% if (it.isEtcdStacked) { -%>
             - -etcd-metrics=http://127.0.0.1:2381/metrics
             # Unlike /readyz, this tells a member that has stopped from one that has lost its quorum.
             - etcd=http://127.0.0.1:2381/livez
+<% } -%>
             - kube-apiserver=https://127.0.0.1:6443/readyz
             - kube-controller-manager=https://127.0.0.1:10257/healthz
             - kube-scheduler=https://127.0.0.1:10259/healthz

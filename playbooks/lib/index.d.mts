@@ -1869,6 +1869,13 @@ declare const buildAhead: () => Step;
 declare const appAddresses: () => Step;
 /** Before any setting changes: without leader election, only one control plane may be left. */
 declare const removeControlPlanes: () => Step;
+/** Before a restore there is no survey, and the inventory alone says where etcd runs. */
+declare const prepareEtcdHosts: ({
+  isRestore
+}?: {
+  isRestore?: boolean | undefined;
+}) => Step;
+declare const startExternalEtcd: () => Step;
 declare const joinControlPlanes: () => Step;
 declare const encryptSecrets: () => Step;
 /** After every client has the address of the one control plane. That host is last, because the survey asks it. */
@@ -1933,7 +1940,7 @@ declare const upgradeNodes: () => Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;

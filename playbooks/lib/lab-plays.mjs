@@ -21,10 +21,20 @@ const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire })
  */
 export function clusterPlays(words, restore) {
   const { play, parallel, inOrder, ownRoles, roles, cluster, registry, thisMachine } = words
-  const prepareNodes = play('Prepare the cluster nodes', {
-    on: 'cluster',
-    roles: [roles.containerd, roles.kubernetes, roles.nfsClient, roles.nodeImages, roles.apiProxy, roles.etcdSnapshots],
-  })
+  const prepareNodes = parallel(
+    play('Prepare the cluster nodes', {
+      on: 'cluster',
+      roles: [
+        roles.containerd,
+        roles.kubernetes,
+        roles.nfsClient,
+        roles.nodeImages,
+        roles.apiProxy,
+        roles.etcdSnapshots,
+      ],
+    }),
+    words.prepareEtcdHosts({ isRestore: restore !== undefined }),
+  )
   const ownRolesFirst = ownRoles.plays('Apply your roles before the cluster', 'before-cluster')
   return [
     words.askToRetire(),
@@ -49,6 +59,7 @@ export function clusterPlays(words, restore) {
       inOrder(
         ...(restore ? [] : [prepareNodes]),
         words.removeControlPlanes(),
+        words.startExternalEtcd(),
         play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
         ...(restore ? [restore.afterControlPlane] : []),
         play('Connect the pods', { on: cluster, roles: [roles.flannel] }),

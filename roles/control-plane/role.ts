@@ -1,7 +1,9 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { etcdClient, filesOf } from '../../kube/control-plane/certificates.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { secretsEncrypted } from '../../kube/control-plane/encryption.ts'
+import { admitClient } from '../../kube/control-plane/external-etcd.ts'
 import { joinControlPlane, onlyMembers } from '../../kube/control-plane/members.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
@@ -31,7 +33,7 @@ export const controlPlane = defineRole({
     // Images of kubeadm's static pods and CoreDNS.
     const pulled = imagesPulled('of the control plane', [
       ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
-      ...[...(interim ? [interim] : []), etcd].map(etcdImage),
+      ...(survey.etcd ? [] : [...(interim ? [interim] : []), etcd].map(etcdImage)),
       corednsImage(coredns),
     ])
     const first = [pulled, kubeletOf(view)]
@@ -44,6 +46,7 @@ export const controlPlane = defineRole({
       own: ownAddressesOf(view),
       hasPeers: isMember && isHighlyAvailable(view.lab),
       takeOver: view.asked.takeOver,
+      prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
     })
     const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'founder', holders })] : []
     const isLead = managesSettings && host === foundersOf(survey)[0]
@@ -66,13 +69,17 @@ export const controlPlaneJoin = defineRole({
   resources: (_, view) => {
     const through = foundersOf(surveyOf(view))
     if (through.includes(view.host)) return []
-    const given = view.varsOf(controlPlane)
-    const settings = settingsOf(given, view)
+    const settings = settingsOf(view.varsOf(controlPlane), view)
+    const { kubernetes, encryption } = nodePaths()
     const join = joinControlPlane({
       ...joinOf(view),
       through,
-      ignorePreflightErrors: given.ignorePreflightErrors,
-      sharedFiles: sharedFiles.filter(path => settings.encryption || path !== nodePaths().encryption),
+      settings,
+      holder: surveyOf(view).holders[`${kubernetes}/pki/ca.key`] ?? through[0] ?? '',
+      sharedFiles: [
+        ...sharedFiles.filter(path => settings.encryption || path !== encryption),
+        ...(settings.etcdServers ? filesOf(etcdClient).map(file => `${kubernetes}/${file}`) : []),
+      ],
     })
     return joined(view, join, [staticPods({ settings, is: 'joiner', holders: {} })])
   },
@@ -80,7 +87,7 @@ export const controlPlaneJoin = defineRole({
 
 export const controlPlaneLeave = defineRole({
   name: 'control-plane-leave',
-  summary: 'Removes the members of etcd whose hosts have left the group control-plane, or have lost their data.',
+  summary: 'Removes the members of etcd whose hosts have left their group, or have lost their data.',
   vars: {},
   resources: (_, view) => [onlyMembers(view.lab.name, surveyOf(view))],
 })

@@ -1,5 +1,7 @@
 import type { Resolved, RoleView } from '../../engine/play/role.ts'
+import { Late } from '../../engine/resource/late.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { encryptionFlag, type Flags, type WantedSettings } from '../../kube/kubeadm/config.ts'
 import { identity, keyName } from '../../kube/kubeadm/encryption-config.ts'
@@ -56,6 +58,8 @@ export function settingsOf(
     certSANs: [...(several ? [] : [view.host]), 'localhost', '127.0.0.1', ...given.certSANs],
     ignorePreflightErrors: given.ignorePreflightErrors,
     isHighlyAvailable: several,
+    etcdServers:
+      surveyOf(view).etcd && Late.all('addresses of etcd', view.lab.hostsOf(etcdGroup).map(view.lab.addressOf)),
     flags: {
       apiServer: given.apiServerFlags,
       controllerManager: given.controllerManagerFlags,

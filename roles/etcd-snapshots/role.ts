@@ -9,6 +9,7 @@ import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { saveScript, timerFolder } from '../../kube/backup/snapshot.ts'
+import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 
 const here = (name: string): URL => new URL(name, import.meta.url)
 const script = '/usr/local/sbin/etcd-snapshot'
@@ -16,7 +17,7 @@ const [service, timer] = ['etcd-snapshot.service', 'etcd-snapshot.timer']
 
 export const etcdSnapshots = defineRole({
   name: 'etcd-snapshots',
-  summary: 'Saves snapshots of etcd on the storage host, by a timer on the control planes.',
+  summary: 'Saves snapshots of etcd on the storage host, by a timer on the hosts of etcd.',
   vars: {
     /** Number of snapshots that are kept; 0 takes none. */
     keep: 0,
@@ -26,7 +27,7 @@ export const etcdSnapshots = defineRole({
   resources({ keep, schedule }, view) {
     if (!Number.isInteger(keep) || keep < 0) throw new TypeError(`keep is ${keep}, not a number of snapshots`)
     if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a calendar event of systemd`)
-    if (keep === 0 || !view.groups.includes(controlPlaneGroup)) return [noSnapshotTimer]
+    if (keep === 0 || !timerHosts(view).includes(view.host)) return [noSnapshotTimer]
     return [
       file({ path: script, mode: '0755', content: template(here('etcd-snapshot.eta'), { saveScript, keep }) }),
       systemdUnit({ name: service, unitFile: template(here(service), { script, source: mountSource(view) }) }),
@@ -40,6 +41,12 @@ export const etcdSnapshots = defineRole({
     ]
   },
 })
+
+/** A timer does nothing on a host without etcd, so it need not be known which of the two groups has it. */
+const timerHosts = ({ lab }: Pick<RoleView, 'lab'>): readonly string[] => [
+  ...lab.hostsOf(controlPlaneGroup),
+  ...externalEtcdHostsOf(lab),
+]
 
 function mountSource({ host, lab }: RoleView) {
   const [storage] = lab.hostsOf('storage')
@@ -64,12 +71,12 @@ const uid = 10002
 export const etcdSnapshotStore = defineRole({
   name: 'etcd-snapshot-store',
   summary:
-    "Exports a folder for etcd's snapshots to the control planes alone. Snapshots stay when the timer is removed.",
+    "Exports a folder for etcd's snapshots to the control planes and an external etcd alone. Snapshots stay when the timer is removed.",
   vars: {},
   resources(_, { lab }) {
-    const isUsed = lab.hostsOf(controlPlaneGroup).some(host => lab.varsOf(host, etcdSnapshots).keep > 0)
+    const isUsed = timerHosts({ lab }).some(host => lab.varsOf(host, etcdSnapshots).keep > 0)
     if (!isUsed) return [nfsExportAbsent(timerFolder)]
-    const to = Late.all('addresses of the control planes', lab.hostsOf(controlPlaneGroup).map(lab.addressOf))
+    const to = Late.all('addresses of the control planes', timerHosts({ lab }).map(lab.addressOf))
     const options = ['rw', 'sync', 'no_subtree_check', 'all_squash', `anonuid=${uid}`, `anongid=${uid}`]
     return [directory({ path: timerFolder, owner: uid, mode: '0700' }), nfsExport({ path: timerFolder, to, options })]
   },

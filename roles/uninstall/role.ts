@@ -11,6 +11,7 @@ import { sysctlAbsent } from '../../engine/resources/sysctl.ts'
 import { systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { timerFolder } from '../../kube/backup/snapshot.ts'
+import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { wipeNodeScript } from '../../kube/nodes/wipe.ts'
 import { noSnapshotTimer } from '../etcd-snapshots/role.ts'
@@ -59,7 +60,8 @@ export const noSoftware = defineRole({
   summary: "Removes the lab's services, packages and settings. Exported data and volumes stay.",
   vars: {},
   resources(_, view) {
-    const [isNode, isStorage] = [view.groups.includes('cluster'), view.groups.includes('storage')]
+    const isNode = view.groups.includes('cluster') || externalEtcdHostsOf(view.lab).includes(view.host)
+    const isStorage = view.groups.includes('storage')
     const packages = {
       always: isNode ? ['kubeadm', 'kubelet', 'kubectl', 'kubernetes-cni'] : [],
       ifOurs: [

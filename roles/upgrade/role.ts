@@ -3,11 +3,13 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { componentsOf } from '../../kube/kubeadm/config.ts'
 import { installedVersion, interimEtcd, oldestControlPlane, upgradeOf } from '../../kube/upgrade/plan.ts'
-import { addonsUpgrade, controlPlaneUpgrade, nodeUpgrade } from '../../kube/upgrade/resources.ts'
+import { addonsUpgrade, controlPlaneUpgrade, etcdUpgrade, nodeUpgrade } from '../../kube/upgrade/resources.ts'
 import { addons } from '../addons/role.ts'
 import { controlPlane } from '../control-plane/role.ts'
 import { settingsOf } from '../control-plane/vars.ts'
+import { etcdSettingsOf } from '../etcd/role.ts'
 import { kubeletOf } from '../kubelet/role.ts'
 
 /** Both roles are one list for all hosts, so that hosts take turns and a failure leaves the others untouched. */
@@ -20,24 +22,38 @@ const viewOf = (view: RoleView, host: string): RoleView => ({
 
 export const controlPlanesUpgrade = defineRole({
   name: 'control-plane-upgrade',
-  summary: 'Upgrades one control plane after the other, then kube-proxy and CoreDNS.',
+  summary: 'Upgrades an external etcd and the control planes, one host after the other, then kube-proxy and CoreDNS.',
   vars: {},
   resources: (_, view) => {
     const [upgrade, from] = [upgradeOf(view), oldestControlPlane(view)]
-    if (!upgrade || !from) return []
+    if (!upgrade) return []
     const { version } = upgrade
-    const { members, holders } = surveyOf(view)
+    const { members, holders, etcd } = surveyOf(view)
+    const ofEtcd = etcd?.members.map(host => {
+      const installed = upgrade.outdated[host]
+      const settings = staticPods({
+        settings: etcdSettingsOf(viewOf(view, host), version),
+        is: 'member',
+        holders: etcd.holders,
+      })
+      return installed && etcdUpgrade({ host, version, settings }, installed, interimEtcd(view, installed.kubeadm))
+    })
     const settingsOn = (host: string) => settingsOf(view.lab.varsOf(host, controlPlane), viewOf(view, host), version)
     const turns = members.map(host => {
       const running = installedVersion(view, host, 'kubeadm')
       const settings = staticPods({ settings: settingsOn(host), is: 'member', holders })
       return running === undefined
         ? []
-        : controlPlaneUpgrade({ host, version, settings }, running, interimEtcd(view, running))
+        : controlPlaneUpgrade(
+            { host, version, settings },
+            componentsOf(settingsOn(host)),
+            running,
+            interimEtcd(view, running),
+          )
     })
     const [lead = ''] = members
     const settings = clusterSettings(settingsOn(lead), view.lab.varsOf(lead, addons))
-    return [turns, addonsUpgrade({ version, settings }, from)]
+    return [ofEtcd, turns, from !== undefined && addonsUpgrade({ version, settings }, from)]
   },
 })
 
@@ -51,10 +67,12 @@ export const nodesUpgrade = defineRole({
   vars: {},
   resources: (_, view) => {
     const { version = '', outdated = {} } = upgradeOf(view) ?? {}
-    return Object.keys(outdated).flatMap(host =>
-      kubeletOf(viewOf(view, host), version).map(settings =>
-        nodeUpgrade({ host, version, settings }, isDrained(view, host)),
-      ),
-    )
+    return Object.keys(outdated)
+      .filter(host => view.lab.hostsOf('cluster').includes(host))
+      .flatMap(host =>
+        kubeletOf(viewOf(view, host), version).map(settings =>
+          nodeUpgrade({ host, version, settings }, isDrained(view, host)),
+        ),
+      )
   },
 })

@@ -38,6 +38,18 @@ export async function prove(title: string, step: () => Promise<void>): Promise<v
   }
 }
 
+/** Runs the steps with these names, or all if there are none. */
+export async function proveSteps(
+  steps: Readonly<Record<string, readonly [title: string, step: () => Promise<void>]>>,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names.length > 0 ? names : Object.keys(steps)) {
+    const step = steps[name]
+    holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
+    await prove(...step)
+  }
+}
+
 export class ProofFailed extends Error {}
 
 /** The limit of a figure. */

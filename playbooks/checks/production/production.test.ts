@@ -105,7 +105,7 @@ const isolated = {
 async function render(view: RoleView) {
   const kubernetesVersion = execFileSync('kubeadm', ['version', '-o', 'short'], { encoding: 'utf8' }).trim().slice(1)
   const wanted = settingsOf(view.varsOf(roles.controlPlane), view)
-  const settings: NodeSettings = { ...wanted, address: '10.0.0.10', kubernetesVersion }
+  const settings: NodeSettings = { ...wanted, address: '10.0.0.10', kubernetesVersion, etcdServers: undefined }
   const plain = { ...settings, flags: {}, apiServerMounts: [], encryption: undefined }
   const renderings = [
     new Rendering('static-pods', { ...settings, kubelet: {} }),

@@ -17,7 +17,8 @@ import { type Contents, type State, writeBackup } from '../../../kube/backup/arc
 import { packFolder } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { volumesOutside } from '../../../kube/backup/objects.ts'
-import { controlPlaneSection, identityScript, packControlPlane } from '../../../kube/backup/snapshot.ts'
+import { controlPlaneSection, identityScript, packControlPlane, quorumScript } from '../../../kube/backup/snapshot.ts'
+import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { systemsIn } from '../lab/lab-systems.ts'
 import { measure, megabytes, needSpace, playTasks, sectionOf, storageAddress, volumeFolders } from './backup-parts.ts'
@@ -51,7 +52,7 @@ export const backup = (options: BackupOptions = {}): Step => ({
     if (!isNewKey) await readKey(keyFile)
     if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
 
-    const { host, etcdBytes, ...identity } = await findMember(run)
+    const { sources, etcdBytes, ...identity } = await findSources(run)
     const volumes = options.volumes === false ? [] : await findVolumes(run)
     const sizes = new Map([[controlPlaneSection, etcdBytes]])
     for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
@@ -62,7 +63,7 @@ export const backup = (options: BackupOptions = {}): Step => ({
     async function perform(): Promise<void> {
       if (isNewKey) await createDefaultKey(run)
       const about = { lab: run.lab.name, time, ...identity, storageAddress: storageAddress(run), volumes }
-      const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, host, volumes) }
+      const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
       await mkdir(dirname(file), { recursive: true, mode: 0o700 })
       await writeBackup(file, await readKey(keyFile), contents)
     }
@@ -90,21 +91,36 @@ async function createDefaultKey(run: Run): Promise<void> {
   run.remind(`Created the key ${defaultKeyFile()}. Keep a copy elsewhere: no backup can be restored without it.`)
 }
 
-/** The first control plane whose etcd has a quorum. Throws `backup-impossible`. */
-async function findMember(run: Run) {
+interface Sources {
+  /** Has the cluster's keys. */
+  readonly controlPlane: string
+  /** Its etcd has a quorum. */
+  readonly member: string
+}
+
+/** Throws `backup-impossible`. */
+async function findSources(run: Run) {
+  const controlPlanes = run.hostsIn(controlPlaneGroup)
+  const external = externalEtcdHostsOf(run.reach())
+  const { host: member } = await readOnFirst(run, [...external, ...controlPlanes], quorumScript, 'has a healthy etcd')
+  const candidates = external.includes(member) ? controlPlanes : [member]
+  const { host: controlPlane, output } = await readOnFirst(run, candidates, identityScript, 'has a control plane')
+  const [kubernetesVersion = '', ...ca] = output.split('\n')
+  const path = `${nodePaths().etcdMember}/snap`
+  const { diskBytes = 0, freeBytes } = await measure(run, { host: member, path })
+  needSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
+  return { sources: { controlPlane, member }, kubernetesVersion, ca: ca.join('\n'), etcdBytes: diskBytes }
+}
+
+async function readOnFirst(run: Run, hosts: readonly string[], script: string, what: string) {
   const reasons: string[] = []
-  for (const host of run.hostsIn(controlPlaneGroup)) {
-    const reading = run.reach().readOn(host, identityScript, 60)
+  for (const host of hosts) {
+    const reading = run.reach().readOn(host, script, 60)
     const answer = await reading.catch((error: Error) => unknown(error.message))
-    if (answer.is === 'present') {
-      const [kubernetesVersion = '', ...ca] = answer.state.split('\n')
-      const { diskBytes = 0, freeBytes } = await measure(run, { host, path: `${nodePaths().etcdMember}/snap` })
-      needSpace(host, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
-      return { host, kubernetesVersion, ca: ca.join('\n'), etcdBytes: diskBytes }
-    }
+    if (answer.is === 'present') return { host, output: answer.state }
     reasons.push(answer.is === 'unknown' ? answer.why : `${host} does not exist`)
   }
-  throw impossible('No control plane has a healthy etcd', reasons.join('; '), `Run ${commandFor(run.lab, 'up')} first.`)
+  throw impossible(`No host ${what}`, reasons.join('; '), `Run ${commandFor(run.lab, 'up')} first.`)
 }
 
 /** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
@@ -148,9 +164,12 @@ async function readState(run: Run): Promise<State> {
   return new Map(await Promise.all(files))
 }
 
-async function sectionsOf(run: Run, member: string, volumes: Contents['volumes']): Promise<Contents['sections']> {
-  const onMember = await run.hostWriter(member)
-  const sections = new Map([[controlPlaneSection, () => packControlPlane(onMember)]])
+async function sectionsOf(run: Run, sources: Sources, volumes: Contents['volumes']): Promise<Contents['sections']> {
+  const [controlPlane, member] = await Promise.all([
+    run.hostWriter(sources.controlPlane),
+    run.hostWriter(sources.member),
+  ])
+  const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
   for (const volume of volumes) {
     const { host, path } = volume
     const on = await run.hostWriter(host)

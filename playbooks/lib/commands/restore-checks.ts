@@ -10,11 +10,13 @@ import { type Backup, readBackup } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { editedSince } from '../../../kube/backup/objects.ts'
 import { controlPlaneSection, intactScript, timerFolder } from '../../../kube/backup/snapshot.ts'
+import { etcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { refuseForeign } from '../../../kube/nodes/wipe.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { minorOf } from '../../../kube/versions.ts'
+import { refuseForeignEtcd } from '../steps/survey.ts'
 import { measure, needSpace, sectionOf, volumeFolders } from './backup-parts.ts'
 
 export interface RestoreOptions {
@@ -93,9 +95,10 @@ export async function checkHosts(run: Run, { backup, volumes }: Restore): Promis
   const running = (group: string) => run.hostsIn(group).filter(host => isRunning(run, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
     await refuseForeign(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
+  await refuseForeignEtcd(run)
   // The snapshot, the database that is made of it, and etcd's log.
   const etcdBytes = 2 * (backup.sections[controlPlaneSection]?.bytes ?? 0) + 128e6
-  for (const host of running(controlPlaneGroup)) {
+  for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run, host))) {
     const { freeBytes } = await measure(run, { host, path: `${nodePaths().ours}/restore` })
     needSpace(host, "etcd's data", etcdBytes, freeBytes)
   }

@@ -7,12 +7,21 @@ import { askName } from '../../../engine/play/confirm.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
+import type { Change } from '../../../engine/report/events.ts'
+import type { HostShell } from '../../../engine/resource/host-shell.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { readSection } from '../../../kube/backup/archive.ts'
 import { unpackFolder } from '../../../kube/backup/folders.ts'
 import { moveNfsVolumes, releaseNodes } from '../../../kube/backup/objects.ts'
-import { clearNode, installEtcd, stageEtcd } from '../../../kube/backup/restore-etcd.ts'
+import {
+  clearNode,
+  installEtcd,
+  installExternalEtcd,
+  installKeys,
+  stageEtcd,
+} from '../../../kube/backup/restore-etcd.ts'
+import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { megabytes, playTasks, sectionOf, storageAddress, type Task } from './backup-parts.ts'
 import { checkHosts, describeLoss, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
@@ -50,9 +59,11 @@ export function restore(options: RestoreOptions): RestoreSteps {
     beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.volumes], async run => {
       // Again, for the hosts that were started or created since.
       if (!run.options.check) await checkHosts(run, plan)
-      founder = await chooseFounder(run)
-      await stage(run, plan, founder)
-      await replaceCluster(run, plan, founder)
+      const member = await chooseMember(run)
+      const controlPlanes = run.hostsIn(controlPlaneGroup)
+      founder = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
+      await stage(run, plan, member)
+      await replaceCluster(run, plan, founder, member)
       await restoreVolumes(run, plan)
     }),
     afterControlPlane: step([titles.adapt], async run => {
@@ -87,8 +98,8 @@ function restoreState(run: Run, { backup, volumes, snapshot }: Restore): Promise
 }
 
 /** One that has data of etcd, if any has. It is replaced last, so that the lab never looks as if it had no cluster. */
-async function chooseFounder(run: Run): Promise<string> {
-  const hosts = run.hostsIn(controlPlaneGroup)
+async function chooseMember(run: Run): Promise<string> {
+  const hosts = etcdHostsOf(run.reach())
   for (const host of hosts) {
     const answer = await run.reach().readOn(host, sh`[ ! -e ${nodePaths().etcdMember} ] || echo data`)
     if (answer.is === 'present' && answer.state === 'data') return host
@@ -96,27 +107,38 @@ async function chooseFounder(run: Run): Promise<string> {
   return hosts[0] as string
 }
 
-async function stage(run: Run, { backup, snapshot, time }: Restore, founder: string): Promise<void> {
+async function stage(run: Run, { backup, snapshot, time }: Restore, member: string): Promise<void> {
   async function perform(): Promise<void> {
     const file = snapshot && { on: await run.hostWriter(snapshot.host), path: snapshot.path }
-    await stageEtcd(await run.hostWriter(founder), run.view(founder).lab.addressOf(founder).now(), backup, file)
+    await stageEtcd(await run.hostWriter(member), run.view(member).lab.addressOf(member).now(), backup, file)
   }
   const changes = [{ attribute: 'snapshot', before: null, after: `of ${time.toISOString()}` }]
-  await playTasks(run, titles.stage, [{ target: founder, kind: 'restore', id: 'snapshot', changes, perform }])
+  await playTasks(run, titles.stage, [{ target: member, kind: 'restore', id: 'snapshot', changes, perform }])
 }
 
-/** Every node is reset and joins again, so a restore in place is the same as one onto new hosts. */
-async function replaceCluster(run: Run, { time }: Restore, founder: string): Promise<void> {
-  const clear = (target: string): Task => ({
-    ...{ target, kind: 'restore', id: 'node' },
-    changes: [{ attribute: 'node', before: null, after: 'reset, to join again' }],
-    perform: async () => clearNode(await run.hostWriter(target)),
+/**
+ * Every node is reset and joins again, so a restore in place is the same as one onto new hosts. The `founder` of the
+ * control plane gets the keys and the `member` of etcd the data; with stacked etcd they are one host.
+ */
+async function replaceCluster(run: Run, { backup, time }: Restore, founder: string, member: string): Promise<void> {
+  const taskOn = (target: string, id: string, change: Change, work: (on: HostShell) => Promise<void>): Task => ({
+    ...{ target, kind: 'restore', id, changes: [change] },
+    perform: async () => work(await run.hostWriter(target)),
   })
-  const others = run.hostsIn('cluster').filter(host => host !== founder)
-  await playTasks(run, titles.stop, others.map(clear))
-  const changes = [{ attribute: 'objects and keys', before: null, after: `of ${time.toISOString()}` }]
-  const perform = async () => installEtcd(await run.hostWriter(founder))
-  await playTasks(run, titles.etcd, [{ target: founder, kind: 'restore', id: 'etcd', changes, perform }])
+  const restored = (attribute: string): Change => ({ attribute, before: null, after: `of ${time.toISOString()}` })
+  const reset = { attribute: 'node', before: null, after: 'reset, to join again' }
+  const others = [...run.hostsIn('cluster'), ...externalEtcdHostsOf(run.reach())].filter(host => host !== member)
+  await playTasks(
+    run,
+    titles.stop,
+    others.map(host => taskOn(host, 'node', reset, clearNode)),
+  )
+  const stacked = [taskOn(member, 'etcd', restored('objects and keys'), installEtcd)]
+  const external = [
+    taskOn(member, 'etcd', restored('objects'), on => installExternalEtcd(on, run.lab.name)),
+    taskOn(founder, 'keys', restored('keys'), on => installKeys(on, backup)),
+  ]
+  await playTasks(run, titles.etcd, founder === member ? stacked : external)
   await run.closeApi(cluster)
 }
 

@@ -3,6 +3,7 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../../engine/inventory/parse.ts'
 import { givenVars, inventoryView } from '../../../engine/play/role.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { encryptionFlag } from '../../../kube/kubeadm/config.ts'
 import { kubernetesVars, pinnedVersion } from '../../../kube/source.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../../kube/versions.ts'
@@ -34,6 +35,9 @@ export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: bo
     refuse(second, `is a second control plane beside ${first}`, 'this playbook supports one: use the plays of up')
   else if (![1, 3, 5].includes(hosts.length))
     refuse(hosts.at(-1), `makes ${hosts.length} control planes`, 'use 1, 3 or 5: etcd needs a majority of its members')
+  const etcd = externalEtcdHostsOf(inventoryView(lab, '').lab)
+  if (surveys && ![0, 1, 3, 5].includes(etcd.length))
+    refuse(etcd.at(-1), `makes ${etcd.length} members of etcd`, 'use 1, 3 or 5: etcd needs a majority of its members')
   for (const host of hosts.slice(1))
     for (const variable of Object.keys(controlPlane.vars).filter(name => name !== 'ignorePreflightErrors'))
       if (

@@ -3,6 +3,7 @@ import type { RefuseHost } from '../../../engine/inventory/parse.ts'
 import { givenVars, inventoryView } from '../../../engine/play/role.ts'
 import type { From, OpenPort } from '../../../engine/provider/ec2/lab.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { etcdGroup, hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { loadBalancer } from '../../../roles/load-balancer/role.ts'
 import { nameServer } from '../../../roles/name-server/role.ts'
@@ -27,12 +28,19 @@ const open = (
   what,
 })
 
+const portsOfExternalEtcd: readonly OpenPort[] = [
+  open(etcdGroup, controlPlane, 'tcp', 2379, 'etcd, for the API servers'),
+  open(etcdGroup, { group: etcdGroup }, 'tcp', [2379, 2380], 'etcd'),
+  open('storage', { group: etcdGroup }, 'tcp', 2049, 'NFS, for snapshots of etcd'),
+]
+
 /** All ports that a lab's hosts open, for providers with a firewall in front of them. */
 export const labPorts = (lab: LabHosts, known: readonly AnySystem[] = systems): readonly OpenPort[] => [
   open('all', 'operators', 'tcp', 22, 'SSH'),
   open(controlPlaneGroup, 'operators', 'tcp', 6443, 'Kubernetes API'),
   open(controlPlaneGroup, nodes, 'tcp', 6443, 'Kubernetes API'),
   open(controlPlaneGroup, controlPlane, 'tcp', [2379, 2380], 'etcd'),
+  ...(hasExternalEtcd(inventoryView(lab, '').lab) ? portsOfExternalEtcd : []),
   open(nodes.group, nodes, 'tcp', 10250, 'kubelet'),
   open(nodes.group, nodes, 'udp', 8472, 'network of the pods'),
   open(nodes.group, 'clients', 'tcp', [30000, 32767], 'NodePorts'),

@@ -49,7 +49,7 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     images: new Map(images.flat()),
   }
   // The whole lab depends on the API server, and etcd loses its leadership if it is late.
-  return make(context, boots, { urgent: ['control-plane'] })
+  return make(context, boots, { urgent: ['control-plane', 'etcd'] })
 }
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {
@@ -68,7 +68,7 @@ async function ec2Provider(context: ProviderContext, systems?: readonly AnySyste
   return make(context, {
     table: labPorts(lab, systems),
     keepsData: ['storage'],
-    spread: ['control-plane'],
+    spread: ['control-plane', 'etcd'],
     unsupported,
   })
 }

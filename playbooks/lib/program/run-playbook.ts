@@ -18,6 +18,7 @@ import { failureReporter, reportersFor, type Surroundings } from '../../../engin
 import { quote } from '../../../engine/shell/quote.ts'
 import { useDigestKey } from '../../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
 import { surveyFact } from '../../../kube/control-plane/survey.ts'
 import { workshopFact } from '../../../kube/images/build.ts'
 import { upgradeFact } from '../../../kube/upgrade/plan.ts'
@@ -104,7 +105,8 @@ export async function runPlaybook(
       setElsewhere,
       // The same for groups: `down` has no plays, and reads the same inventories.
       knownGroups: labGroups,
-      playTargets: list.flatMap(step => step.groups),
+      // Not among the known groups, which would hide a host named etcd.
+      playTargets: [...list.flatMap(step => step.groups), etcdGroup],
       anyGroup: list.every(step => step.groups.length === 0),
       providers,
       needs: inventoryNeeds(list, known),

@@ -36,7 +36,14 @@ export { confirmDisturbing, verifyLab } from '../commands/verify.ts'
 export { ownRoles } from '../lab/own-roles.ts'
 export * as roles from '../lab/roles.ts'
 export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../steps/apps.ts'
-export { encryptSecrets, joinControlPlanes, removeApiProxy, removeControlPlanes } from '../steps/control-plane.ts'
+export {
+  encryptSecrets,
+  joinControlPlanes,
+  prepareEtcdHosts,
+  removeApiProxy,
+  removeControlPlanes,
+  startExternalEtcd,
+} from '../steps/control-plane.ts'
 export { credentials, noClients, thisMachine } from '../steps/credentials.ts'
 export { imageBuilder } from '../steps/image-builder.ts'
 export { updateKubeconfig } from '../steps/kubeconfig.ts'

@@ -6,8 +6,15 @@ import type { Step } from '../../../engine/play/step.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { type Answer, present, unknown } from '../../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { describeHealth, type EtcdMember, hasQuorum, readMembers } from '../../../kube/control-plane/etcd.ts'
 import {
+  describeHealth,
+  type EtcdMember,
+  externalEtcdHostsOf,
+  hasQuorum,
+  readMembers,
+} from '../../../kube/control-plane/etcd.ts'
+import {
+  answeredIn,
   type Evidence,
   evidenceScript,
   type Findings,
@@ -20,6 +27,16 @@ import {
   surveyFact,
   twoClusters,
 } from '../../../kube/control-plane/survey.ts'
+import {
+  isStacked,
+  refuseForeignMembers,
+  refuseLostData,
+  refuseOrphanedData,
+  refuseWithoutEtcd,
+  staysStacked,
+  withExternalEtcd,
+  withKeysAsData,
+} from '../../../kube/control-plane/topology.ts'
 import { readerOf } from '../../../kube/nodes/target.ts'
 import { refuseUnpinned } from '../../../kube/upgrade/plan.ts'
 import { agreesToRepair } from './manual-changes.ts'
@@ -41,7 +58,7 @@ export const surveyControlPlane = (): Step => ({
     const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
     run.emit({ type: 'play.start', play: title, hosts })
     const findings = await readEvidence(run, hosts)
-    const survey = await surveyMembers(run, findings)
+    const survey = await surveyTopology(run, findings)
     if (survey.members.length === 0) refuse(await controlPlaneLeft(run))
     refuse(refuseUnpinned(run.view(sharedTarget), survey.version))
     run.tell(surveyFact, survey)
@@ -70,19 +87,57 @@ async function readEvidence(run: Run, hosts: readonly string[]): Promise<Finding
 }
 
 const membersOf = (findings: Findings, { members }: Survey): readonly Evidence[] =>
-  [...findings].flatMap(([host, answer]) => (answer.is === 'present' && members.includes(host) ? [answer.state] : []))
+  answeredIn(findings).filter(({ host }) => members.includes(host))
 
-/** etcd is asked only if it has, or will have, several members. */
-async function surveyMembers(run: Run, findings: Findings): Promise<Survey> {
+/** A lab keeps the topology with which it was founded: only a restore changes it. */
+async function surveyTopology(run: Run, findings: Findings): Promise<Survey> {
+  const hosts = externalEtcdHostsOf(run.reach())
+  if (hosts.length === 0 || isStacked(run.lab.name, findings)) {
+    refuse(refuseWithoutEtcd(findings))
+    if (hosts.length > 0) run.emit({ type: 'notice', level: 'warning', text: staysStacked })
+    return surveyControlPlanes(run, findings, true)
+  }
+  const [survey, ofEtcd] = await Promise.all([
+    surveyControlPlanes(run, withKeysAsData(findings), false),
+    readEvidence(run, hosts),
+  ])
+  refuse(refuseForeignMembers(run.lab.name, ofEtcd))
+  const etcd = await surveyMembers(run, ofEtcd, { asks: true })
+  refuse(refuseLostData(survey, etcd))
+  if (survey.isNew && !answeredIn(findings).some(({ isUnfinished }) => isUnfinished))
+    refuse(await refuseOrphanedData(readerOf(run.reach()), etcd))
+  return withExternalEtcd(survey, etcd)
+}
+
+/** For commands that replace or remove an external etcd. Throws `foreign-cluster`. */
+export async function refuseForeignEtcd(run: Run): Promise<void> {
+  refuse(refuseForeignMembers(run.lab.name, await readEvidence(run, externalEtcdHostsOf(run.reach()))))
+}
+
+/** Stacked etcd is asked only if it has, or will have, several members. */
+async function surveyControlPlanes(run: Run, findings: Findings, haveEtcd: boolean): Promise<Survey> {
   const byFiles = summarize(run.lab.name, findings)
-  const members = membersOf(findings, byFiles)
   const isSeveral = findings.size > 1
-  const switches = members.some(({ usesProxy }) => usesProxy !== isSeveral) && (isSeveral || byFiles.hasProxy)
-  const isSilent = members.length < byFiles.members.length
-  const changes =
-    members.length > 0 && !isSilent && (byFiles.members.length < findings.size || (switches && !isSeveral))
-  const asks = members.length > 0 && (isSeveral || byFiles.hasProxy)
-  const etcd = asks ? await askEtcd(run, byFiles.members, changes && !run.options.check) : undefined
+  const mayBeSeveral = isSeveral || byFiles.hasProxy
+  const switches = mayBeSeveral && membersOf(findings, byFiles).some(({ usesProxy }) => usesProxy !== isSeveral)
+  const survey = await surveyMembers(run, findings, { asks: haveEtcd && mayBeSeveral, shrinks: switches && !isSeveral })
+  const isDemoted = survey.leavers.some(
+    ({ name }) => run.lab.groups.get('workers')?.includes(name) && !findings.has(name),
+  )
+  if (run.limited && (switches || isDemoted)) refuse(needsAllHosts)
+  return survey
+}
+
+/** `asks` compares the hosts with the members that their etcd lists. With `shrinks`, some of those are known to leave. */
+async function surveyMembers(
+  run: Run,
+  findings: Findings,
+  { asks, shrinks = false }: { readonly asks: boolean; readonly shrinks?: boolean },
+): Promise<Survey> {
+  const byFiles = summarize(run.lab.name, findings)
+  const answered = membersOf(findings, byFiles).length
+  const changes = answered === byFiles.members.length && (answered < findings.size || shrinks)
+  const etcd = asks && answered > 0 ? await askEtcd(run, byFiles.members, changes && !run.options.check) : undefined
   const survey = summarize(run.lab.name, findings, etcd?.is === 'present' ? etcd.state : undefined)
   const unlisted = byFiles.members.filter(host => !survey.members.includes(host))
   const theirs = await readMembers(readerOf(run.reach()), unlisted)
@@ -90,10 +145,6 @@ async function surveyMembers(run: Run, findings: Findings): Promise<Survey> {
     refuse(twoClusters(unlisted.join(', '), survey.members.join(', ')))
   const addressOf = (host: string) => run.view(host).lab.addressOf(host).value
   refuse(refuseSurvey(survey, findings, changes || survey.leavers.length > 0 ? etcd : undefined, addressOf))
-  const isDemoted = survey.leavers.some(
-    ({ name }) => run.lab.groups.get('workers')?.includes(name) && !findings.has(name),
-  )
-  if (run.limited && (switches || isDemoted)) refuse(needsAllHosts)
   return survey
 }
 
@@ -124,9 +175,7 @@ async function controlPlaneLeft(run: Run): Promise<Failure | undefined> {
   const workers = (run.lab.groups.get('workers') ?? []).filter(
     host => !controlPlanes.includes(host) && !run.options.takeOver?.includes(host),
   )
-  const found = [...(await readEvidence(run, workers))].flatMap(([host, answer]) =>
-    answer.is === 'present' ? [{ host, ...answer.state }] : [],
-  )
+  const found = answeredIn(await readEvidence(run, workers))
   const demoted = found.filter(worker => isComplete(run.lab.name, worker)).map(({ host }) => host)
   const left = [...demoted, ...(found.some(({ hasKubelet }) => hasKubelet) ? retiredHosts(run) : [])]
   if (left.length === 0) return undefined

@@ -3,8 +3,10 @@ import { askName } from '../../../engine/play/confirm.ts'
 import { inOrder, play } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
+import { etcdGroup, hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { refuseForeign } from '../../../kube/nodes/wipe.ts'
 import { noNode, noSoftware } from '../../../roles/uninstall/role.ts'
+import { refuseForeignEtcd } from './survey.ts'
 
 /** Asks, then removes what `up` has installed from hosts that existed before the lab. */
 export function uninstall(): Step {
@@ -27,8 +29,10 @@ export function uninstall(): Step {
         })
       const checkNode = (host: string) => refuseForeign(run.reach(), host, `Leave it out: --limit 'all,!${host}'.`)
       await Promise.all(run.hostsIn('cluster').map(checkNode))
+      await refuseForeignEtcd(run)
       const consequence = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
       if (!run.options.check) await askName(run, consequence, 'nothing was removed')
+      if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [noNode] }).perform(run)
       await remove.perform(run)
     },
   }

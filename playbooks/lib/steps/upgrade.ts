@@ -39,16 +39,19 @@ export const prepareUpgrade = (): Step => ({
   async perform(run: Run): Promise<void> {
     const view = run.view(sharedTarget)
     const version = pinnedVersion(view)
-    const { members, managesSettings } = surveyOf(view)
+    const { members, managesSettings, etcd } = surveyOf(view)
+    const etcdMembers = etcd?.members ?? []
     if (version === undefined || members.length === 0) return
-    const findings = await readFindings(run)
+    const findings = await readFindings(run, etcdMembers)
     const upgrade = planUpgrade(version, findings)
     if (!upgrade) return
     refuse(refuseUpgrade(upgrade, findings))
     if (run.limited) refuse(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
     if (!managesSettings)
       refuse(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
-    const isResumed = members.some(host => (upgrade.outdated[host]?.kubeadm ?? version) === version)
+    const isResumed = [...etcdMembers, ...members].some(
+      host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
+    )
     await checkDrains(run, upgrade, isResumed)
     await confirm(run, upgrade)
     if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
@@ -56,15 +59,15 @@ export const prepareUpgrade = (): Step => ({
   },
 })
 
-async function readFindings(run: Run): Promise<Findings> {
-  const hosts = new Set([controlPlaneGroup, 'workers'].flatMap(group => run.lab.groups.get(group) ?? []))
+async function readFindings(run: Run, etcdMembers: readonly string[]): Promise<Findings> {
+  const hosts = new Set([...etcdMembers, ...[controlPlaneGroup, 'workers'].flatMap(run.reach().hostsOf)])
   const read = (host: string) => readInstalled(readerOf(run.reach()), host).catch(error => unknown(error.message))
   return new Map(await Promise.all([...hosts].map(async host => [host, await read(host)] as const)))
 }
 
 /** A killed upgrade may have left the API down, which the plays repair before any drain. */
 async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<void> {
-  const drained = Object.keys(outdated).filter(host => isDrained(run.view(sharedTarget), host))
+  const drained = run.hostsIn('cluster').filter(host => host in outdated && isDrained(run.view(sharedTarget), host))
   const api = await run.api(cluster)
   if (isResumed && api.is !== 'present') return
   const { blocking, losingData } = await findObstacles(

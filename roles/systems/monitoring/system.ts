@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { sha256 } from '../../../engine/resources/content.ts'
+import { hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { defineSystem } from '../system.ts'
 import { checks } from './checks.ts'
 
@@ -20,6 +21,7 @@ export default defineSystem({
       manifests: ['monitoring'],
       data: {
         lab: lab.name,
+        isEtcdStacked: !hasExternalEtcd(lab),
         prometheus: file('prometheus.yml'),
         rules: file('rules.yml'),
         alertmanager: file('alertmanager.yml'),

@@ -1,0 +1,89 @@
+// What a survey decides if etcd is external. The cluster's data is then on the hosts of etcd, and its keys on the control
+// planes; neither is of any use without the other.
+import type { Failure } from '../../engine/report/events.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { nodePaths } from '../kubeadm/config.ts'
+import type { NodesReader } from '../nodes/target.ts'
+import { etcdCaFiles, heldBy } from './shared-files.ts'
+import { answeredIn, type Evidence, type Findings, type Members, type Survey } from './survey.ts'
+
+const howToMove = 'To move etcd, make a backup with the previous inventory, and restore it with this one.'
+
+export const staysStacked = `The group etcd is not used: this lab's etcd runs on its control planes. ${howToMove}`
+
+/** `findings` are those of the control planes. */
+export const isStacked = (lab: string, findings: Findings): boolean =>
+  answeredIn(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
+
+/** etcd's CA does not count: a founder gets that before its init begins. */
+const hasKeys = ({ sharedFiles }: Evidence): boolean =>
+  sharedFiles.some(path => path.endsWith('.key') && !etcdCaFiles.includes(path))
+
+/** A control plane without etcd is a member by its keys. */
+export const withKeysAsData = (findings: Findings): Findings =>
+  new Map(
+    [...findings].map(([host, answer]) => [
+      host,
+      answer.is === 'present' ? present({ ...answer.state, hasData: hasKeys(answer.state) }) : answer,
+    ]),
+  )
+
+/** Both groups have etcd's CA, so either can give it to the other. */
+export function withExternalEtcd(survey: Survey, { members, founder, leavers, holders }: Members): Survey {
+  const ofControlPlanes = Object.entries(survey.holders).filter(([path]) => etcdCaFiles.includes(path))
+  const ofEtcd = founder ? heldBy(founder, etcdCaFiles) : { ...Object.fromEntries(ofControlPlanes), ...holders }
+  return { ...survey, holders: { ...ofEtcd, ...survey.holders }, etcd: { members, founder, leavers, holders: ofEtcd } }
+}
+
+/** For an inventory without external etcd: its control planes would found an empty cluster. */
+export function refuseWithoutEtcd(findings: Findings): Failure | undefined {
+  const user = answeredIn(findings).find(found => found.usesExternalEtcd && hasKeys(found))
+  if (!user) return undefined
+  return {
+    code: 'etcd-left',
+    message: `${user.host} uses an external etcd, which the inventory no longer has`,
+    place: user.host,
+    next: `Put its hosts back into the group etcd, and no node. ${howToMove}`,
+  }
+}
+
+/** `findings` are those of the group etcd. */
+export function refuseForeignMembers(lab: string, findings: Findings): Failure | undefined {
+  const other = answeredIn(findings).find(
+    ({ hasKubelet, hasData, cluster }) => hasKubelet || (hasData && cluster !== lab),
+  )
+  if (!other) return undefined
+  return {
+    code: 'foreign-cluster',
+    message: `${other.host} is in the group etcd, but ${other.hasKubelet ? 'is a node of a cluster' : 'has data of another etcd'}`,
+    place: other.host,
+    cause: 'Nothing on it was changed.',
+    next: `Choose another host; or ${other.hasKubelet ? 'run kubeadm reset there' : 'stop that etcd and move /var/lib/etcd away'}.`,
+  }
+}
+
+/** A new etcd would show a running cluster as empty, and its kubelets would stop all pods. */
+export function refuseLostData(controlPlanes: Members, etcd: Members): Failure | undefined {
+  if (controlPlanes.members.length === 0 || etcd.members.length > 0) return undefined
+  return {
+    code: 'etcd-left',
+    message: `No host of the group etcd has the data of the cluster on ${controlPlanes.members.join(', ')}`,
+    cause: 'A new etcd would be empty.',
+    next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup.',
+  }
+}
+
+/** For a control plane that is about to be founded: new keys cannot decrypt the Secrets of an earlier one. */
+export async function refuseOrphanedData(nodes: NodesReader, { members }: Members): Promise<Failure | undefined> {
+  const script = sh`grep -lsF /registry/namespaces/kube-system ${nodePaths().etcdMember}/snap/db || :`
+  const answers = await Promise.all(members.map(host => nodes.read(host, script, 120)))
+  if (!answers.some(answer => answer.is === 'present' && answer.state !== '')) return undefined
+  return {
+    code: 'cluster-keys-lost',
+    message: 'etcd has the objects of a cluster, but no control plane has its keys',
+    place: members.join(', '),
+    cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
+    next: 'Keep one of the previous control planes in the group until the new ones have joined. If all are lost, restore a backup.',
+  }
+}
