@@ -12,7 +12,7 @@ import { clusterOf, until } from '../checks/cluster-reader.ts'
 import { reason, wordsOf } from '../checks/http.ts'
 import { type Component, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 
-export const units = ['kubelet', 'containerd'] as const
+const units = ['kubelet', 'containerd'] as const
 export type Unit = (typeof units)[number]
 
 /** A static pod or a systemd unit on one host. */
@@ -21,7 +21,7 @@ export interface Part {
   readonly name: Component | Unit
 }
 
-const isUnit = (name: Part['name']): name is Unit => units.some(unit => unit === name)
+export const isUnit = (name: Part['name']): name is Unit => units.some(unit => unit === name)
 
 /** Where the manifest of a stopped component is kept: beside the kubelet's folder, where administrators put it too. */
 export const asidePath = (name: Component, paths = nodePaths()): string => `${paths.kubernetes}/${name}.yaml`
@@ -65,11 +65,9 @@ export const stopParts = (run: Run, parts: readonly Part[]): Promise<void> => ru
 export const startParts = (run: Run, parts: readonly Part[]): Promise<void> =>
   runOnAll(run, parts, 'start', startScript)
 
-const startLimitSeconds = 300
-
 /** Returns the seconds that it took. */
-export const untilHealthy = (run: Run, parts: readonly Part[]): Promise<number> =>
-  until(run, parts.map(({ host, name }) => `${name} on ${host}`).join(', '), startLimitSeconds, async () => {
+export const untilHealthy = (run: Run, parts: readonly Part[], limitSeconds = 300): Promise<number> =>
+  until(run, parts.map(({ host, name }) => `${name} on ${host}`).join(', '), limitSeconds, async () => {
     const troubles = parts.map(async part => {
       const trouble = await whyUnhealthy(run, part)
       return trouble === undefined ? [] : `${part.name} on ${part.host}: ${trouble}`

@@ -1,11 +1,17 @@
 import type { Run } from '../../../engine/play/run.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
+import { raw, sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { certificatesScript, nextExpiry } from '../../../kube/control-plane/certificates.ts'
-import { describeHealth, hasQuorum, readMembers } from '../../../kube/control-plane/etcd.ts'
-import { runningScript, stoppedComponents } from '../../../kube/control-plane/static-pods.ts'
-import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import {
+  describeHealth,
+  type EtcdMember,
+  etcdHostsOf,
+  hasQuorum,
+  readMembers,
+} from '../../../kube/control-plane/etcd.ts'
+import { type Component, components, type NodePaths, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { type Files, parseFiles, readerOf } from '../../../kube/nodes/target.ts'
 
 export interface Finding {
@@ -15,50 +21,133 @@ export interface Finding {
   readonly trouble?: string | undefined
 }
 
-interface Seen {
+/** A component whose process does not run. */
+export interface StoppedComponent {
+  readonly name: Component
+  /** `aside`: it is in /etc/kubernetes, where the kubelet does not look. */
+  readonly manifest: 'in place' | 'aside' | 'missing'
+  /** The last error in its log. */
+  readonly error: string | undefined
+}
+
+/** A node or a host of etcd, as SSH shows it. */
+export interface HostEvidence {
   readonly host: string
+  /** The components that belong on it. */
+  readonly components: readonly Component[]
+  readonly stopped: readonly StoppedComponent[]
+  /** Units that are not active, with systemd's word for their state. */
+  readonly inactive: readonly { readonly unit: string; readonly state: string }[]
+  readonly forwards: boolean
+  readonly hasEtcdData: boolean
   readonly files: Files
 }
 
-/** What the hosts of the control plane show, also while the API is down: processes, etcd's quorum, certificates. */
-export async function controlPlaneFindings(run: Run): Promise<readonly Finding[]> {
-  const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
-  const script = `${certificatesScript(nodePaths())}\n${runningScript}`
-  const answers = hosts.map(async (host): Promise<readonly Seen[]> => {
-    const answer = await run
-      .reach()
-      .readOn(host, script)
-      .catch(() => undefined)
-    const files = answer?.is === 'present' ? parseFiles(answer.state) : undefined
-    return files?.has(nodePaths().ca) ? [{ host, files }] : []
-  })
-  const seen = (await Promise.all(answers)).flat()
-  return [...processFindings(seen), ...(hosts.length > 1 ? await etcdFindings(run, seen) : []), ...expiryFindings(seen)]
+/** What the hosts show, also while the API is down. */
+export interface Evidence {
+  /** Those that answer and have been part of the cluster. */
+  readonly hosts: readonly HostEvidence[]
+  /** Undefined for an etcd of one member, and if no member answers. */
+  readonly members: readonly EtcdMember[] | undefined
+  /** Set if the above proves that no API server can answer. */
+  readonly whyNoApi: string | undefined
 }
 
-export const processFindings = (seen: readonly Seen[]): readonly Finding[] =>
-  seen.flatMap(({ host, files }) =>
-    stoppedComponents(files).map(component => {
+/** Prints lines as `filesScript` does; nothing on a host without a cluster's CA. */
+export const evidenceScript = (names: readonly Component[], paths: NodePaths = nodePaths()): string => sh`
+if [ -e ${paths.ca} ] || [ -e ${paths.kubernetes}/pki/etcd/ca.crt ]; then
+  echo "units:containerd $(systemctl is-active containerd)"
+  echo "units:kubelet $(systemctl is-active kubelet)"
+  if [ -e ${paths.apiProxy}/haproxy.cfg ]; then echo "units:api-proxy $(systemctl is-active api-proxy)"; fi
+  echo "forwarding:$(cat /proc/sys/net/ipv4/ip_forward)"
+  if [ -d ${paths.etcdMember} ]; then echo 'data:etcd'; fi
+  for name in ${names}; do
+    if pidof -q "$name"; then continue; fi
+    if [ -e ${paths.manifests}/"$name.yaml" ]; then echo "stopped $name:in place"
+    elif [ -e ${paths.kubernetes}/"$name.yaml" ]; then echo "stopped $name:aside"
+    else echo "stopped $name:missing"; fi
+    log=$(ls -t /var/log/pods/kube-system_"$name"-*/"$name"/*.log 2>/dev/null | head -n 1)
+    error=$(tail -n 5 -- "$log" 2>/dev/null | grep -E ${errorLine} | tail -n 1 | cut -d' ' -f4-)
+    echo "error $name:$error"
+  done
+  ${raw(names.length > 0 ? certificatesScript(paths) : '')}
+fi`
+
+/** In the log of a container: errors of cobra, klog, Go's flag package and runtime, and zap. */
+const errorLine = ' F (Error|[EF][0-9]{4}|flag provided|panic|."level":"(error|fatal|panic)")'
+
+export function parseEvidence(host: string, names: readonly Component[], output: string): HostEvidence | undefined {
+  const files = parseFiles(output)
+  const states = files.get('units')?.trim().split('\n')
+  if (!states) return undefined
+  const stopped = names.flatMap(name => {
+    const manifest = files.get(`stopped ${name}`)?.trim() as StoppedComponent['manifest'] | undefined
+    return manifest ? [{ name, manifest, error: files.get(`error ${name}`)?.trim() || undefined }] : []
+  })
+  const inactive = states.flatMap(line => {
+    const [unit = '', state = 'unknown'] = line.trim().split(' ')
+    return state === 'active' ? [] : [{ unit, state }]
+  })
+  const forwards = files.get('forwarding')?.trim() !== '0'
+  return { host, components: names, stopped, inactive, forwards, hasEtcdData: files.has('data'), files }
+}
+
+const runs = ({ components, stopped }: HostEvidence, name: Component): boolean =>
+  components.includes(name) && !stopped.some(other => other.name === name)
+
+export async function readEvidence(run: Run): Promise<Evidence> {
+  const hostsOf = (group: string) => run.lab.groups.get(group) ?? []
+  const [controlPlanes, etcdHosts] = [hostsOf(controlPlaneGroup), etcdHostsOf({ hostsOf })]
+  const answers = [...new Set([...controlPlanes, ...etcdHosts, ...hostsOf('cluster')])].map(async host => {
+    const names = components.filter(name => (name === 'etcd' ? etcdHosts : controlPlanes).includes(host))
+    const answer = await run
+      .reach()
+      .readOn(host, evidenceScript(names))
+      .catch(() => undefined)
+    return (answer?.is === 'present' && parseEvidence(host, names, answer.state)) || []
+  })
+  const hosts = (await Promise.all(answers)).flat()
+  const withEtcd = hosts.filter(host => runs(host, 'etcd')).map(({ host }) => host)
+  const etcd = etcdHosts.length > 1 ? await readMembers(readerOf(run.reach()), withEtcd) : undefined
+  const members = etcd?.is === 'present' ? etcd.state : undefined
+  const isStoppedOnAll = (name: Component, all: readonly string[]): boolean =>
+    all.length > 0 && all.every(wanted => hosts.some(seen => seen.host === wanted && !runs(seen, name)))
+  const reasons = [
+    isStoppedOnAll('etcd', etcdHosts) && 'etcd is not running',
+    members && !hasQuorum(members) && 'etcd has no quorum',
+    isStoppedOnAll('kube-apiserver', controlPlanes) && 'no API server is running',
+  ]
+  return { hosts, members, whyNoApi: reasons.find(Boolean) || undefined }
+}
+
+/** Processes, etcd's quorum, certificates. */
+export const controlPlaneFindings = ({ hosts, members }: Evidence): readonly Finding[] => [
+  ...processFindings(hosts),
+  ...(members ? [etcdFinding(members)] : []),
+  ...expiryFindings(hosts),
+]
+
+const processFindings = (hosts: readonly HostEvidence[]): readonly Finding[] =>
+  hosts.flatMap(({ host, stopped }) =>
+    stopped.map(({ name: component }) => {
       const trouble = `${component} is not running on ${host}`
       return { text: `CONTROL PLANE  ${trouble}`, data: { controlPlane: host, component, running: false }, trouble }
     }),
   )
 
-async function etcdFindings(run: Run, seen: readonly Seen[]): Promise<readonly Finding[]> {
-  const etcd = await readMembers(
-    readerOf(run.reach()),
-    seen.map(({ host }) => host),
-  )
-  if (etcd.is !== 'present') return []
-  const healthy = etcd.state.filter(({ isHealthy }) => isHealthy).length
-  const quorum = hasQuorum(etcd.state)
-  const health = `${quorum ? '' : 'no quorum: '}${describeHealth(etcd.state)}`
-  const trouble = healthy < etcd.state.length ? `etcd: ${health}` : undefined
-  return [{ text: `ETCD  ${health}`, data: { etcd: { members: etcd.state.length, healthy, quorum } }, trouble }]
+function etcdFinding(members: readonly EtcdMember[]): Finding {
+  const healthy = members.filter(({ isHealthy }) => isHealthy).length
+  const quorum = hasQuorum(members)
+  const health = `${quorum ? '' : 'no quorum: '}${describeHealth(members)}`
+  const trouble = healthy < members.length ? `etcd: ${health}` : undefined
+  return { text: `ETCD  ${health}`, data: { etcd: { members: members.length, healthy, quorum } }, trouble }
 }
 
-export function expiryFindings(seen: readonly Seen[], now = new Date()): readonly Finding[] {
-  const [next] = seen
+export function expiryFindings(
+  hosts: readonly Pick<HostEvidence, 'host' | 'files'>[],
+  now = new Date(),
+): readonly Finding[] {
+  const [next] = hosts
     .flatMap(({ host, files }) => [nextExpiry(files, nodePaths()) ?? []].flat().map(expiry => ({ host, ...expiry })))
     .sort((a, b) => a.at.getTime() - b.at.getTime())
   if (!next) return []

@@ -52,7 +52,7 @@ async function statusOf(
         ? absent
         : present({
             reader: {
-              list: async ({ kind }: { kind: string }) => (kind === 'Node' ? nodes : pods),
+              list: async ({ kind }: { kind: string }) => ({ Node: nodes, Pod: pods, Service: [] })[kind],
               get: async (ref: object) => ({ ...ref, metadata: {}, spec: { replicas }, status: {} }),
             },
           }),
@@ -72,12 +72,14 @@ async function statusOf(
 
 it('shows the reason and restarts of a pod that does not run, as text and as data', async () => {
   const { text, data, ended } = await statusOf([node('cp'), node('worker1')], [well, looping])
-  expect(text.slice(-2)).toEqual([
+  expect(text.slice(-3)).toEqual([
     'PODS  1 of 2 are ready  5 restarts so far',
     '  kube-system/kube-controller-manager-cp  CrashLoopBackOff, 4 restarts  cp',
+    'CAUSE  Pod kube-system/kube-controller-manager-cp: manager: CrashLoopBackOff (4 restarts)\n' +
+      'NEXT   npx zx playbooks/kubectl.mjs -n kube-system logs kube-controller-manager-cp -c manager',
   ])
-  expect(data.at(-2)).toEqual({ cluster: 'present', pods: 2, ready: 1, restarts: 5 })
-  expect(data.at(-1)).toEqual({
+  expect(data.at(-3)).toEqual({ cluster: 'present', pods: 2, ready: 1, restarts: 5 })
+  expect(data.at(-2)).toEqual({
     ...{ namespace: 'kube-system', pod: 'kube-controller-manager-cp', node: 'cp', phase: 'Running' },
     ...{ reason: 'CrashLoopBackOff', container: 'manager', message: null, restarts: 4 },
   })
@@ -100,9 +102,10 @@ it('reports missing DNS and a blocking firewall although all pods are ready', as
   const rules = readFileSync(new URL('../../../kube/nodes/fixtures/ufw.txt', import.meta.url), 'utf8')
   const wrong = { replicas: 0, rules }
   const { ended, text } = await statusOf([node('cp'), node('worker1')], [well], undefined, wrong)
-  expect(text.slice(-2)).toEqual([
+  expect(text.slice(-3)).toEqual([
     'ADDONS  CoreDNS is scaled to 0 replicas: names do not resolve in pods',
     expect.stringMatching(/^FIREWALL .* cp .*: ufw drops pods to the API, TCP 6443\n.*\nufw allow proto tcp from /),
+    expect.stringMatching(/^CAUSE .* scaled to 0 .*\nNEXT .* scale deployment coredns --replicas 2$/),
   ])
   const cause = 'CoreDNS is scaled to 0 replicas: names do not resolve in pods; The firewall of cp drops what pods need'
   expect(ended).toMatchObject({ exit: 70, failure: { cause } })

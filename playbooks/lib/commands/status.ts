@@ -1,23 +1,21 @@
-import { setTimeout } from 'node:timers/promises'
-import { AndamioError, type ExitCode, exitCode } from '../../../engine/errors.ts'
+import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import { askHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { byUp } from '../../../engine/play/run-parts.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
-import type { Failure, Json } from '../../../engine/report/events.ts'
+import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
-import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
-import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
-import { podStanding, readiness, restartWords } from '../../../kube/nodes/readiness.ts'
+import { podStanding, restartWords } from '../../../kube/nodes/readiness.ts'
 import { hasCluster } from '../lab/own-roles.ts'
-import { controlPlaneFindings } from './control-plane-status.ts'
+import type { Cause } from './status-causes.ts'
+import { addonTroubles, hostsNotThere, type LabState, readState, troublesOf } from './status-state.ts'
 
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
- * that are not ready, and other causes of trouble for pods. A host or cluster that does not answer is reported as such.
+ * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
  * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
  */
 export function status(): Step {
@@ -31,47 +29,31 @@ export function status(): Step {
         await askHosts(run)
         for (const line of hostLines(run, undefined)) say(line)
         stopIfFailed(run)
-        return refuseUnready(run, { nodes: [], pods: [], addons: [] })
+        const notThere = hostsNotThere(run)
+        if (notThere.length > 0) throw notReady(run, { notThere, unready: [] }, [])
+        return
       }
-      const [seen, closed, findings] = await Promise.all([
-        seeCluster(run),
-        closedFirewalls(run),
-        controlPlaneFindings(run),
-        askHosts(run),
-      ])
-      const nodes = 'nodes' in seen ? seen.nodes : undefined
-      for (const line of hostLines(run, nodes)) say(line)
-      for (const line of 'pods' in seen ? podLines(seen.pods) : [noCluster(seen.why)]) say(line)
-      for (const trouble of 'addons' in seen ? seen.addons : []) say({ text: `ADDONS  ${trouble}`, data: { trouble } })
-      for (const { text, data } of findings) say({ text, data })
-      for (const failure of closed)
-        say({
-          text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
-          data: { firewall: { ...failure } },
-        })
+      const [state] = await Promise.all([readState(run), askHosts(run)])
+      for (const line of stateLines(run, state)) say(line)
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
-      if ('exit' in seen && run.failures.size > 0) run.failures.set(cluster.name, seen.exit)
+      if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
-      refuseUnready(run, seen, [
-        ...closed.map(({ message }) => message),
-        ...findings.flatMap(({ trouble }) => trouble ?? []),
-      ])
+      refuseUnready(run, state)
     },
   }
 }
 
-/** Problems with the nodes' firewalls that affect pods; nodes that do not answer are reported separately. */
-async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
-  const nodes = run.lab.groups.get('cluster') ?? []
-  const found = nodes.map(async host => {
-    const answer = await run
-      .reach()
-      .readOn(host, firewallScript)
-      .catch(() => undefined)
-    return (answer?.is === 'present' && closedFirewall(run.view(host), answer.state)) || []
-  })
-  return (await Promise.all(found)).flat()
-}
+const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
+  ...hostLines(run, 'nodes' in seen ? seen.nodes : undefined),
+  ...('pods' in seen ? podLines(seen.pods) : [noCluster(seen.why)]),
+  ...('addons' in seen ? addonTroubles(seen) : []).map(trouble => ({ text: `ADDONS  ${trouble}`, data: { trouble } })),
+  ...findings.map(({ text, data }) => ({ text, data })),
+  ...firewalls.map(failure => ({
+    text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
+    data: { firewall: { ...failure } },
+  })),
+  ...causes.map(cause => ({ text: `CAUSE  ${cause.text}\nNEXT   ${cause.next}`, data: { cause } })),
+]
 
 interface Line {
   readonly text: string
@@ -174,13 +156,9 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
   ]
 }
 
-/**
- * Throws `lab-not-ready` if the lab is not healthy, for scripts: exit 69 if a host or the cluster does not exist or
- * answer, 70 if all do and a node or a pod is not ready.
- */
-function refuseUnready(run: Run, seen: Seen | Unseen, troubles: readonly string[] = []): void {
-  const none = run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent')
-  if (none && 'why' in seen)
+/** Throws `lab-not-ready` if the lab is not healthy. */
+function refuseUnready(run: Run, state: LabState): void {
+  if (run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent'))
     throw new AndamioError(
       {
         code: 'lab-not-ready',
@@ -190,87 +168,24 @@ function refuseUnready(run: Run, seen: Seen | Unseen, troubles: readonly string[
       },
       exitCode.unreachable,
     )
-  const notThere = [...hostsNotThere(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
-  const unready = [
-    ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...seen.addons] : []),
-    ...troubles,
-  ]
-  if (notThere.length + unready.length === 0) return
-  throw new AndamioError(
+  const troubles = troublesOf(run, state)
+  if (troubles.notThere.length + troubles.unready.length > 0) throw notReady(run, troubles, state.causes)
+}
+
+/** For scripts: exit 69 if a host or the cluster does not exist or answer, 70 if all do and something else is wrong. */
+function notReady(
+  run: Run,
+  { notThere, unready }: ReturnType<typeof troublesOf>,
+  causes: readonly Cause[],
+): AndamioError {
+  const first = run.heldBy ? undefined : causes.find(({ isWarning }) => !isWarning)
+  return new AndamioError(
     {
       code: 'lab-not-ready',
       message: `The lab ${run.lab.name} is not ready`,
       cause: [...notThere, ...unready].join('; '),
-      next: byUp(run, 'Start it'),
+      next: first ? `Begin with ${first.part}: ${first.next}` : byUp(run, 'Start it'),
     },
     notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
   )
-}
-
-const hostsNotThere = ({ lab, found }: Run): readonly string[] =>
-  lab.hosts.flatMap(({ name }) => {
-    const { is } = found.get(name) ?? { is: 'absent' }
-    return is === 'running' ? [] : [`${name} is ${is}`]
-  })
-
-const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
-  (lab.groups.get('cluster') ?? []).flatMap(host => {
-    const node = nodes.find(({ metadata }) => metadata.name === host)
-    if (node === undefined) return [`${host} is not a node`]
-    return readiness(node).ready ? [] : [`node ${host} is not Ready`]
-  })
-
-function podsUnready({ pods }: Seen): readonly string[] {
-  const unready = pods.filter(pod => !podStanding(pod).ready).length
-  return unready === 0 ? [] : [`${unready} of ${counted(pods.length, 'pod')} not ready`]
-}
-
-export interface Seen {
-  readonly nodes: readonly Node[]
-  readonly pods: readonly Pod[]
-  /**
-   * What is wrong with the addons that pods depend on: `CoreDNS is scaled to 0 replicas: names do not resolve in pods`.
-   */
-  readonly addons: readonly string[]
-}
-
-/** `exit` if this is a failure, and not just a lab that is not built or not started. */
-export interface Unseen {
-  readonly why: string
-  readonly exit?: ExitCode
-}
-
-/** Time limit of a status call, shorter than that of a build. */
-const limitSeconds = 20
-
-/** Nodes and pods, or why they cannot be read; does not throw if the cluster does not answer. */
-async function seeCluster(run: Run): Promise<Seen | Unseen> {
-  const late = { why: `The cluster did not answer within ${limitSeconds} s.`, exit: exitCode.unreachable }
-  const clock = new AbortController()
-  try {
-    return await Promise.race([read(run), setTimeout(limitSeconds * 1000, late, { signal: clock.signal })])
-  } catch (error) {
-    if (!(error instanceof AndamioError)) throw error
-    const { message, cause } = error.failure
-    return { why: cause ? `${message}: ${cause}` : message, exit: error.exit }
-  } finally {
-    clock.abort()
-  }
-}
-
-async function read(run: Run): Promise<Seen | Unseen> {
-  const session = await run.api(cluster)
-  if (session.is === 'absent') return { why: 'There is no cluster.' }
-  // A stopped control plane is a state to show, not a failure.
-  if (session.is === 'unknown') return { why: `The state of the cluster is unknown: ${session.why}.` }
-  const { reader } = session.state
-  const troubles = (Object.keys(addons) as AddonName[]).map(
-    async name => addonTrouble(name, await readAddon(reader, name)) ?? [],
-  )
-  const [nodes, pods, ...found] = await Promise.all([
-    reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
-    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
-    ...troubles,
-  ])
-  return { nodes, pods, addons: found.flat() }
 }
