@@ -1,5 +1,6 @@
 import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { HANG, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
+import { withManuals } from './manuals.mjs'
 import { countWords, resultOf } from './tally.ts'
 import { counted, duration, foldNames, oneLine, withoutName, wrap } from './text.ts'
 import { type Told, timeWords } from './told.ts'
@@ -137,12 +138,17 @@ export class Lines {
   }
 
   check(event: CheckEnd): readonly string[] {
-    const { id, title, saw } = event
-    const { style } = this.#options
+    const { id, title, saw, next } = event
+    const { style, columns } = this.#options
     this.#makeRoom([id])
     const word = resultOf(event)
     const paint = { passed: style.good, failed: style.bad, skipped: style.dim }[word]
-    return this.#laidOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
+    const result = this.#laidOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
+    if (next === undefined) return result
+    // Never shortened, because it may be a command.
+    const advice = `next: ${withManuals(next)}`
+    const indent = indentFor([advice], columns())
+    return [...result, ...wrap(advice, columns() - indent).map(line => ' '.repeat(indent) + line)]
   }
 
   notice({ level, text, shown }: Notice): readonly string[] {

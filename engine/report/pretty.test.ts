@@ -109,7 +109,7 @@ describe('a run on a pipe', () => {
       output: evil,
       failure: { code: evil, message: evil, place: evil, cause: evil, stderr: [evil], next: evil },
     })
-    script.tell({ type: 'check.end', id: evil, title: evil, passed: false, saw: evil })
+    script.tell({ type: 'check.end', id: evil, title: evil, passed: false, saw: evil, next: evil })
     script.tell({
       type: 'run.end',
       exit: 70,

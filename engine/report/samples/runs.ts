@@ -91,6 +91,7 @@ export function verifyRun(began?: number): readonly Event[] {
     title: 'What one node writes, the others read',
     passed: false,
     saw: 'worker2 read 4,194,304 of 5,242,880 bytes',
+    next: 'Check the mount on worker2: journalctl -u kubelet',
   })
   script.at(31).tell({ type: 'play.end', play: 'Verify the lab', seconds: 30 })
   script.tell({ type: 'run.end', exit: 70, seconds: 31, roundTrips: 12, memoryBytes: 92_000_000, hosts: {} })

@@ -185,7 +185,7 @@ test.each(requirements.filter(({ fix }) => fix))('$id passes with the values tha
     () => expect.unreachable('it passes already'),
     (error: CheckFailed) => error,
   )
-  expect(message).toMatch(/\. Set \w/)
+  expect(next).toMatch(/^Set \w/)
   // A terminal shows three lines of 84 characters.
   expect(message.length).toBeLessThan(240)
   const printed = next.replace(/^Set /, '')
@@ -226,7 +226,7 @@ describe('where a value would not help', () => {
     expect(line?.fix).toBeUndefined()
     return line?.look({} as Run).then(
       () => 'passed',
-      (error: Error) => error.message,
+      (error: CheckFailed) => `${error.message}. ${error.next}`,
     )
   }
 

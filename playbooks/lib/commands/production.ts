@@ -45,20 +45,11 @@ export function lineOf(
     ...(values && { fix: values, caution }),
     ...(!isMet && !next && { skip: `NOT MET, and no inventory value changes that: ${saw}` }),
     async look() {
-      const isLong = values && oneLine(values).length > longestInline
-      expect(isMet, `${saw}. ${isLong ? `Set ${variablesOf(values).join(', ')} as below.` : next}`, next)
+      expect(isMet, saw, next)
       return saw
     },
   }
 }
-
-/** A terminal shows only three lines of what a check saw. */
-const longestInline = 130
-
-const variablesOf = ({ vars, ...others }: InventoryValues): readonly string[] => [
-  ...Object.keys(others),
-  ...Object.entries(vars ?? {}).flatMap(([role, given]) => Object.keys(given ?? {}).map(name => `${role}.${name}`)),
-]
 
 const oneLine = (values: InventoryValues): string =>
   stringify(values, { collectionStyle: 'flow', lineWidth: 0, aliasDuplicateObjects: false })
