@@ -1,6 +1,7 @@
 import { type Check, skipUnless } from '../../engine/play/checks.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { byUp } from '../../engine/play/run-parts.ts'
 import type { Node, Pod } from '../api/objects.ts'
 import { type Boot, bootScript, readBoot } from '../nodes/node-reported.ts'
 import { clusterOf, until } from './cluster-reader.ts'
@@ -29,8 +30,14 @@ export async function stopHost(run: Run, host: string, command = 'systemctl powe
   })
 }
 
-/** Starts the stopped hosts, as `up` does. */
-export const startHosts = (run: Run): Promise<void> => hosts().perform(run)
+/** Starts the stopped hosts, as `up` does. An interrupted run starts none, and says so at its end. */
+export async function startHosts(run: Run): Promise<void> {
+  try {
+    await hosts().perform(run)
+  } finally {
+    if (run.signal.aborted) run.remind(`A check has stopped a host. ${byUp(run, 'Start it')}`)
+  }
+}
 
 /** Stops a host as a power failure does, and starts it again: its programs get no signal, and unsynced data is lost. */
 async function cutPower(run: Run, host: string): Promise<void> {
