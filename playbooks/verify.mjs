@@ -21,6 +21,7 @@ const about = {
   examples: [
     '                    every check, with what it saw',
     'raft                those of one system',
+    'cluster             API, etcd, scheduler, kubelets and network, if that system is switched on',
     '--id S1-A1,S1-A8    single checks',
     '--junit junit.xml   also as a report for a CI',
     '--disturb           include disruptive checks',

@@ -20,6 +20,16 @@ export interface Check {
 export const skipUnless = (prerequisite: boolean, reason: string, check: Check): Check =>
   prerequisite ? check : { ...check, skip: reason }
 
+/** For an experiment that several checks report, each under its own id: a run performs it only once. */
+export function oncePerRun(look: Check['look']): Check['look'] {
+  const results = new WeakMap<Run, Promise<string>>()
+  return run => {
+    const result = results.get(run) ?? look(run)
+    results.set(run, result)
+    return result
+  }
+}
+
 /** Runs all checks in order, also after a failure; the run fails if any check failed. */
 export function checks(title: string, list: readonly Check[]): Step {
   return {

@@ -59,6 +59,12 @@ export async function ask(
   }
 }
 
+/** Like `ask`, but returns the whole answer. */
+export async function askText(...request: Parameters<typeof ask>): Promise<{ status: number; text: string }> {
+  const answer = await ask(...request)
+  return { status: answer.statusCode ?? 0, text: Buffer.concat(await answer.toArray()).toString() }
+}
+
 /** The beginning of an answer's text. */
 export async function wordsOf(answer: IncomingMessage): Promise<string> {
   let words = ''

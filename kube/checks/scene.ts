@@ -37,8 +37,8 @@ export async function onHost(run: Run, host: string, command: string): Promise<v
   printed(run, await outputOf(run, host, command))
 }
 
-/** Output of a command of kubectl on the control plane; the check fails if the command does. */
-const kubectl = (run: Run, words: string): Promise<string> => outputOf(run, masterOf(run), kubectlScript(words))
+/** Output of a command of kubectl on the control plane, also after an interrupt; the check fails if the command does. */
+export const kubectl = (run: Run, words: string): Promise<string> => outputOf(run, masterOf(run), kubectlScript(words))
 
 /** Like a command of kubectl there that may change something, such as `exec`; each word is quoted. */
 export async function kubectlOf(run: Run, words: readonly string[], timeoutSeconds = 120): Promise<string> {
@@ -58,8 +58,9 @@ export function masterOf({ lab, found }: Run): string {
   return hosts.find(host => found.get(host)?.is === 'running') ?? hosts[0] ?? ''
 }
 
-async function outputOf(run: Run, host: string, script: string): Promise<string> {
-  const answer = await run.reach().readOn(host, script)
+/** Output of a script that may be repeated; the check fails if the script does. */
+export async function outputOf(run: Run, host: string, script: string): Promise<string> {
+  const answer = await run.reach().readOn(host, script, 120)
   expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
   return answer.state
 }

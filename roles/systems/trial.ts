@@ -7,8 +7,11 @@ import { limitSeconds } from '../../kube/checks/namespace.ts'
 import { kubectlOf } from '../../kube/checks/scene.ts'
 import { podTroubles } from '../../kube/nodes/pods-ready.ts'
 import { imageOf } from '../images/role.ts'
+import type { CheckedLab } from './system.ts'
 
 export const trialNamespace = (name: string): string => `verify-${name}`
+
+export type PodWithAddress = Pod & { readonly status: { readonly podIP?: string } }
 
 type Fields = { readonly [field: string]: Json }
 
@@ -26,6 +29,19 @@ export async function inTrial<T>(run: Run, name: string, work: (trial: Trial) =>
   } finally {
     await trial.end()
   }
+}
+
+/** A namespace for several checks or scenes: the first call creates it, and the end of the run deletes it. */
+export function trialUntilEnd({ run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>, name: string): () => Promise<Trial> {
+  async function begin(): Promise<Trial> {
+    const trial = new Trial(run, await writerOf(run), trialNamespace(name))
+    atEnd(() => trial.end())
+    await trial.end()
+    await trial.begin()
+    return trial
+  }
+  let begun: Promise<Trial> | undefined
+  return () => (begun ??= begin())
 }
 
 /** A namespace for a check, with pods whose commands are those of images/toolbox. */

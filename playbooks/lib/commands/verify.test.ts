@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
-import { byNumber, verifyLab, withIds } from './verify.ts'
+import { oncePerRun } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { byNumber, verifyLab, withIds, withoutRepeats } from './verify.ts'
 
 it('sorts checks by number, those of the lab and of its systems together', () => {
   const ids = ['S1-A1', 'S1-A8', 'S1-A9-5MB', 'S1-A9-100MB', 'kv-1', 'S1-A5-probe', 'S1-A10', 'S1-A5', 'kv-2']
@@ -18,4 +20,13 @@ it('selects checks by their ids, and refuses an id that none has', () => {
 it('the production report takes neither a system nor --disturb', () => {
   expect(() => verifyLab({ production: true, disturb: true })).toThrow('cannot be combined with --disturb')
   expect(() => verifyLab({ production: true, disturb: false, system: 'raft' })).toThrow('with a system')
+})
+
+it('a check that two systems list is reported once, and under a second id its experiment is not repeated', async () => {
+  let experiments = 0
+  const check = { id: 'a', title: 'a', look: oncePerRun(async () => `experiment ${++experiments}`) }
+  const list = withoutRepeats([check, { ...check }, { ...check, id: 'b' }, { ...check, look: async () => 'another' }])
+  const [run, later] = [{}, {}] as [Run, Run]
+  expect(await Promise.all(list.map(({ look }) => look(run)))).toEqual(['experiment 1', 'experiment 1', 'another'])
+  expect(await check.look(later)).toBe('experiment 2')
 })

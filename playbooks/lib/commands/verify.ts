@@ -6,6 +6,7 @@ import type { Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { commandChecks } from '../../checks/commands.ts'
 import { chosenSystems, numbered, withLab } from '../lab/lab-systems.ts'
 import { productionReport } from './production.ts'
 
@@ -86,17 +87,23 @@ const acceptanceChecks = ({ disturb, system: name, ids }: Choice): Step => ({
       const disruptive: Check[] = []
       for (const { system, use } of chosenSystems(run, name)) {
         const lab = { ...labFor(system), ids }
-        const first = (await system.checks?.(lab)) ?? []
-        const last = disturb && use.disturbs !== undefined ? await system.disruptiveChecks?.(lab) : []
-        const all = numbered(system, [...first, ...(last ?? [])])
+        const more = commandChecks(system, run)
+        const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
+        const mayDisturb = disturb && use.disturbs !== undefined
+        const last = mayDisturb ? [...more.disruptive, ...((await system.disruptiveChecks?.(lab)) ?? [])] : []
+        const all = numbered(system, [...first, ...last])
         harmless.push(...all.slice(0, first.length))
         disruptive.push(...all.slice(first.length))
       }
       // A lab that does not recover from a disruption would fail all later checks.
-      const list = [...harmless, ...disruptive]
+      const list = withoutRepeats([...harmless, ...disruptive])
       await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
     }),
 })
+
+/** A system may list a check of another one. */
+export const withoutRepeats = (list: readonly Check[]): readonly Check[] =>
+  list.filter((check, index) => index === list.findIndex(({ id, look }) => id === check.id && look === check.look))
 
 /** Throws `check-unknown` for an id that none of the checks has. */
 export function withIds<T extends Check>(list: readonly T[], ids: readonly string[]): readonly T[] {

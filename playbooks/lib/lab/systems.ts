@@ -1,4 +1,5 @@
 /** All systems that can run on a lab. To add one: a folder below roles/systems/ and one more line here. */
+export { default as cluster } from '../../../roles/systems/cluster/system.ts'
 export { default as fileManager } from '../../../roles/systems/file-manager/system.ts'
 export { default as fullstack } from '../../../roles/systems/fullstack/system.ts'
 export { default as gitops } from '../../../roles/systems/gitops/system.ts'

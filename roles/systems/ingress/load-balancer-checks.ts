@@ -11,7 +11,7 @@ import { kubectlOf } from '../../../kube/checks/scene.ts'
 import { balancerOf, nodePorts } from '../../load-balancer/role.ts'
 import { nameServer } from '../../name-server/role.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial, type Trial } from '../trial.ts'
+import { inTrial, type PodWithAddress, type Trial } from '../trial.ts'
 
 const limitMs = 20_000
 
@@ -146,8 +146,6 @@ export async function withoutNode(trial: Trial, victim: string, site: Site, most
   }
 }
 
-type PodWithAddress = Pod & { readonly status: { readonly podIP?: string } }
-
 /** Rules are read as people would read them: with the program in kube-proxy's pods. */
 const netfilter: Check = {
   id: 'S3-17',
@@ -171,8 +169,8 @@ const netfilter: Check = {
     }),
 }
 
-/** Waits until the rules of every node name exactly the Service's pods, which are of this number. */
-const untilRules = (trial: Trial, replicas: number): Promise<number> =>
+/** Waits until the rules of every node name exactly the pods of the Service `web`, which are of this number. */
+export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
   trial.until(`rules for ${replicas} pods`, async () => {
     const pods = await trial.writer.list<PodWithAddress>(
       { apiVersion: 'v1', kind: 'Pod' },

@@ -1,23 +1,18 @@
-import { setMaxListeners } from 'node:events'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { writerOf } from '../../../kube/checks/cluster-reader.ts'
 import type { CheckedLab } from '../system.ts'
 import { Trial, trialNamespace } from '../trial.ts'
 import { cluster } from './checks/cluster.ts'
 import { health } from './checks/health.ts'
-import { kinds, type Lesson, namespace, podLike } from './checks/lesson.ts'
+import { kinds, type Lesson, namespace, podLike, sideBySide } from './checks/lesson.ts'
 import { placement } from './checks/placement.ts'
 import { newVolume, removeAll, storage, volumesOf } from './checks/storage.ts'
 import { workloads } from './checks/workloads.ts'
 
 const lessons: readonly Lesson[] = [...cluster, ...workloads, ...health, ...placement, ...storage]
-const together = lessons.filter(({ alone }) => !alone)
-const inOrder = [...together, ...lessons.filter(({ alone }) => alone)]
+const inOrder = [...lessons.filter(({ alone }) => !alone), ...lessons.filter(({ alone }) => alone)]
 
-/**
- * The checks work in a namespace of their own, so that they leave alone what students do in `lessons`. All begin with the
- * first one: they mostly wait, for pods to start and for probes to fail.
- */
+/** The checks work in a namespace of their own, so that they leave alone what students do in `lessons`. */
 export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
   let begun: Promise<Trial> | undefined
   const trialOf = (): Promise<Trial> => (begun ??= begin())
@@ -27,22 +22,13 @@ export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
     // An interrupted run may have left some.
     await removeAll(trial)
     await trial.begin()
-    // Node warns about more than ten at a time.
-    setMaxListeners(0, run.signal)
     await trial.create(kinds.configMap, 'web', { data: { greeting: 'hello' } })
     // For several checks: each pod takes a small lab seconds to start.
     await podLike(trial, 'web', 'page')
     return trial
   }
-  const chosen = together.filter(({ id }) => ids?.includes(id) ?? true)
-  let results: Map<Lesson, Promise<string>> | undefined
-  const resultOf = async (lesson: Lesson): Promise<string> => {
-    const trial = await trialOf()
-    results ??= new Map(chosen.map(one => [one, begunNow(one.look(trial))]))
-    return results.get(lesson) ?? lesson.look(trial)
-  }
   return [
-    ...inOrder.map(lesson => ({ ...lesson, look: () => resultOf(lesson) })),
+    ...sideBySide({ run, ids }, inOrder, trialOf),
     {
       id: 'S5-20',
       title: 'Deleting a namespace deletes its objects and their volumes',
@@ -57,10 +43,4 @@ export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
       },
     },
   ]
-}
-
-/** A failure is reported when it is the check's turn, and is no unhandled one until then. */
-function begunNow(result: Promise<string>): Promise<string> {
-  result.catch(() => undefined)
-  return result
 }

@@ -1,4 +1,4 @@
-import type { Check } from '../../../engine/play/checks.ts'
+import { type Check, oncePerRun } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { KubeObject } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
@@ -12,7 +12,7 @@ interface Usage extends KubeObject {
 const figuresSeconds = 120
 const most = 3
 
-/** What `kubectl top nodes` shows. */
+/** What `kubectl top nodes` and `kubectl top pods` show. */
 export const usage: Check = {
   id: 'S5-08-top',
   title: 'Every node reports its CPU and memory metrics',
@@ -20,12 +20,15 @@ export const usage: Check = {
     const reader = await clusterOf(run)
     const nodes = run.lab.groups.get('cluster') ?? []
     let figures: readonly Usage[] = []
+    let pods: readonly KubeObject[] = []
     await until(run, 'figures of all nodes', figuresSeconds, async () => {
       figures = await reader.list<Usage>({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'NodeMetrics' })
       const silent = nodes.filter(node => !figures.some(({ metadata }) => metadata.name === node))
-      return silent.length === 0 ? undefined : `no figures of ${silent.join(', ')}`
+      if (silent.length > 0) return `no figures of ${silent.join(', ')}`
+      pods = await reader.list({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'PodMetrics' })
+      return pods.length > 0 ? undefined : 'no figures of any pod'
     })
-    return figures.map(({ metadata, usage }) => `${metadata.name} ${shown(usage)}`).join(', ')
+    return `${figures.map(({ metadata, usage }) => `${metadata.name} ${shown(usage)}`).join(', ')}; ${pods.length} pods`
   },
 }
 
@@ -33,12 +36,13 @@ export const usage: Check = {
 const shown = ({ cpu, memory }: Usage['usage']): string =>
   `${Math.round(Number.parseInt(cpu, 10) / 1e6)}m ${Math.round(Number.parseInt(memory, 10) / 1024)}Mi`
 
-/** One experiment, reported under two ids. */
-export function autoscaling(): readonly Check[] {
-  let saw: Promise<string> | undefined
-  const title = 'An autoscaler adds replicas under load, and removes them afterwards'
-  return ['S5-08', 'S3-34'].map(id => ({ id, title, look: run => (saw ??= grownAndShrunk(run)) }))
+export const autoscaler: Check = {
+  id: 'S5-08',
+  title: 'An autoscaler adds replicas under load, and removes them afterwards',
+  look: oncePerRun(run => grownAndShrunk(run)),
 }
+
+export const autoscaling = (): readonly Check[] => [autoscaler, { ...autoscaler, id: 'S3-34' }]
 
 /** A Deployment grows under load, up to the limit of its autoscaler, and shrinks afterwards. */
 const grownAndShrunk = (run: Run): Promise<string> =>

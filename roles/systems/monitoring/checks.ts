@@ -24,8 +24,14 @@ export const checks = (): readonly Check[] => [
   { id: 'S5-16-alert', title: 'An alert fires for a pod that is down, and is resolved', look: alertFires },
   { id: 'S5-17', title: 'A line that a pod prints is found in the central logs', look: lineIsFound },
   viewerIsReadOnly,
-  { id: 'S4-30-alerts', title: 'Prometheus watches each control plane and its etcd member', look: watchesControlPlane },
+  controlPlaneAlerts,
 ]
+
+export const controlPlaneAlerts: Check = {
+  id: 'S4-30-alerts',
+  title: 'Prometheus watches each control plane and its etcd member',
+  look: watchesControlPlane,
+}
 
 /** Fields of Prometheus's answer that the check reads. */
 interface Targets {

@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, oncePerRun } from '../../../engine/play/checks.ts'
 import type { KindRef } from '../../../kube/api/objects.ts'
 import { inTrial, type Trial } from '../trial.ts'
 
@@ -13,7 +13,7 @@ const allowed = 'friend -> web'
 export const isolation: Check = {
   id: 'S5-18',
   title: 'NetworkPolicies decide which pods can connect',
-  look: run =>
+  look: oncePerRun(run =>
     inTrial(run, 'policies', async trial => {
       for (const name of names) await serve(trial, name)
       await untilOnly(trial, all)
@@ -39,6 +39,7 @@ export const isolation: Check = {
       for (const name of names) await trial.untilReady(name)
       return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after one that denies them; then only ${allowed}; names resolve throughout`
     }),
+  ),
 }
 
 async function serve(trial: Trial, name: string): Promise<void> {

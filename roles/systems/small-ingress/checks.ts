@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect, oncePerRun } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { AnyObject, KindRef } from '../../../kube/api/objects.ts'
@@ -22,10 +22,10 @@ export const disruptiveChecks = (): readonly Check[] => [swapped(false)]
 export const demo = (): readonly Check[] => [...checks(), swapped(true)]
 
 /** An Ingress of a class that no controller serves, before and after one is installed. */
-const installed: Check = {
+export const installed: Check = {
   id: 'S3-14',
   title: 'An Ingress has no effect before a controller for it is installed',
-  look: run =>
+  look: oncePerRun(run =>
     inTrial(run, 'install', async trial => {
       const { url, ...traefik } = await siteOf(run, trial.namespace)
       await trial.pod('app')
@@ -53,6 +53,7 @@ const installed: Check = {
       })
       return `404 before, ${answer} ${seconds.toFixed(0)} s after a controller of its class runs`
     }),
+  ),
 }
 
 /** Starts an instance of the controller for the trial's class, and returns its NodePort. */

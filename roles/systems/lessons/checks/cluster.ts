@@ -3,10 +3,13 @@ import { parse } from 'yaml'
 import { expect } from '../../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
+import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import type { KubeObject, Node, Pod } from '../../../../kube/api/objects.ts'
 import { nodeAddresses } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { kubectlOf, kubectlScript, masterOf } from '../../../../kube/checks/scene.ts'
+import { hasExternalEtcd } from '../../../../kube/control-plane/etcd.ts'
+import { components } from '../../../../kube/kubeadm/config.ts'
 import { podReadiness, readiness } from '../../../../kube/nodes/readiness.ts'
 import { systemsOf } from '../../system.ts'
 import { kinds, type Lesson, namespace, untilPods } from './lesson.ts'
@@ -23,36 +26,42 @@ interface Service extends KubeObject {
 /** Seconds until all nodes forward a port: a busy one takes a while to apply the rules of a new Service. */
 const limitSeconds = 180
 
-const controlPlane = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
-
 interface Workflow {
   readonly jobs: { readonly check: { readonly steps: readonly { readonly name?: string; readonly run?: string }[] } }
 }
 
-export const cluster: readonly Lesson[] = [
-  {
-    id: 'S5-01',
-    title: 'The cluster components are running',
-    async look({ writer }) {
-      const [nodes, pods] = await Promise.all([
-        writer.list<NodeWithRuntime>(kinds.node),
-        writer.list<Pod>(kinds.pod, { namespace: 'kube-system' }),
-      ])
-      const running = pods.filter(pod => podReadiness(pod).ready)
-      const missing = controlPlane.filter(part => !running.some(({ metadata }) => metadata.labels?.component === part))
-      expect(missing.length === 0, `${missing.join(', ')} not ready`)
-      const told = nodes.map(node => {
-        const { name } = node.metadata
-        const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo
-        const isProxied = running.some(
-          ({ metadata, spec }) => metadata.labels?.['k8s-app'] === 'kube-proxy' && spec.nodeName === name,
-        )
-        expect(readiness(node).ready && isProxied, `${name}: ${readiness(node).why || 'no kube-proxy'}`)
-        return `${name} (kubelet ${kubeletVersion}, ${containerRuntimeVersion})`
-      })
-      return `${controlPlane.join(', ')}; kubelet, kube-proxy and runtime on ${told.join(', ')}`
-    },
+export const componentsRun: Lesson = {
+  id: 'S5-01',
+  title: 'The cluster components are running',
+  async look({ run, writer }) {
+    const [nodes, pods] = await Promise.all([
+      writer.list<NodeWithRuntime>(kinds.node),
+      writer.list<Pod>(kinds.pod, { namespace: 'kube-system' }),
+    ])
+    const running = pods.filter(pod => podReadiness(pod).ready)
+    const { lab } = run.view(sharedTarget)
+    const controlPlanes = lab.hostsOf(controlPlaneGroup)
+    const parts = components.filter(part => part !== 'etcd' || !hasExternalEtcd(lab))
+    const found = running.map(({ metadata, spec }) => `${metadata.labels?.component} on ${spec.nodeName}`)
+    const missing = controlPlanes
+      .flatMap(host => parts.map(part => `${part} on ${host}`))
+      .filter(part => !found.includes(part))
+    expect(missing.length === 0, `${missing.join(', ')} not ready`)
+    const told = nodes.map(node => {
+      const { name } = node.metadata
+      const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo
+      const isProxied = running.some(
+        ({ metadata, spec }) => metadata.labels?.['k8s-app'] === 'kube-proxy' && spec.nodeName === name,
+      )
+      expect(readiness(node).ready && isProxied, `${name}: ${readiness(node).why || 'no kube-proxy'}`)
+      return `${name} (kubelet ${kubeletVersion}, ${containerRuntimeVersion})`
+    })
+    return `${parts.join(', ')} on ${controlPlanes.join(', ')}; kubelet, kube-proxy and runtime on ${told.join(', ')}`
   },
+}
+
+export const cluster: readonly Lesson[] = [
+  componentsRun,
   {
     id: 'S5-04',
     title: 'RBAC decides which ServiceAccount can read a Secret',

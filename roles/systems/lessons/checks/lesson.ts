@@ -1,7 +1,9 @@
-import { expect } from '../../../../engine/play/checks.ts'
+import { setMaxListeners } from 'node:events'
+import { type Check, expect } from '../../../../engine/play/checks.ts'
 import type { Json } from '../../../../engine/report/events.ts'
 import { type KindRef, type Pod, showRef } from '../../../../kube/api/objects.ts'
 import { podReadiness } from '../../../../kube/nodes/readiness.ts'
+import type { CheckedLab } from '../../system.ts'
 import type { Trial } from '../../trial.ts'
 
 /** A check that works in the namespace of all lessons' checks, at the same time as the others. */
@@ -10,7 +12,36 @@ export interface Lesson {
   readonly title: string
   /** Starts after all others, because it would change their results. */
   readonly alone?: true
+  /** Why it cannot run on this lab. */
+  readonly skip?: string
   look(trial: Trial): Promise<string>
+}
+
+/**
+ * Makes checks of lessons. All that will run begin with the first one: they mostly wait, for pods to start and for
+ * probes to fail.
+ */
+export function sideBySide(
+  { run, ids }: Pick<CheckedLab, 'run' | 'ids'>,
+  lessons: readonly Lesson[],
+  trialOf: () => Promise<Trial>,
+): readonly Check[] {
+  const together = lessons.filter(({ id, alone, skip }) => !alone && skip === undefined && (ids?.includes(id) ?? true))
+  let results: Map<Lesson, Promise<string>> | undefined
+  async function resultOf(lesson: Lesson): Promise<string> {
+    const trial = await trialOf()
+    // Node warns about more than ten at a time.
+    setMaxListeners(0, run.signal)
+    results ??= new Map(together.map(one => [one, begunNow(one.look(trial))]))
+    return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(trial))
+  }
+  return lessons.map(lesson => ({ ...lesson, look: () => resultOf(lesson) }))
+}
+
+/** A failure is reported when it is the check's turn, and is no unhandled one until then. */
+function begunNow(result: Promise<string>): Promise<string> {
+  result.catch(() => undefined)
+  return result
 }
 
 /** One experiment for several lessons: the first one starts it, and all get its result. */
