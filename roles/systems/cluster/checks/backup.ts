@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { type Check, expect, skipUnless } from '../../../../engine/play/checks.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { counted } from '../../../../engine/report/text.ts'
+import type { HostShell } from '../../../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../../../engine/shell/sh.ts'
 import { type Backup, readBackup, writeBackup } from '../../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../../kube/backup/key.ts'
@@ -16,7 +17,7 @@ import {
   saveScript,
   timerFolder,
 } from '../../../../kube/backup/snapshot.ts'
-import { outputOf } from '../../../../kube/checks/scene.ts'
+import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { etcdSnapshots } from '../../../etcd-snapshots/role.ts'
 import { kinds } from '../../lessons/checks/lesson.ts'
@@ -110,7 +111,7 @@ export const restore: Check = {
       const folder = await mkdtemp(join(tmpdir(), 'andamio-verify-'))
       try {
         await trial.create(kinds.configMap, 'object-a', {})
-        const backup = await backUpEtcd(run, host, folder)
+        const backup = await backUpEtcd(run, on, folder)
         await trial.writer.delete(trial.ref(kinds.configMap, 'object-a'))
         await trial.create(kinds.configMap, 'object-b', {})
         await stageEtcd(on, run.view(host).lab.addressOf(host).now(), backup)
@@ -128,14 +129,18 @@ export const restore: Check = {
 }
 
 /** A backup without volumes and state, with a key of its own. */
-async function backUpEtcd(run: Run, host: string, folder: string): Promise<Backup> {
+async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<Backup> {
   const [file, keyFile] = [join(folder, 'backup.tar.age'), join(folder, 'backup.key')]
   await createKey(keyFile)
-  const [key, on] = [await readKey(keyFile), await run.hostWriter(host)]
-  const [kubernetesVersion = '', ...ca] = (await outputOf(run, host, identityScript)).split('\n')
+  const [key, on] = [await readKey(keyFile), await run.hostWriter(masterOf(run))]
+  const [kubernetesVersion = '', ...ca] = (await outputOf(run, on.host, identityScript)).split('\n')
   await writeBackup(file, key, {
     ...{ lab: run.lab.name, time: new Date().toISOString(), kubernetesVersion, ca: ca.join('\n') },
-    ...{ volumes: [], state: new Map(), sections: new Map([[controlPlaneSection, () => packControlPlane(on)]]) },
+    ...{
+      volumes: [],
+      state: new Map(),
+      sections: new Map([[controlPlaneSection, () => packControlPlane(on, member)]]),
+    },
   })
   return readBackup(file, key)
 }
