@@ -46,6 +46,6 @@ const appPlays = ({
 
 await playbook('up', about, async (words, options) =>
   options.values.app === undefined
-    ? [...(await labPlays(words, options)), words.whatNow(), words.appAddresses()]
+    ? [words.remindOfDrill(), ...(await labPlays(words, options)), words.whatNow(), words.appAddresses()]
     : [...(await appPlays(words, options)), words.appAddresses()],
 )

@@ -10,7 +10,7 @@ import { watchOutput } from '../../engine/process/output.mjs'
 const commands = {
   init: 'write an inventory that runs the project in this folder',
   up: 'build the lab, or bring it back to what its inventory says',
-  status: 'show the state of hosts, nodes and pods',
+  status: 'show the state of hosts, nodes and pods, and the causes of trouble',
   verify: 'run the acceptance checks',
   stop: 'shut the hosts down and keep their data; up starts them again',
   down: 'remove the lab',
@@ -30,6 +30,7 @@ const commands = {
   drift: 'list what differs from the inventory, for cron and CI',
   diagnose: 'collect states and logs in one archive',
   demo: 'show the systems at work',
+  drill: 'break the lab on purpose, and practice the repair',
   cost: 'show what labs in the cloud cost',
   expired: 'list expired labs in the cloud',
   mirror: 'build packages and images for labs without internet',

@@ -20,6 +20,7 @@ import { volumesOutside } from '../../../kube/backup/objects.ts'
 import { controlPlaneSection, identityScript, packControlPlane, quorumScript } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import { refuseDuringDrill } from '../../drills/record.ts'
 import { systemsIn } from '../lab/lab-systems.ts'
 import { measure, megabytes, needSpace, playTasks, sectionOf, storageAddress, volumeFolders } from './backup-parts.ts'
 import { refuseDuringRestore } from './restore-marker.ts'
@@ -45,6 +46,7 @@ export const backup = (options: BackupOptions = {}): Step => ({
   plays: [title],
   async perform(run: Run): Promise<void> {
     refuseDuringRestore(run)
+    refuseDuringDrill(run, 'A backup would keep its fault.')
     const time = new Date().toISOString()
     const file = resolve(options.out ?? defaultFile(run.lab.name, time))
     const keyFile = resolve(options.key ?? defaultKeyFile())

@@ -1,0 +1,70 @@
+// A file in the lab's folder exists from before a drill's first change until it is repaired or undone.
+import { existsSync } from 'node:fs'
+import { readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { writePrivateFile } from '../../engine/pki/authority.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { type Fault, isFault } from '../../kube/faults/faults.ts'
+
+export interface DrillRecord {
+  readonly name: string
+  readonly startedAt: string
+  readonly hintsShown: number
+  readonly faults: readonly Fault[]
+}
+
+type Place = Pick<Run, 'stateFolder' | 'lab'>
+
+const fileOf = ({ stateFolder }: Place): string => join(stateFolder, 'drill.json')
+
+export const writeRecord = (run: Place, record: DrillRecord): Promise<void> =>
+  writePrivateFile(fileOf(run), `${JSON.stringify(record)}\n`)
+
+export const removeRecord = (run: Place): Promise<void> => rm(fileOf(run), { force: true })
+
+export const isDrillActive = (run: Place): boolean => existsSync(fileOf(run))
+
+/** Undefined if no drill is active. Throws `drill-unreadable`. */
+export async function readRecord(run: Place): Promise<DrillRecord | undefined> {
+  if (!isDrillActive(run)) return undefined
+  const text = await readFile(fileOf(run), 'utf8')
+  try {
+    const record = JSON.parse(text) as DrillRecord
+    if (record.faults.every(isFault)) return record
+  } catch {
+    // Reported below.
+  }
+  throw new AndamioError({
+    code: 'drill-unreadable',
+    message: 'The record of the active drill is damaged, or was written by a later release',
+    place: fileOf(run),
+    next: `Delete it, then repair the lab by hand: ${commandFor(run.lab, 'status')} names what is broken.`,
+  })
+}
+
+export const howToEnd = ({ lab }: Place): string =>
+  `After your repair: ${commandFor(lab, 'drill', 'judge')}\nTo give up: ${commandFor(lab, 'drill', 'undo')}`
+
+/** Throws `drill-active`. */
+export function refuseDuringDrill(run: Place, cause: string): void {
+  if (!isDrillActive(run)) return
+  throw new AndamioError({
+    code: 'drill-active',
+    message: `A drill is active on the lab ${run.lab.name}; nothing was changed`,
+    cause,
+    next: howToEnd(run),
+  })
+}
+
+/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
+export const remindOfDrill = (): Step => ({
+  title: 'Look for an active drill',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    if (isDrillActive(run)) run.remind(`A drill is active on this lab.\n${howToEnd(run)}`)
+  },
+})
