@@ -13,3 +13,4 @@ groups:
 vars:
   control-plane: { ignorePreflightErrors: [NumCPU] }
   file-manager: { variant: advanced2 }
+  cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/systems/cluster.md

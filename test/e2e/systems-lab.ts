@@ -71,5 +71,5 @@ export async function systemsLab(builtIn: string) {
   }
 
   await describe({})
-  return { run, ssh, describe, converge, verify, remove }
+  return { inventory, env, run, ssh, describe, converge, verify, remove }
 }
