@@ -29,7 +29,7 @@ async function make({ entries, alias = {} }, cache, out) {
   const script = join(out, scriptName)
   const { metafile } = await build({
     absWorkingDir: root,
-    stdin: { contents: `module.exports = { ${entries.map(loaderOf)} }`, resolveDir: root },
+    stdin: { contents: mainOf(entries), resolveDir: root },
     alias,
     outfile: script,
     bundle: true,
@@ -73,10 +73,18 @@ function toAscii(code) {
 }
 
 /**
- * esbuild runs a module that is imported like this only when it is asked for.
- * @param {string} entry
+ * esbuild runs a module that is imported dynamically only when it is asked for, but then keeps its unused code. So an only
+ * entry is imported statically: that leaves out most of the AWS SDK.
+ * @param {readonly string[]} entries
  */
-const loaderOf = entry => `${JSON.stringify(entry)}: () => import(${JSON.stringify(`./${entry}`)})`
+function mainOf(entries) {
+  const [first] = entries.map(entry => JSON.stringify(`./${entry}`))
+  const loaders = entries.map(entry => {
+    const module = entries.length === 1 ? 'only' : `import(${JSON.stringify(`./${entry}`)})`
+    return `${JSON.stringify(entry)}: async () => ${module}`
+  })
+  return `${entries.length === 1 ? `import * as only from ${first}` : ''}\nmodule.exports = { ${loaders} }`
+}
 
 /**
  * Maps a file of a package to the package.json, which changes with the whole package, whichever program installs it.

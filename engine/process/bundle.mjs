@@ -9,6 +9,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
+import { keepHeapSmall } from './heap.mjs'
 
 /**
  * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
@@ -113,8 +114,15 @@ function runScript(bundle) {
  */
 const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
 
+/** From here on, memory matters more than speed. */
+export function endStart() {
+  // First, because a small heap drops compiled code that has not run lately.
+  saveCodeCaches()
+  keepHeapSmall()
+}
+
 /** Saves what V8 has compiled so far of the bundles that had no code cache. Happens at the exit, if not before. */
-export function saveCodeCaches() {
+function saveCodeCaches() {
   for (const [file, { bundle, script }] of uncached) {
     // A flag has changed since the start.
     if (file !== codeCacheOf(bundle)) continue

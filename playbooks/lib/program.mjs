@@ -4,8 +4,7 @@ import { readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
-import { bundleOf, load, saveCodeCaches } from '../../engine/process/bundle.mjs'
-import { keepHeapSmall } from '../../engine/process/heap.mjs'
+import { bundleOf, endStart, load } from '../../engine/process/bundle.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
@@ -61,9 +60,7 @@ function watchEndOfStart(began) {
     const { user, system } = process.cpuUsage(began)
     if (user + system < startMicroseconds) return
     clearInterval(timer)
-    // First, because a small heap drops compiled code that has not run lately.
-    saveCodeCaches()
-    keepHeapSmall()
+    endStart()
   }, 200).unref()
 }
 

@@ -3,7 +3,7 @@ import type { AgentOptions } from 'node:https'
 import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../errors.ts'
-import { bundleOf, load } from '../../process/bundle.mjs'
+import { bundleOf, endStart, load } from '../../process/bundle.mjs'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
 export const calls = [
@@ -115,7 +115,11 @@ function loadSdk(): Promise<Sdk> {
   const entry = 'engine/provider/ec2/sdk.ts'
   // Unused commands can be dropped only from the package's ES modules.
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
-  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => load(bundle, entry))
+  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
+    // A run that waits for AWS gains nothing from a quick start, and the SDK would grow the heap for good.
+    endStart()
+    return load(bundle, entry)
+  })
   return loadedSdk
 }
 
