@@ -9,7 +9,7 @@ import { counted } from '../../engine/report/text.ts'
 import { refOf } from '../../kube/api/objects.ts'
 import { type ImageBuild, isFolder, listInputs } from '../../kube/images/context.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
-import { readChart } from '../../kube/manifest/read/helm.ts'
+import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
 import {
   failedReading,
   joinReadings,
@@ -34,13 +34,16 @@ export interface App extends Findings {
   listFiles(): readonly string[]
 }
 
+type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> & Pick<ChartSource, 'kubernetesVersion'>
+
 /** Reads and renders all apps. Bad input does not throw: it is in `mistakes`. */
 export async function readApps(
-  { apps = {}, file, groups }: Pick<LabHosts, 'apps' | 'file' | 'groups'>,
+  { apps = {}, file, groups, kubernetesVersion }: AppsOfLab,
   progress?: Progress,
 ): Promise<readonly App[]> {
   const read = []
-  for (const [name, entry] of Object.entries(apps)) read.push(await readApp(name, entry, file, progress))
+  for (const [name, entry] of Object.entries(apps))
+    read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
   const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
   const lab = {
     objects: read.flatMap(({ documents }) => objectsOf(documents)),
@@ -61,7 +64,12 @@ export async function readApps(
   })
 }
 
-async function readApp(name: string, written: AppEntry, inventory: string, progress?: Progress) {
+async function readApp(
+  name: string,
+  written: AppEntry & Pick<ChartSource, 'kubernetesVersion'>,
+  inventory: string,
+  progress?: Progress,
+) {
   const base = resolve(dirname(inventory))
   const findings: Findings = { place: `${inventory}: apps.${name}`, mistakes: [], warnings: [], notes: [] }
   let entry = resolvePaths(written, base)

@@ -29,6 +29,9 @@ describe.runIf(needs('helm'))('Helm', { timeout: 60_000 }, () => {
     const reading = await readChart({ chart, release: 'shop', namespace: 'dev', valuesFiles, values: { b: 2 } })
     expect(summarize(reading)).toEqual([`shop-dev-12-v${versions.kubernetes.version}`])
     expect(reading.objects[0]?.place).toBe(join(chart, 'templates/a.yaml'))
+    expect(summarize(await readChart({ chart, release: 'a', kubernetesVersion: '1.37.3' }))).toEqual([
+      'a-default--v1.37.3',
+    ])
   })
 
   test('explains its own errors', async () => {

@@ -24,6 +24,8 @@ interface ChartReference {
 export interface ChartSource extends ChartReference {
   readonly release: string
   readonly namespace?: string | undefined
+  /** For `.Capabilities`. Default: this release's. */
+  readonly kubernetesVersion?: string | undefined
   readonly valuesFiles?: readonly string[] | undefined
   /** These override the files. */
   readonly values?: Readonly<Record<string, unknown>> | undefined
@@ -138,7 +140,7 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
     chart,
     '--include-crds',
     `--namespace=${namespace}`,
-    `--kube-version=${versions.kubernetes.version}`,
+    `--kube-version=${source.kubernetesVersion ?? versions.kubernetes.version}`,
     `--api-versions=${builtIn.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
     ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
   ]

@@ -11,6 +11,7 @@ import { didYouMean } from '../../../engine/suggest.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { failedReading, type Note, type Reading, refuseMistakes } from '../../../kube/manifest/read/reading.ts'
+import { desiredVersion } from '../../../kube/source.ts'
 import type { App } from '../../../roles/apps/app.ts'
 import { platformOf } from '../../../roles/images/role.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
@@ -57,7 +58,8 @@ export async function loadApps(
 ): Promise<readonly App[]> {
   if (!lab.apps || (playbooksWithoutApps.includes(playbook.name) && !appliesManifests(playbook.steps))) return []
   const { readApps } = await import('../../../roles/apps/app.ts')
-  const apps = await readApps(lab, message => stderr.write(`${message}\n`))
+  const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
+  const apps = await readApps({ ...lab, kubernetesVersion }, message => stderr.write(`${message}\n`))
   const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]
   return apps.map(app => {
     const { name, requires = [] } = app.system
