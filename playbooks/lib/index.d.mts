@@ -1630,6 +1630,14 @@ interface RegistryReader {
 interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>;
 }
+/** `what` is the name of a drill to start, or `list`, `random`, `hint`, `judge` or `undo`. */
+declare function drill(what: string): Step;
+/** Command line flags without their dashes. */
+type Flags = {
+  readonly [name: string]: Json;
+};
+/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
+declare const remindOfDrill: () => Step;
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
   readonly out?: string | undefined;
@@ -1734,7 +1742,7 @@ declare function restore(options: RestoreOptions): RestoreSteps;
 declare const needNoRestore: () => Step;
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
- * that are not ready, and other causes of trouble for pods. A host or cluster that does not answer is reported as such.
+ * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
  * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
  */
 declare function status(): Step;
@@ -1778,10 +1786,6 @@ declare const fileManager: Role<{
   readonly variant: "none";
 }>;
 declare const containerd: Role<{}>;
-/** Command line flags without their dashes. */
-type Flags = {
-  readonly [name: string]: Json;
-};
 declare const controlPlane: Role<{
   certSANs: readonly string[];
   ignorePreflightErrors: readonly string[];
@@ -1940,7 +1944,7 @@ declare const upgradeNodes: () => Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;
