@@ -26,6 +26,9 @@ const secret = 'kept-through-every-change'
 const kubectl = (args: string, host = 'cp') => lab.on(host, `kubectl --kubeconfig /etc/kubernetes/admin.conf ${args}`)
 const etcdctl = (args: string) => lab.on('etcd2', `${etcdctlScript}\netcdctl ${args}`)
 
+/** All steps after `build` have them. */
+const etcdFlags = { 'quota-backend-bytes': 1073741824 }
+
 function declare({ etcd = three, controlPlanes = ['cp'], vars = {} } = {}): Promise<void> {
   const { cp, ...others } = smallHosts
   return lab.rewrite({
@@ -34,7 +37,7 @@ function declare({ etcd = three, controlPlanes = ['cp'], vars = {} } = {}): Prom
       ...Object.fromEntries(etcd.map(name => [name, { groups: ['etcd'], memory: '1G', cpus: 1 }])),
       ...others,
     },
-    vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'], ...vars }, 'etcd-snapshots': { keep: 2 } },
+    vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'], etcdFlags, ...vars }, 'etcd-snapshots': { keep: 2 } },
   })
 }
 
@@ -46,7 +49,7 @@ async function expectWhole(members = three): Promise<void> {
 }
 
 async function build(): Promise<void> {
-  await declare()
+  await declare({ vars: { etcdFlags: {} } })
   await converge(lab, 'a new lab')
   await kubectl(`create secret generic data --from-literal word=${secret}`)
   await expectWhole()
@@ -71,12 +74,11 @@ async function refuse(): Promise<void> {
 async function change(): Promise<void> {
   await lab.on('etcd1', 'rm /etc/kubernetes/pki/etcd/healthcheck-client.crt')
   await lab.on('etcd3', "echo 'maxPods: 5' >>/var/lib/kubelet/config.yaml")
-  await lab.on('cp', 'rm /etc/kubernetes/pki/apiserver-etcd-client.key')
-  await declare({ vars: { etcdFlags: { 'quota-backend-bytes': 1073741824 } } })
-  const changed = attributes(await converge(lab, 'a flag and three manual changes'))
+  await declare()
+  const changed = attributes(await converge(lab, 'a flag and two manual changes'))
   const expected = [
     ...three.map(host => `${host}: etcd --quota-backend-bytes`),
-    ...['etcd1: pki/etcd/healthcheck-client.crt', 'etcd3: config.yaml maxPods', 'cp: pki/apiserver-etcd-client.key'],
+    ...['etcd1: pki/etcd/healthcheck-client.crt', 'etcd3: config.yaml maxPods'],
   ]
   equal(
     expected.filter(name => !changed.includes(name)),

@@ -91,18 +91,27 @@ export function describeHealth(members: readonly EtcdMember[]): string {
   return `${members.length - sick.length} of ${members.length} members are healthy${others}`
 }
 
+/** The first of these hosts on which `etcdctl` works and finds its own member healthy. */
+async function askHealthyMember(nodes: NodesReader, hosts: readonly string[]) {
+  for (const host of hosts) {
+    const answer = await readMembers(nodes, [host])
+    if (answer.is !== 'present') continue
+    const self = answer.state.find(({ name, isHealthy }) => isHealthy && name === host)
+    if (self) return { all: answer.state, self }
+  }
+  return undefined
+}
+
 /** A healthy member among these hosts, or else the first of them. */
 export async function findHealthyMember(nodes: NodesWriter, hosts: readonly string[]) {
-  const all = expectPresent(await readMembers(nodes, hosts), 'etcd')
-  const self = all.find(({ name, isHealthy }) => isHealthy && hosts.includes(name))
-  return { all, self, shell: await nodes.shell(self?.name ?? hosts[0] ?? '') }
+  const found = await askHealthyMember(nodes, hosts)
+  const all = found?.all ?? expectPresent(await readMembers(nodes, hosts), 'etcd')
+  return { all, self: found?.self, shell: await nodes.shell(found?.self.name ?? hosts[0] ?? '') }
 }
 
 /** Where `etcdctl` works for a control plane: on a healthy member of an external etcd, or else on its own host. */
-export async function findEtcdHost(nodes: NodesWriter, host: string): Promise<string> {
-  const answer = await readMembers(nodes, externalEtcdHostsOf(nodes))
-  return (answer.is === 'present' && answer.state.find(({ isHealthy }) => isHealthy)?.name) || host
-}
+export const findEtcdHost = async (nodes: NodesWriter, host: string): Promise<string> =>
+  (await askHealthyMember(nodes, externalEtcdHostsOf(nodes)))?.self.name ?? host
 
 /**
  * Repeats `etcdctl member ARGS` until `isDone` succeeds with the list of members as its input. etcd refuses a change until

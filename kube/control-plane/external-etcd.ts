@@ -84,6 +84,10 @@ export function foundEtcd(wanted: WantedSettings): Resource<boolean, NodesWriter
   })
 }
 
+const clearFormerMemberScript = sh`if [ -e ${paths.initConfig} ]; then
+${raw(clearNodeScript)}
+fi`
+
 /** Adds a member, one host at a time. It is a learner until it has all data, so a failure costs no quorum. */
 export function joinEtcd(
   wanted: WantedSettings,
@@ -96,10 +100,7 @@ export function joinEtcd(
       const settings = resolveSettings(wanted).now()
       const [on, { shell: member }] = await Promise.all([nodes.shell(host), findHealthyMember(nodes, through)])
       await saveSnapshot(nodes, member.host)
-      await on.run(sh`if [ -e ${paths.initConfig} ]; then ${raw(clearNodeScript)}\nfi`, {
-        what: 'kubeadm reset',
-        timeoutSeconds: 900,
-      })
+      await on.run(clearFormerMemberScript, { what: 'kubeadm reset', timeoutSeconds: 900 })
       await copySharedFiles(nodes, holders, on)
       const { id, cluster } = await addLearner(nodes, member, settings)
       await startMember(on, settings, { 'initial-cluster': cluster, 'initial-cluster-state': 'existing' })
@@ -133,7 +134,7 @@ async function finish(nodes: NodesWriter, host: string): Promise<void> {
 export async function admitClient(on: HostWriter, wanted: WantedSettings, holders: Holders): Promise<void> {
   const settings = resolveSettings(wanted).now()
   await copySharedFiles(await on.on(nodesTarget), holders, on)
-  await on.run(sh`mkdir -p ${paths.ours}\n${raw(issueScript(etcdClient, settings, paths))}`, {
-    what: "issue the API server's certificate for etcd",
-  })
+  const script = sh`mkdir -p ${paths.ours}
+${raw(issueScript(etcdClient, settings, paths))}`
+  await on.run(script, { what: "issue the API server's certificate for etcd" })
 }
