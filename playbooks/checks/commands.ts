@@ -5,6 +5,7 @@ import { shortened } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import cluster from '../../roles/systems/cluster/system.ts'
 import type { AnySystem } from '../../roles/systems/system.ts'
+import { drillCheck } from '../drills/check.ts'
 import { type Gathered, gather } from '../lib/commands/diagnose.ts'
 
 /** Files of `diagnose`, each with a text that only its real content has. */
@@ -60,6 +61,6 @@ const diagnosis: Check = {
 
 export const commandChecks = (
   system: AnySystem,
-  _run: Run,
+  run: Run,
 ): Readonly<Record<'harmless' | 'disruptive', readonly Check[]>> =>
-  system === cluster ? { harmless: [diagnosis], disruptive: [] } : { harmless: [], disruptive: [] }
+  system === cluster ? { harmless: [diagnosis], disruptive: [drillCheck(run)] } : { harmless: [], disruptive: [] }

@@ -13,6 +13,10 @@ describe('the page', () => {
     expect(page.match(/class="[a-z-]+ critical"/g)?.length).toBeGreaterThanOrEqual(3)
   })
 
+  it('says what to do after a failed check', async () => {
+    expect(await renderPage(runs.verify())).toContain('<b>next</b> Check the mount on worker2')
+  })
+
   it('gives parallel plays a row each, and none to plays that took no time', async () => {
     const page = await renderPage(runs.sideBySide())
     const rows = [
