@@ -1,8 +1,15 @@
+import type * as apps from 'kubernetes-types/apps/v1.js'
+import type * as autoscaling from 'kubernetes-types/autoscaling/v2.js'
+import type * as batch from 'kubernetes-types/batch/v1.js'
+import type * as coordination from 'kubernetes-types/coordination/v1.js'
+import type * as core from 'kubernetes-types/core/v1.js'
+import type * as discovery from 'kubernetes-types/discovery/v1.js'
+import type * as networking from 'kubernetes-types/networking/v1.js'
+import type * as policy from 'kubernetes-types/policy/v1.js'
+import type * as storage from 'kubernetes-types/storage/v1.js'
 import type { Json } from '../../engine/report/events.ts'
 
-/**
- * Fields of Kubernetes objects that we read, with the names of the API reference. Everything else is passed through.
- */
+/** The metadata of an object in a manifest or a response. Unlike in the API's schema, it always has a name. */
 export interface ObjectMeta {
   readonly name: string
   readonly namespace?: string
@@ -45,57 +52,32 @@ export interface AnyObject extends KubeObject {
   readonly [field: string]: Json | ObjectMeta | undefined
 }
 
-export interface Condition {
-  readonly type: string
-  readonly status: 'True' | 'False' | 'Unknown'
-  readonly reason?: string
-  readonly message?: string
-}
+type Deep<T> = T extends object ? { readonly [field in keyof T]: Deep<T[field]> } : T
 
-export interface Taint {
-  readonly key: string
-  readonly value?: string
-  readonly effect: string
-}
+/** An object of the API's schema as the server sends it: with a name, and with `spec` and `status` if its kind has them. */
+type Served<T> = KubeObject & Deep<Omit<T, keyof KubeObject> & Required<Pick<T, keyof T & ('spec' | 'status')>>>
 
-export interface Node extends KubeObject {
-  readonly spec: { readonly unschedulable?: boolean; readonly podCIDR?: string; readonly taints?: readonly Taint[] }
-  readonly status: {
-    readonly conditions?: readonly Condition[]
-    readonly nodeInfo?: { readonly machineID: string; readonly bootID: string; readonly kubeletVersion: string }
-    readonly addresses?: readonly { readonly type: string; readonly address: string }[]
-  }
-}
+export type ConfigMap = Served<core.ConfigMap>
+export type CronJob = Served<batch.CronJob>
+export type Deployment = Served<apps.Deployment>
+export type EndpointSlice = Served<discovery.EndpointSlice>
+export type Event = Served<core.Event>
+export type HorizontalPodAutoscaler = Served<autoscaling.HorizontalPodAutoscaler>
+export type Ingress = Served<networking.Ingress>
+export type Job = Served<batch.Job>
+export type Lease = Served<coordination.Lease>
+export type Node = Served<core.Node>
+export type PersistentVolume = Served<core.PersistentVolume>
+export type PersistentVolumeClaim = Served<core.PersistentVolumeClaim>
+export type Pod = Served<core.Pod> & { readonly status: { readonly phase: string } }
+export type PodDisruptionBudget = Served<policy.PodDisruptionBudget>
+export type Service = Served<core.Service>
+export type StorageClass = Served<storage.StorageClass>
 
-export interface ContainerStatus {
-  readonly name: string
-  readonly ready: boolean
-  readonly restartCount: number
-  /** `containerd://ID`, once it has started. */
-  readonly containerID?: string
-  readonly state?: {
-    readonly waiting?: { readonly reason?: string; readonly message?: string }
-    readonly running?: { readonly startedAt: string }
-    readonly terminated?: { readonly exitCode: number; readonly reason?: string }
-  }
-  /** Of the container before its last restart. */
-  readonly lastState?: { readonly terminated?: { readonly startedAt: string; readonly finishedAt: string } }
-}
-
-export interface Pod extends KubeObject {
-  readonly spec: { readonly nodeName?: string; readonly volumes?: readonly { readonly emptyDir?: object }[] }
-  readonly status: {
-    readonly phase: 'Pending' | 'Running' | 'Succeeded' | 'Failed' | 'Unknown'
-    readonly reason?: string
-    readonly conditions?: readonly Condition[]
-    readonly initContainerStatuses?: readonly ContainerStatus[]
-    readonly containerStatuses?: readonly ContainerStatus[]
-  }
-}
-
-export interface ConfigMap extends KubeObject {
-  readonly data?: Readonly<Record<string, string>>
-}
+export type Condition = Deep<core.PodCondition>
+export type ContainerStatus = Deep<core.ContainerStatus>
+export type JobSpec = Deep<batch.JobSpec>
+export type Taint = Deep<core.Taint>
 
 /** Identifies one object. */
 export interface ObjectRef {

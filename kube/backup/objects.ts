@@ -1,18 +1,11 @@
 // Objects of the cluster that a backup or a restore must know about.
+
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { builtIn } from '../api/kinds.ts'
-import { type AnyObject, type KubeObject, type Node, refOf } from '../api/objects.ts'
+import { type AnyObject, type Node, type PersistentVolume, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { restored } from '../nodes/readiness.ts'
-
-interface PersistentVolume extends KubeObject {
-  readonly spec: {
-    readonly nfs?: { readonly server: string; readonly path: string }
-    readonly local?: { readonly path: string }
-    readonly hostPath?: { readonly path: string }
-  }
-}
 
 const listVolumes = (api: ClusterReader) => api.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
 

@@ -1,9 +1,18 @@
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { Json } from '../../engine/report/events.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { builtIn } from '../api/kinds.ts'
-import { type KindRef, type KubeObject, type ObjectRef, type Pod, showRef } from '../api/objects.ts'
+import {
+  type CronJob,
+  type HorizontalPodAutoscaler,
+  type Job,
+  type JobSpec,
+  type KindRef,
+  type KubeObject,
+  type ObjectRef,
+  type Pod,
+  showRef,
+} from '../api/objects.ts'
 import { podReadiness } from '../nodes/readiness.ts'
 import { clusterOf, until, untilGone, writerOf } from './cluster-reader.ts'
 import { describeLoad, underLoad } from './load.ts'
@@ -12,18 +21,6 @@ import { kubectlOf } from './scene.ts'
 /** Seconds until new pods run, on a lab of small hosts. */
 export const limitSeconds = 300
 
-export interface CronJob extends KubeObject {
-  readonly spec: { readonly schedule: string; readonly jobTemplate: { readonly spec: JobSpec } }
-}
-export interface Job extends KubeObject {
-  readonly status?: { readonly startTime?: string; readonly succeeded?: number; readonly failed?: number }
-}
-interface Autoscaler extends KubeObject {
-  readonly spec: { readonly maxReplicas: number }
-  readonly status: { readonly desiredReplicas: number }
-}
-type JobSpec = { readonly template: { readonly spec: { readonly containers: readonly Record<string, Json>[] } } }
-
 /** A kind of Kubernetes itself, by its name. */
 export function kindOf(kind: string): KindRef {
   const found = builtIn.find(known => known.kind === kind)
@@ -31,9 +28,10 @@ export function kindOf(kind: string): KindRef {
   return { apiVersion: found.apiVersion, kind }
 }
 
-export function withCommand({ template, ...spec }: JobSpec, command: readonly string[]): JobSpec {
-  const containers = template.spec.containers.map(container => ({ ...container, command }))
-  return { ...spec, template: { ...template, spec: { ...template.spec, containers } } }
+export function withCommand(job: JobSpec | undefined, command: readonly string[]): JobSpec {
+  const pod = job?.template.spec
+  const containers = (pod?.containers ?? []).map(container => ({ ...container, command }))
+  return { ...job, template: { ...job?.template, spec: { ...pod, containers } } }
 }
 
 /** The namespace of a system, as its checks use it. Its pods have the label `app`. */
@@ -113,7 +111,7 @@ export class Namespace {
     let [before, after, seconds] = [0, 0, 0]
     // Earlier load may have added replicas, which stay for five minutes.
     await until(run, `the autoscaler of ${app} to have room`, 600, async () => {
-      const { spec, status } = await this.get<Autoscaler>(run, 'HorizontalPodAutoscaler', app)
+      const { spec, status } = await this.get<HorizontalPodAutoscaler>(run, 'HorizontalPodAutoscaler', app)
       before = status.desiredReplicas
       return before > 0 && before < spec.maxReplicas ? undefined : `it wants ${before} of at most ${spec.maxReplicas}`
     })

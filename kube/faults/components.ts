@@ -1,4 +1,5 @@
 // Stops and starts the parts of a cluster, for drills and for checks that disturb it. No data is touched.
+
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:tls'
@@ -7,7 +8,7 @@ import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
-import type { KubeObject } from '../api/objects.ts'
+import type { Lease } from '../api/objects.ts'
 import { clusterOf, until } from '../checks/cluster-reader.ts'
 import { reason, wordsOf } from '../checks/http.ts'
 import { type Component, type NodePaths, nodePaths } from '../kubeadm/config.ts'
@@ -116,10 +117,6 @@ export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds 
   } catch (error) {
     return reason(error, limit)
   }
-}
-
-interface Lease extends KubeObject {
-  readonly spec: { readonly holderIdentity?: string }
 }
 
 /** The host that holds a controller's Lease. Undefined with one control plane, where nothing is elected. */

@@ -7,11 +7,19 @@ const healthy: Pod['status'] = { phase: 'Running', conditions: [{ type: 'Ready',
 
 function pod(component: string, status: Partial<Pod['status']> = {}): Pod {
   const metadata = { namespace: 'kube-system', name: `${component}-cp`, labels: { component, tier: 'control-plane' } }
-  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp' }, status: { ...healthy, ...status } }
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata,
+    spec: { nodeName: 'cp', containers: [] },
+    status: { ...healthy, ...status },
+  }
 }
 
 const notReady = [{ type: 'Ready', status: 'False' as const }]
-const container = (state: object, restartCount: number, ready = false) => [{ name: 'main', ready, restartCount, state }]
+const container = (state: object, restartCount: number, ready = false) => [
+  { name: 'main', image: '', imageID: '', ready, restartCount, state },
+]
 const scheduler = pod('kube-scheduler')
 
 test('ignores old restarts of a healthy control plane', () => {

@@ -53,7 +53,7 @@ const notReady = ({ reason, message }: PodStanding): string => {
 
 function wasStartedAgain({ status }: Pod, { restarts }: PodStanding, now: Date): boolean {
   const started = (status.containerStatuses ?? []).flatMap(({ state }) =>
-    state?.running ? [Date.parse(state.running.startedAt)] : [],
+    state?.running?.startedAt ? [Date.parse(state.running.startedAt)] : [],
   )
   return restarts > 0 && now.getTime() - Math.max(...started) < freshSeconds * 1000
 }

@@ -16,11 +16,18 @@ const pod = (name: string, started: string, phase: 'Running' | 'Succeeded' = 'Ru
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name },
-  spec: { nodeName: 'worker1' },
+  spec: { nodeName: 'worker1', containers: [] },
   status: {
     phase,
     containerStatuses: [
-      { name: 'main', ready: true, restartCount: 0, state: { running: { startedAt: `2026-05-01T${started}Z` } } },
+      {
+        name: 'main',
+        image: '',
+        imageID: '',
+        ready: true,
+        restartCount: 0,
+        state: { running: { startedAt: `2026-05-01T${started}Z` } },
+      },
     ],
   },
 })

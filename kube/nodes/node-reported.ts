@@ -109,7 +109,9 @@ export function oldestOf(pods: readonly Pod[]): Reports['oldest'] {
     .filter(({ status }) => status.phase !== 'Succeeded' && status.phase !== 'Failed')
     .flatMap(({ metadata, status }) =>
       (status.containerStatuses ?? []).flatMap(({ state }) =>
-        state?.running ? [{ pod: metadata.name, startedAt: Date.parse(state.running.startedAt) / 1000 }] : [],
+        state?.running?.startedAt
+          ? [{ pod: metadata.name, startedAt: Date.parse(state.running.startedAt) / 1000 }]
+          : [],
       ),
     )
   return started.sort((a, b) => a.startedAt - b.startedAt)[0] ?? null

@@ -7,12 +7,19 @@ const pod = (name: string, status: Partial<Pod['status']>, more: object = {}): P
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name, namespace: 'app', uid: `uid of ${name}`, ...more },
-  spec: {},
+  spec: { containers: [] },
   status: { phase: 'Pending', ...status },
 })
 const waiting = (reason: string, message?: string): Partial<Pod['status']> => ({
   containerStatuses: [
-    { name: 'web', ready: false, restartCount: 0, state: { waiting: { reason, ...(message ? { message } : {}) } } },
+    {
+      name: 'web',
+      image: '',
+      imageID: '',
+      ready: false,
+      restartCount: 0,
+      state: { waiting: { reason, ...(message ? { message } : {}) } },
+    },
   ],
 })
 /** A cluster with these events of the pod `stuck`; any other request fails the test. */
@@ -60,7 +67,14 @@ test('quotes the last line of the log if a container ended with an error', async
     asked.push(about)
     return 'open /etc/web.conf: permission denied\n'
   }
-  const ended = { name: 'web', ready: false, restartCount: 3, state: { terminated: { exitCode: 1, reason: 'Error' } } }
+  const ended = {
+    name: 'web',
+    image: '',
+    imageID: '',
+    ready: false,
+    restartCount: 3,
+    state: { terminated: { exitCode: 1, reason: 'Error' } },
+  }
   expect(await podTroubles({ logs } as never, [pod('torn', { containerStatuses: [ended] })])).toEqual([
     'pod torn: web: Error: it ended with status 1 (3 restarts): open /etc/web.conf: permission denied',
   ])

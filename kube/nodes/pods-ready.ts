@@ -1,6 +1,6 @@
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import type { KubeObject, Pod } from '../api/objects.ts'
+import type { Event, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { podReadiness, podStanding } from './readiness.ts'
@@ -57,14 +57,6 @@ export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
   }
 }
 
-/** An event about an object, from its kubelet or a controller. */
-interface PodEvent extends KubeObject {
-  readonly reason?: string
-  readonly message?: string
-  readonly lastTimestamp?: string | null
-  readonly eventTime?: string | null
-}
-
 /** Shortens a message to its end, which has the cause if it quotes other errors. */
 const longestMessage = 240
 
@@ -97,8 +89,8 @@ async function lastWarning(reader: ClusterReader, { metadata, spec }: Pod): Prom
   const { namespace, name, uid } = metadata
   if (namespace === undefined) return undefined
   const fieldSelector = `involvedObject.name=${name},involvedObject.uid=${uid},type=Warning`
-  const events = await reader.list<PodEvent>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
-  const when = ({ lastTimestamp, eventTime }: PodEvent) => Date.parse(lastTimestamp ?? eventTime ?? '') || 0
+  const events = await reader.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
+  const when = ({ lastTimestamp, eventTime }: Event) => Date.parse(lastTimestamp ?? eventTime ?? '') || 0
   // A pod with a node has overcome what kept it from being scheduled.
   const current = events.filter(({ reason }) => reason !== 'FailedScheduling' || spec.nodeName === undefined)
   const last = current.toSorted((a, b) => when(a) - when(b)).at(-1)

@@ -1,16 +1,16 @@
-import { type KubeObject, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
+import {
+  type KubeObject,
+  type Node,
+  type ObjectRef,
+  type Pod,
+  type PodDisruptionBudget,
+  refOf,
+  showRef,
+} from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { drainNode, isMovable } from '../nodes/only-nodes.ts'
 import { podStanding } from '../nodes/readiness.ts'
-
-interface Budget extends KubeObject {
-  readonly status?: {
-    readonly disruptionsAllowed: number
-    readonly desiredHealthy: number
-    readonly expectedPods: number
-  }
-}
 
 export interface DrainObstacles {
   /** Each with its reason. */
@@ -34,7 +34,7 @@ export async function findObstacles(
   if (nodes.length === 0) return { blocking: [], losingData: [] }
   const [all, budgets] = await Promise.all([
     api.list<Pod>(pods),
-    api.list<Budget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }),
+    api.list<PodDisruptionBudget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }),
   ])
   const evicted = all.filter(pod => nodes.includes(pod.spec.nodeName ?? '') && isMovable(pod))
   const show = (kind: string, { metadata }: KubeObject): string => showRef({ ...metadata, kind })

@@ -26,7 +26,16 @@ const boots = new Map([['cp', { id: 'this-boot', at: 1000 }]])
 test('a completed pod is healthy; a failing one is reported with its reason', () => {
   const done = pod('job', { phase: 'Succeeded' })
   expect(unsettled(['cp'], [node], [done], boots)).toBeUndefined()
-  const waiting = [{ name: 'web', ready: false, restartCount: 0, state: { waiting: { reason: 'ErrImagePull' } } }]
+  const waiting = [
+    {
+      name: 'web',
+      image: '',
+      imageID: '',
+      ready: false,
+      restartCount: 0,
+      state: { waiting: { reason: 'ErrImagePull' } },
+    },
+  ]
   const broken = pod('web', { phase: 'Pending', containerStatuses: waiting })
   expect(unsettled(['cp'], [node], [done, broken], boots)).toBe('not running: app/web (web: ErrImagePull)')
   expect(unsettled(['cp'], [node], Array(20).fill(broken), boots)).toMatch(/Pull\), and 17 more$/)
@@ -36,14 +45,21 @@ test('ignores the state of nodes and pods from before their host was started', (
   const restarted = new Map([['cp', { id: 'next-boot', at: 2000 }]])
   const stale = 'no new report yet: cp: its kubelet has not reported since its host started'
   expect(unsettled(['cp'], [node], [], restarted)).toBe(stale)
-  const running = { name: 'web', ready: true, restartCount: 0, state: { running: { startedAt: new Date(0).toJSON() } } }
+  const running = {
+    name: 'web',
+    image: '',
+    imageID: '',
+    ready: true,
+    restartCount: 0,
+    state: { running: { startedAt: new Date(0).toJSON() } },
+  }
   const conditions = [{ type: 'Ready', status: 'True' as const }]
   const old = {
     ...pod('web', { phase: 'Running', conditions, containerStatuses: [running] }),
-    spec: { nodeName: 'cp' },
+    spec: { nodeName: 'cp', containers: [] },
   }
   expect(unsettled(['cp'], [node], [old], boots)).toContain('cp: the report of pod web is from before its start')
-  expect(unsettled(['cp'], [node], [{ ...old, spec: { nodeName: 'nfs' } }], boots)).toBeUndefined()
+  expect(unsettled(['cp'], [node], [{ ...old, spec: { nodeName: 'nfs', containers: [] } }], boots)).toBeUndefined()
 })
 
 test('contacts hosts in parallel, and names all that do not answer', async () => {

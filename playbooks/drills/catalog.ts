@@ -2,7 +2,7 @@
 
 import type { Run } from '../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-import type { AnyObject, KubeObject, ObjectRef } from '../../kube/api/objects.ts'
+import type { AnyObject, KubeObject, ObjectRef, Service } from '../../kube/api/objects.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
 import { canStart } from '../../kube/checks/hosts.ts'
 import { etcdHostsOf } from '../../kube/control-plane/etcd.ts'
@@ -11,7 +11,7 @@ import { type Fault, fieldFault } from '../../kube/faults/faults.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
 import { belongsTo } from '../../kube/manifest/ownership.ts'
 import { images } from '../../kube/versions.ts'
-import { dnsService, isServing, podsOf, portsOf, type Service } from '../lib/commands/status-services.ts'
+import { dnsService, isServing, podsOf, portsOf } from '../lib/commands/status-services.ts'
 import type { Seen } from '../lib/commands/status-state.ts'
 
 export interface Drill {

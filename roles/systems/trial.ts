@@ -11,8 +11,6 @@ import type { CheckedLab } from './system.ts'
 
 export const trialNamespace = (name: string): string => `verify-${name}`
 
-export type PodWithAddress = Pod & { readonly status: { readonly podIP?: string } }
-
 type Fields = { readonly [field: string]: Json }
 
 /**

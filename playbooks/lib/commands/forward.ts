@@ -6,15 +6,9 @@ import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { apiPort } from '../../../kube/api/cluster.ts'
+import type { Service } from '../../../kube/api/objects.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
-import {
-  type ClientPort,
-  clientPorts,
-  listServices,
-  type Service,
-  serviceName,
-  usageHints,
-} from '../lab/client-ports.ts'
+import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../lab/client-ports.ts'
 
 interface Forward extends ClientPort {
   readonly localPort: number

@@ -20,13 +20,20 @@ const node = (name: string, ready = true): Node => ({
 function pod(name: string, containers: Pod['status']['containerStatuses'] = [], ready = false): Pod {
   const metadata = { namespace: 'kube-system', name }
   const status = { phase: 'Running' as const, conditions: condition(ready), containerStatuses: containers }
-  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp' }, status }
+  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status }
 }
 
 const looping = pod('kube-controller-manager-cp', [
-  { name: 'manager', ready: false, restartCount: 4, state: { waiting: { reason: 'CrashLoopBackOff' } } },
+  {
+    name: 'manager',
+    image: '',
+    imageID: '',
+    ready: false,
+    restartCount: 4,
+    state: { waiting: { reason: 'CrashLoopBackOff' } },
+  },
 ])
-const well = pod('etcd-cp', [{ name: 'etcd', ready: true, restartCount: 1 }], true)
+const well = pod('etcd-cp', [{ name: 'etcd', image: '', imageID: '', ready: true, restartCount: 1 }], true)
 
 /** Runs `status` for a lab of two hosts with these nodes and pods; returns its error and its notices. */
 async function statusOf(

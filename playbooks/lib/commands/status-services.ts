@@ -1,7 +1,8 @@
 // Services that cannot answer although every pod is ready.
+
 import { within } from '../../../engine/connection/failures.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { type AnyObject, type KubeObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
+import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
@@ -9,19 +10,6 @@ import { podStanding } from '../../../kube/nodes/readiness.ts'
 import { type Cause, kubectl } from './status-causes.ts'
 
 type Labels = Readonly<Record<string, string>>
-
-export interface Service extends KubeObject {
-  readonly spec: {
-    readonly type?: string
-    readonly clusterIP?: string
-    readonly selector?: Labels
-    readonly ports?: readonly {
-      readonly port: number
-      readonly targetPort: number | string
-      readonly protocol: string
-    }[]
-  }
-}
 
 type ContainerPort = { readonly name?: string; readonly containerPort: number }
 
@@ -89,7 +77,7 @@ async function portTrouble(
   const declared = serving.flatMap(portsOf)
   if (!pod || declared.length === 0) return undefined
   const numbers = [...new Set(declared.map(({ containerPort }) => containerPort))].join(', ')
-  for (const { port, targetPort, protocol } of service.spec.ports ?? []) {
+  for (const { port, targetPort = port, protocol } of service.spec.ports ?? []) {
     if (declared.some(({ name, containerPort }) => targetPort === name || targetPort === containerPort)) continue
     const leads = `leads port ${port} to targetPort ${targetPort}`
     if (typeof targetPort === 'string') return `${leads}, but no port of its pods has that name`

@@ -1,17 +1,18 @@
 // Reads the state of a lab and judges it, for `status` and for drills.
+
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, type ExitCode, exitCode } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import type { Node, Pod } from '../../../kube/api/objects.ts'
+import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { podStanding, readiness } from '../../../kube/nodes/readiness.ts'
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane-status.ts'
 import { type Cause, type ClusterObjects, hostCauses, objectCauses, silentServers } from './status-causes.ts'
-import { type Service, serviceCauses } from './status-services.ts'
+import { serviceCauses } from './status-services.ts'
 
 export interface Seen extends ClusterObjects {
   readonly services: readonly Service[]

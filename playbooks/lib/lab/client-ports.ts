@@ -1,7 +1,7 @@
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import type { AnyObject } from '../../../kube/api/objects.ts'
+import type { Service } from '../../../kube/api/objects.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
 import { balancerOf } from '../../../roles/load-balancer/role.ts'
 import { systemsIn } from './lab-systems.ts'
@@ -12,14 +12,6 @@ export interface ClientPort {
   readonly target: string
   readonly port: number
   readonly description: string
-}
-
-export interface Service extends AnyObject {
-  readonly spec: {
-    readonly clusterIP?: string
-    readonly externalTrafficPolicy?: string
-    readonly ports?: readonly { readonly port: number; readonly nodePort?: number; readonly protocol: string }[]
-  }
 }
 
 export const serviceName = ({ metadata }: Service): string => `${metadata.namespace}/${metadata.name}`

@@ -4,14 +4,14 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
-import { type AnyObject, refOf } from '../../../kube/api/objects.ts'
+import { type AnyObject, type KubeObject, refOf, type Service } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
 import { withBuiltImage } from '../../../kube/images/build.ts'
 import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { selectedApp } from '../../../roles/systems/system.ts'
 import { needCluster } from '../commands/login.ts'
-import { clientPorts, listServices, type Service, serviceName } from '../lab/client-ports.ts'
+import { clientPorts, listServices, serviceName } from '../lab/client-ports.ts'
 import { objectsOf } from '../lab/lab-apps.ts'
 import { chosenSystems } from '../lab/lab-systems.ts'
 import { workshopOf } from './mirror.ts'
@@ -82,7 +82,7 @@ export const appAddresses = (): Step => ({
     for (const { system, use } of chosenSystems(run, selectedApp(view))) {
       if (!use.documents) continue
       const objects = objectsOf(run, system.name)
-      const names = (objects.filter(({ kind }) => kind === 'Service') as Service[]).map(serviceName)
+      const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
       const services = live.filter(service => names.includes(serviceName(service)))
       const exposed = [...(await describeNodePorts(run, services)), ...(await describeIngresses(run, objects))]
       const lines = [

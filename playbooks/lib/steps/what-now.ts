@@ -3,8 +3,9 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
+import type { Service } from '../../../kube/api/objects.ts'
 import { masterOf } from '../../../kube/checks/scene.ts'
-import { clientPorts, listServices, type Service, usageHints } from '../lab/client-ports.ts'
+import { clientPorts, listServices, usageHints } from '../lab/client-ports.ts'
 import { hasCluster } from '../lab/own-roles.ts'
 
 /** Prints, after a run that has changed something, the commands to start using the lab. */

@@ -1,7 +1,7 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
+import type { Deployment, ObjectRef } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { kubectlOf, onMaster, scene } from '../../../kube/checks/scene.ts'
 import fullstack from '../fullstack/system.ts'
@@ -93,21 +93,14 @@ async function upgradedAndBack(
 /** `2 of "Production"`. */
 async function pageIn(run: Run, namespace: string): Promise<string> {
   const { replicas, template } = (await deploymentIn(run, namespace)).spec
-  return `${replicas} of "${template.spec.containers[0]?.args?.[0]}"`
-}
-
-interface Deployment extends AnyObject {
-  readonly spec: {
-    readonly replicas: number
-    readonly template: { readonly spec: { readonly containers: readonly { readonly args?: readonly string[] }[] } }
-  }
+  return `${replicas} of "${template.spec?.containers[0]?.args?.[0]}"`
 }
 
 async function deploymentIn(run: Run, namespace: string): Promise<Deployment> {
   const ref: ObjectRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: release, namespace }
-  const found = await (await clusterOf(run)).get(ref)
+  const found = await (await clusterOf(run)).get<Deployment>(ref)
   expect(found !== undefined, `there is no Deployment ${release} in ${namespace}`)
-  return found as Deployment
+  return found
 }
 
 export const demo = ({ run }: CheckedLab): readonly Check[] => {

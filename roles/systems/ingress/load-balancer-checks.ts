@@ -11,7 +11,7 @@ import { kubectlOf } from '../../../kube/checks/scene.ts'
 import { balancerOf, nodePorts } from '../../load-balancer/role.ts'
 import { nameServer } from '../../name-server/role.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial, type PodWithAddress, type Trial } from '../trial.ts'
+import { inTrial, type Trial } from '../trial.ts'
 
 const limitMs = 20_000
 
@@ -172,7 +172,7 @@ const netfilter: Check = {
 /** Waits until the rules of every node name exactly the pods of the Service `web`, which are of this number. */
 export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
   trial.until(`rules for ${replicas} pods`, async () => {
-    const pods = await trial.writer.list<PodWithAddress>(
+    const pods = await trial.writer.list<Pod>(
       { apiVersion: 'v1', kind: 'Pod' },
       { namespace: trial.namespace, labelSelector: 'app=web' },
     )

@@ -2,7 +2,7 @@ import { BlockList } from 'node:net'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { AnyObject, KubeObject } from '../../../kube/api/objects.ts'
+import type { KubeObject, Service } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker } from '../../../kube/checks/hosts.ts'
 import { manifestObjects } from '../../manifests/role.ts'
@@ -11,11 +11,6 @@ import { siteOf } from '../site-address.ts'
 import { inTrial } from '../trial.ts'
 
 const limitSeconds = 120
-
-interface Service extends AnyObject {
-  readonly spec: { readonly type: string }
-  readonly status: { readonly loadBalancer?: { readonly ingress?: readonly { readonly ip: string }[] } }
-}
 
 /** MetalLB's note of the node that answers for a Service. */
 interface Announcement extends KubeObject {
@@ -41,7 +36,7 @@ async function announced(run: Run): Promise<{ readonly address: string; readonly
   await until(run, 'the address of the load balancer', limitSeconds, async () => {
     const ingress = (await reader.get({ ...service, name: 'ingress', namespace: 'ingress' })) as Service | undefined
     const [given] = ingress?.status.loadBalancer?.ingress ?? []
-    if (!given) return 'the Service ingress/ingress has no external address'
+    if (!given?.ip) return 'the Service ingress/ingress has no external address'
     const list = await reader.list<Announcement>({ apiVersion: 'metallb.io/v1beta1', kind: 'ServiceL2Status' })
     const node = list.find(({ status }) => status?.serviceName === 'ingress')?.status?.node
     if (!node) return `no node answers for ${given.ip}`
@@ -99,7 +94,7 @@ const census: Check = {
     const services = await reader.list<Service>(service)
     const of = (type: string) => services.filter(({ spec }) => spec.type === type).map(showService)
     // Some applications of a lab are there to show a NodePort.
-    const declared = manifestObjects(run.view(sharedTarget)) as readonly Service[]
+    const declared = manifestObjects(run.view(sharedTarget)) as readonly KubeObject[] as readonly Service[]
     const known = declared.filter(({ kind, spec }) => kind === 'Service' && spec.type === 'NodePort').map(showService)
     const [balancers, nodePorts] = [of('LoadBalancer'), of('NodePort')]
     const saw = `${of('ClusterIP').length} of type ClusterIP, ${nodePorts.length} NodePort${nodePorts.length > 0 ? ` (${nodePorts.join(', ')})` : ''}, ${balancers.length} LoadBalancer (${balancers.join(', ')})`

@@ -1,6 +1,6 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { AnyObject, KubeObject, Pod } from '../../../kube/api/objects.ts'
+import type { AnyObject, Deployment, EndpointSlice, Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { describeLoad, type Load, underLoad } from '../../../kube/checks/load.ts'
 import { Namespace } from '../../../kube/checks/namespace.ts'
@@ -154,17 +154,10 @@ const seven = Array.from({ length: 28 }, (_, y) =>
   }),
 )
 
-interface Deployment extends KubeObject {
-  readonly spec: { readonly template: Template }
-}
-interface Template {
-  readonly spec: { readonly containers: readonly { readonly env?: readonly { readonly name: string }[] }[] }
-}
-
 const deployment = (run: Run): Promise<Deployment> => serving.get(run, 'Deployment', 'tf-serving')
 
 const withModel = ({ spec: { template } }: Deployment, model: string) => {
-  const containers = template.spec.containers.map(({ env = [], ...rest }) => ({
+  const containers = (template.spec?.containers ?? []).map(({ env = [], ...rest }) => ({
     ...rest,
     env: env.map(variable => (variable.name === 'MODEL_NAME' ? { name: 'MODEL_NAME', value: model } : variable)),
   }))
@@ -184,13 +177,6 @@ const likeOthers = ({ spec: { template } }: Deployment, name: string): AnyObject
 const podsOf = async (run: Run, app: string): Promise<readonly Pod[]> =>
   (await serving.pods(run, app)).filter(({ metadata }) => metadata.deletionTimestamp === undefined)
 
-interface EndpointSlice extends KubeObject {
-  readonly endpoints: readonly {
-    readonly conditions: { readonly ready?: boolean }
-    readonly targetRef?: { readonly name: string }
-  }[]
-}
-
 /** Names of the pods to which the Service sends requests. */
 async function readyTargets(run: Run): Promise<readonly string[]> {
   const slices = await (await clusterOf(run)).list<EndpointSlice>(
@@ -199,6 +185,6 @@ async function readyTargets(run: Run): Promise<readonly string[]> {
   )
   return slices
     .flatMap(({ endpoints }) => endpoints ?? [])
-    .filter(({ conditions }) => conditions.ready)
+    .filter(({ conditions }) => conditions?.ready)
     .map(({ targetRef }) => targetRef?.name ?? '')
 }

@@ -1,13 +1,9 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { AnyObject } from '../../../kube/api/objects.ts'
+import type { Service } from '../../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
 import { settleSeconds, untilAllAnswer } from '../../../kube/checks/http.ts'
 import { probe } from './transfers.ts'
-
-interface Service extends AnyObject {
-  readonly spec: { readonly type: string; readonly ports: readonly { readonly nodePort?: number }[] }
-}
 
 /** As A5: the Service has a NodePort, and every node answers on it. */
 export const nodePorts: Check = {
@@ -22,7 +18,7 @@ export const nodePorts: Check = {
       namespace: probe.namespace,
     })) as Service | undefined
     expect(service !== undefined, `there is no Service ${probe.namespace}/${probe.service}`)
-    const port = service.spec.ports[0]?.nodePort
+    const port = service.spec.ports?.[0]?.nodePort
     expect(service.spec.type === 'NodePort' && port !== undefined, `${service.spec.type} ${port}`)
     const addresses = nodeAddresses(run)
     const urls = [...addresses.values()].map(address => `http://${address}:${port}/healthz`)

@@ -1,6 +1,6 @@
 import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { KubeObject, Pod } from '../../../kube/api/objects.ts'
+import type { KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
@@ -21,11 +21,6 @@ const limitSeconds = 300
 /** Longest time without an answered write while a leader is replaced, as on a lab of small hosts. */
 const mostPause = 10
 
-type PodWithImages = Pod & { readonly spec: { readonly containers: readonly { readonly image: string }[] } }
-interface Service extends KubeObject {
-  readonly spec: { readonly clusterIP: string; readonly ports: readonly { readonly port: number }[] }
-}
-
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S2-B1',
@@ -33,7 +28,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     async look(run) {
       const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
         const wanted = imageOf(run, folder)
-        const pod = await store.get<PodWithImages>(run, 'Pod', name)
+        const pod = await store.get<Pod>(run, 'Pod', name)
         const image = pod.spec.containers[0]?.image
         expect(image === wanted, `${name} has ${image}, not ${wanted}`, 'Run up.')
         expect(pod.status.phase === 'Running', `${name} is ${pod.status.phase}`)
@@ -74,7 +69,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     id: 'S2-B5',
     title: 'The replicas have a headless Service',
     async look(run) {
-      const { clusterIP, ports } = (await store.get<Service>(run, 'Service', 'raft')).spec
+      const { clusterIP, ports = [] } = (await store.get<Service>(run, 'Service', 'raft')).spec
       const saw = `Service raft: address ${clusterIP}, port ${ports.map(({ port }) => port).join(', ')}`
       expect(clusterIP === 'None' && ports.some(({ port }) => port === 6000), saw)
       return saw

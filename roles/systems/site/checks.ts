@@ -1,12 +1,12 @@
 import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { KubeObject } from '../../../kube/api/objects.ts'
+import type { CronJob, Job, Service } from '../../../kube/api/objects.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker, underPowerFailure } from '../../../kube/checks/hosts.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { noneLost, underWrites } from '../../../kube/checks/load.ts'
-import { type CronJob, type Job, kindOf, Namespace, withCommand } from '../../../kube/checks/namespace.ts'
+import { kindOf, Namespace, withCommand } from '../../../kube/checks/namespace.ts'
 import { followed, onMaster, scene } from '../../../kube/checks/scene.ts'
 import { balancerOf } from '../../load-balancer/role.ts'
 import { siteOf } from '../site-address.ts'
@@ -212,7 +212,5 @@ async function page(run: Run, name: string, path = '') {
   return { url: url + path, status: answer.statusCode, pod: String(pod), madeByWordPress }
 }
 
-type Service = KubeObject & { readonly spec: { readonly clusterIP: string } }
-
 const databaseAddress = async (run: Run): Promise<string> =>
-  (await site.get<Service>(run, 'Service', 'mariadb-service')).spec.clusterIP
+  (await site.get<Service>(run, 'Service', 'mariadb-service')).spec.clusterIP ?? ''

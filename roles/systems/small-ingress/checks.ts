@@ -1,7 +1,7 @@
 import { type Check, expect, oncePerRun } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { AnyObject, KindRef } from '../../../kube/api/objects.ts'
+import type { Ingress, KindRef } from '../../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { ask, type Way, wordsOf } from '../../../kube/checks/http.ts'
@@ -83,16 +83,6 @@ async function exposed(
   await writer.create({ ...service, metadata: { name, namespace }, spec })
   const made = await writer.get({ ...service, name, namespace })
   return (made?.spec as { readonly ports: readonly { readonly nodePort: number }[] }).ports[0]?.nodePort ?? 0
-}
-
-interface Ingress extends AnyObject {
-  readonly spec: {
-    readonly ingressClassName?: string
-    readonly rules?: readonly {
-      readonly host?: string
-      readonly http?: { readonly paths: readonly { readonly path?: string }[] }
-    }[]
-  }
 }
 
 /** Addresses of all Ingress objects that both controllers serve. */

@@ -1,12 +1,8 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import type { KubeObject } from '../../../kube/api/objects.ts'
+import type { PersistentVolume } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { inTrial, type Trial, trialNamespace } from '../trial.ts'
-
-interface Volume extends KubeObject {
-  readonly spec: { readonly claimRef?: { readonly namespace: string } }
-}
 
 const text = 'kept'
 
@@ -57,7 +53,7 @@ async function shared(trial: Trial, workers: readonly string[]): Promise<string>
 async function allDeleted(run: Run): Promise<string> {
   const reader = await clusterOf(run)
   const seconds = await until(run, 'the volumes to be deleted', 120, async () => {
-    const volumes = await reader.list<Volume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
+    const volumes = await reader.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
     const left = volumes.filter(({ spec }) => spec.claimRef?.namespace === trialNamespace('volumes'))
     return left.length === 0 ? undefined : `${left.map(({ metadata }) => metadata.name).join(', ')} still there`
   })

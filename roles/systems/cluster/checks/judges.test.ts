@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Node, Pod } from '../../../../kube/api/objects.ts'
+import type { Event, Node, Pod } from '../../../../kube/api/objects.ts'
 import { parseMembers } from '../../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { judgeRights } from './api.ts'
@@ -14,7 +14,7 @@ import { judgeCertificates, listScript, parseCertificates } from './certificates
 import { type EtcdClient, judgeEncryption, judgeMembers, judgeTopology, quorumOf } from './etcd.ts'
 import { judgeSubnets, wrongLookups } from './network.ts'
 import { compareKubelet, judgeNamespaces, parseContainers } from './nodes.ts'
-import { type Event, judgeLimits, missingSteps } from './workloads.ts'
+import { judgeLimits, missingSteps } from './workloads.ts'
 
 const recorded = (name: string) =>
   parseMembers(readFileSync(new URL(`../../../../kube/control-plane/fixtures/${name}.txt`, import.meta.url), 'utf8'))

@@ -9,7 +9,7 @@ import { podReadiness, readiness } from '../../../../kube/nodes/readiness.ts'
 import { addons } from '../../../addons/role.ts'
 import { untilRules } from '../../ingress/load-balancer-checks.ts'
 import { kinds, type Lesson, nodesOf, shortly } from '../../lessons/checks/lesson.ts'
-import { inTrial, type PodWithAddress, type Trial } from '../../trial.ts'
+import { inTrial, type Trial } from '../../trial.ts'
 import { seeStatus } from './etcd.ts'
 import { client, getFromClient, nameOf, port, replicas, startPod, web } from './web.ts'
 
@@ -53,7 +53,7 @@ export const podNetwork: Lesson = {
     const hasOtherNode = nodesOf((await web(trial)).pods).length > 1
     const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [podAffinityTerm] } }
     await trial.create(kinds.service, 'backend', { spec: { selector: { app: 'backend' }, ports: [{ port }] } })
-    async function callNewBackend(): Promise<PodWithAddress> {
+    async function callNewBackend(): Promise<Pod> {
       const backend = await startPod(trial, 'backend', hasOtherNode ? { affinity } : {})
       const urls = [backend.status.podIP, 'backend'].map(host => `http://${host}:${port}/peer`)
       let sources: readonly string[] = []
@@ -68,7 +68,7 @@ export const podNetwork: Lesson = {
     const first = await callNewBackend()
     await trial.deletePod('backend')
     const second = await callNewBackend()
-    const place = ({ spec, status }: PodWithAddress) => `${status.podIP} on ${spec.nodeName}`
+    const place = ({ spec, status }: Pod) => `${status.podIP} on ${spec.nodeName}`
     return `${place(first)}, then its successor ${place(second)}, saw the client as ${place(frontend)}, by address and by name`
   },
 }
@@ -137,7 +137,7 @@ export const lostDnsReplica: Check = {
 }
 
 /** Each node needs a ready pod of Flannel, and a subnet that holds the addresses of its pods and of no others. */
-export function judgeSubnets(nodes: readonly Node[], flannel: readonly Pod[], pods: readonly PodWithAddress[]): string {
+export function judgeSubnets(nodes: readonly Node[], flannel: readonly Pod[], pods: readonly Pod[]): string {
   for (const node of nodes) {
     const name = nameOf(node)
     const hasFlannel = flannel.some(pod => pod.spec.nodeName === name && podReadiness(pod).ready)

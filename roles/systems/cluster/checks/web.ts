@@ -1,24 +1,21 @@
 // The workload that most checks of the cluster use: the Deployment and Service `web`, and a pod that calls them.
+
 import { expect } from '../../../../engine/play/checks.ts'
 import type { Json } from '../../../../engine/report/events.ts'
-import type { KubeObject } from '../../../../kube/api/objects.ts'
+import type { EndpointSlice, KubeObject, Pod, Service } from '../../../../kube/api/objects.ts'
 import { NoAnswer } from '../../../../kube/checks/cluster-reader.ts'
 import { kinds, shared, untilPods } from '../../lessons/checks/lesson.ts'
-import type { PodWithAddress, Trial } from '../../trial.ts'
+import type { Trial } from '../../trial.ts'
 
 export const port = 8080
 export const replicas = 3
 
 export interface Web {
-  readonly pods: readonly PodWithAddress[]
+  readonly pods: readonly Pod[]
   readonly clusterIP: string
   readonly nodePort: number
   /** Until all pods were ready. */
   readonly seconds: number
-}
-
-interface Service extends KubeObject {
-  readonly spec: { readonly clusterIP: string; readonly ports: readonly [{ readonly nodePort: number }] }
 }
 
 /** Starts pods that answer with their names, spread evenly over the nodes that take pods. */
@@ -33,20 +30,17 @@ export async function deployWeb(trial: Trial, count: number, spec: Readonly<Reco
   const pods = await untilPods(trial, 'web', count)
   const seconds = (performance.now() - began) / 1000
   const service = await trial.writer.get<Service>(trial.ref(kinds.service, 'web'))
-  expect(service !== undefined, 'the Service web is gone')
-  return { pods, seconds, clusterIP: service.spec.clusterIP, nodePort: service.spec.ports[0].nodePort }
+  const [clusterIP, nodePort] = [service?.spec.clusterIP, service?.spec.ports?.[0]?.nodePort]
+  expect(clusterIP !== undefined && nodePort !== undefined, 'the Service web is gone')
+  return { pods, seconds, clusterIP, nodePort }
 }
 
 export const web = shared(trial => deployWeb(trial, replicas))
 
-export async function startPod(
-  trial: Trial,
-  name: string,
-  spec: Readonly<Record<string, Json>> = {},
-): Promise<PodWithAddress> {
+export async function startPod(trial: Trial, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<Pod> {
   await trial.pod(name, spec)
   const [pod] = await trial.untilReady(name)
-  return pod as PodWithAddress
+  return pod as Pod
 }
 
 export const client = shared(trial => startPod(trial, 'client'))
@@ -60,20 +54,14 @@ export async function getFromClient(trial: Trial, urls: readonly string[]): Prom
   return output.split('\n')
 }
 
-interface EndpointSlice extends KubeObject {
-  readonly endpoints:
-    | readonly { readonly conditions: { readonly ready?: boolean }; readonly targetRef: { readonly name: string } }[]
-    | null
-}
-
 /** The pods to which the Service `web` leads. */
 export async function readyEndpoints({ writer, namespace }: Trial): Promise<readonly string[]> {
   const slices = await writer.list<EndpointSlice>(
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
     { namespace, labelSelector: 'kubernetes.io/service-name=web' },
   )
-  const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).filter(({ conditions }) => conditions.ready)
-  return ready.map(({ targetRef }) => targetRef.name)
+  const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).filter(({ conditions }) => conditions?.ready)
+  return ready.flatMap(({ targetRef }) => targetRef?.name ?? [])
 }
 
 export const nameOf = ({ metadata }: KubeObject): string => metadata.name

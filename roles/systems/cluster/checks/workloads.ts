@@ -1,6 +1,6 @@
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import { counted, shortened } from '../../../../engine/report/text.ts'
-import { type KubeObject, type Pod, refOf } from '../../../../kube/api/objects.ts'
+import { type Event, type KubeObject, type Pod, refOf } from '../../../../kube/api/objects.ts'
 import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
 import { kindOf } from '../../../../kube/checks/namespace.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
@@ -9,12 +9,6 @@ import { kinds, type Lesson, nodesOf, shortly, untilPods } from '../../lessons/c
 import { podFor, untilOn, untilRefused } from '../../lessons/checks/placement.ts'
 import { type Trial, trialNamespace } from '../../trial.ts'
 import { nameOf, port, readyEndpoints, replicas, startPod, web } from './web.ts'
-
-export interface Event extends KubeObject {
-  readonly involvedObject: { readonly name: string }
-  readonly reason: string
-  readonly message: string
-}
 
 const eventsIn = ({ writer, namespace }: Trial): Promise<readonly Event[]> =>
   writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace })

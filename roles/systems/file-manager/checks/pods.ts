@@ -1,15 +1,10 @@
-import type { AnyObject, ContainerStatus, KubeObject, ObjectRef, Pod } from '../../../../kube/api/objects.ts'
+import type { AnyObject, ContainerStatus, Deployment, ObjectRef, Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
 import { podReadiness } from '../../../../kube/nodes/readiness.ts'
 
 export type App = 'broker' | 'server'
 
 export const namespace = 'default'
-
-export interface Deployment extends KubeObject {
-  readonly spec: { readonly replicas?: number }
-  readonly status: { readonly replicas?: number; readonly readyReplicas?: number; readonly updatedReplicas?: number }
-}
 
 export const deploymentOf = (app: App): ObjectRef => ({
   apiVersion: 'apps/v1',

@@ -2,16 +2,12 @@ import { type Check, expect } from '../../../../engine/play/checks.ts'
 import { quote } from '../../../../engine/shell/quote.ts'
 import { brokerPort, serverPort } from '../../../../images/file-manager/protocol/limits.ts'
 import { connect } from '../../../../images/file-manager/protocol/session.ts'
-import type { AnyObject, Pod } from '../../../../kube/api/objects.ts'
+import type { Pod, Service } from '../../../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../../../kube/checks/cluster-reader.ts'
 import { podReadiness } from '../../../../kube/nodes/readiness.ts'
 import type { Variant } from '../variants.ts'
 import { type App, namespace, nodeOf, podsOf, shown, standingOf } from './pods.ts'
 import type { Visit } from './visit.ts'
-
-interface Service extends AnyObject {
-  readonly spec: { readonly type: string; readonly ports: readonly { readonly nodePort?: number }[] }
-}
 
 const ports: readonly (readonly [App, number])[] = [
   ['broker', brokerPort],
@@ -27,9 +23,9 @@ export const services = (visit: Visit): Check => ({
     const reader = await clusterOf(run)
     for (const [app, port] of ports) {
       const ref = { apiVersion: 'v1', kind: 'Service', name: `${app}-service`, namespace }
-      const found = (await reader.get(ref)) as Service | undefined
+      const found = await reader.get<Service>(ref)
       expect(found !== undefined, `there is no Service ${ref.name}`)
-      const [first] = found.spec.ports
+      const [first] = found.spec.ports ?? []
       expect(
         found.spec.type === 'NodePort' && first?.nodePort === port,
         `${ref.name} is ${found.spec.type} ${first?.nodePort ?? ''}`,

@@ -4,7 +4,7 @@ import { expect } from '../../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
-import type { KubeObject, Node, Pod } from '../../../../kube/api/objects.ts'
+import type { Node, Pod, Service } from '../../../../kube/api/objects.ts'
 import { nodeAddresses } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { kubectlOf, kubectlScript, masterOf } from '../../../../kube/checks/scene.ts'
@@ -13,15 +13,6 @@ import { components } from '../../../../kube/kubeadm/config.ts'
 import { podReadiness, readiness } from '../../../../kube/nodes/readiness.ts'
 import { systemsOf } from '../../system.ts'
 import { kinds, type Lesson, namespace, untilPods } from './lesson.ts'
-
-interface NodeWithRuntime extends Node {
-  readonly status: Node['status'] & { readonly nodeInfo: { readonly containerRuntimeVersion: string } }
-}
-
-interface Service extends KubeObject {
-  readonly spec: { readonly clusterIP: string; readonly ports: readonly { readonly nodePort?: number }[] }
-  readonly status: { readonly loadBalancer?: { readonly ingress?: readonly { readonly ip?: string }[] } }
-}
 
 /** Seconds until all nodes forward a port: a busy one takes a while to apply the rules of a new Service. */
 const limitSeconds = 180
@@ -35,7 +26,7 @@ export const componentsRun: Lesson = {
   title: 'The cluster components are running',
   async look({ run, writer }) {
     const [nodes, pods] = await Promise.all([
-      writer.list<NodeWithRuntime>(kinds.node),
+      writer.list<Node>(kinds.node),
       writer.list<Pod>(kinds.pod, { namespace: 'kube-system' }),
     ])
     const running = pods.filter(pod => podReadiness(pod).ready)
@@ -49,7 +40,7 @@ export const componentsRun: Lesson = {
     expect(missing.length === 0, `${missing.join(', ')} not ready`)
     const told = nodes.map(node => {
       const { name } = node.metadata
-      const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo
+      const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo ?? {}
       const isProxied = running.some(
         ({ metadata, spec }) => metadata.labels?.['k8s-app'] === 'kube-proxy' && spec.nodeName === name,
       )
@@ -89,7 +80,7 @@ export const cluster: readonly Lesson[] = [
       const ports = [{ port: 80, targetPort: 8080 }]
       await trial.create(kinds.service, 'door', { spec: { type: 'LoadBalancer', selector: { app: 'page' }, ports } })
       await untilPods(trial, 'page', 1)
-      const port = (await writer.get<Service>(door))?.spec.ports[0]?.nodePort
+      const port = (await writer.get<Service>(door))?.spec.ports?.[0]?.nodePort
       const urls = [...nodeAddresses(run).values()].map(address => `http://${address}:${port}/`)
       await untilAllAnswer(run, urls, limitSeconds)
       const readAddress = async () => (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip

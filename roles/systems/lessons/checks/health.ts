@@ -1,5 +1,5 @@
 import { expect } from '../../../../engine/play/checks.ts'
-import type { ContainerStatus, KubeObject, Pod } from '../../../../kube/api/objects.ts'
+import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../../kube/api/objects.ts'
 import { podTroubles } from '../../../../kube/nodes/pods-ready.ts'
 import { podStanding } from '../../../../kube/nodes/readiness.ts'
 import type { Trial } from '../../trial.ts'
@@ -10,13 +10,6 @@ const well = '/state/well'
 
 /** What the kubelet reports when each probe of `patient` fails: one asks by a command, one by HTTP, one by TCP. */
 const failures = { Startup: 'no such file', Readiness: 'statuscode: 404', Liveness: 'connection refused' }
-
-interface EndpointSlice extends KubeObject {
-  readonly endpoints: readonly { readonly conditions: { readonly ready?: boolean } }[] | null
-}
-interface Event extends KubeObject {
-  readonly message?: string
-}
 
 const slowStart = shared(async trial => {
   const selector = { app: 'patient' }
@@ -135,7 +128,7 @@ const untilServing = (trial: Trial, wanted: boolean): Promise<number> =>
       { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
       { namespace: trial.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
     )
-    const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions.ready)
+    const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
     return ready === wanted ? undefined : `it is ${ready ? 'in' : 'out'}`
   })
 

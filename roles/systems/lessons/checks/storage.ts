@@ -1,33 +1,21 @@
 import { expect } from '../../../../engine/play/checks.ts'
-import { type KubeObject, type Pod, refOf } from '../../../../kube/api/objects.ts'
+import {
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  refOf,
+  type StorageClass,
+} from '../../../../kube/api/objects.ts'
 import { nfsClient } from '../../../nfs-client/role.ts'
 import type { Trial } from '../../trial.ts'
 import { kinds, type Lesson, namespace, specOf } from './lesson.ts'
 
-interface Volume extends KubeObject {
-  readonly spec: {
-    readonly claimRef?: { readonly namespace: string; readonly name: string }
-    readonly nfs?: { readonly server: string; readonly path: string }
-  }
-  readonly status: { readonly phase: string }
-}
-interface StorageClass extends KubeObject {
-  readonly provisioner: string
-}
-interface Claim extends KubeObject {
-  readonly spec: {
-    readonly volumeName?: string
-    readonly resources: { readonly requests: { readonly storage: string } }
-  }
-  readonly status: { readonly phase: string; readonly capacity?: { readonly storage: string } }
-}
-
 /** Volumes that a check has written by hand are called like the namespace, which does not take them along. */
-const isByHand = ({ metadata }: Volume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
+const isByHand = ({ metadata }: PersistentVolume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
 
 /** Volumes of the checks' claims, and those that were written by hand. */
-export const volumesOf = async (trial: Trial): Promise<readonly Volume[]> =>
-  (await trial.writer.list<Volume>(kinds.volume)).filter(
+export const volumesOf = async (trial: Trial): Promise<readonly PersistentVolume[]> =>
+  (await trial.writer.list<PersistentVolume>(kinds.volume)).filter(
     volume => volume.spec.claimRef?.namespace === trial.namespace || isByHand(volume, trial),
   )
 
@@ -48,7 +36,7 @@ const claim = (trial: Trial, name: string, storageClassName: string, mode = 'Rea
     spec: { accessModes: [mode], storageClassName, resources: { requests: { storage: '10Mi' } } },
   })
 
-const claimOf = (trial: Trial, name: string) => trial.writer.get<Claim>(trial.ref(kinds.claim, name))
+const claimOf = (trial: Trial, name: string) => trial.writer.get<PersistentVolumeClaim>(trial.ref(kinds.claim, name))
 
 async function untilBound(trial: Trial, name: string): Promise<string> {
   let volume = ''
@@ -72,14 +60,14 @@ export const storage: readonly Lesson[] = [
     title: 'A PVC binds to a statically provisioned PV',
     async look({ writer }) {
       const [volume, claim] = await Promise.all([
-        writer.get<Volume>({ ...kinds.volume, name: 'volumen1' }),
-        writer.get<Claim>({ ...kinds.claim, name: 'pvc-datos-mariadb', namespace }),
+        writer.get<PersistentVolume>({ ...kinds.volume, name: 'volumen1' }),
+        writer.get<PersistentVolumeClaim>({ ...kinds.claim, name: 'pvc-datos-mariadb', namespace }),
       ])
       const [phase, capacity] = [claim?.status.phase, claim?.status.capacity?.storage]
       const told = `volume ${volume?.status.phase} to ${volume?.spec.claimRef?.name}, claim ${phase} to ${claim?.spec.volumeName}`
       expect(volume?.spec.claimRef?.name === claim?.metadata.name && claim?.spec.volumeName === 'volumen1', told)
       expect(phase === 'Bound' && capacity === '20Gi', `the claim is ${phase}, with ${capacity}`)
-      return `${told}, which asked for ${claim?.spec.resources.requests.storage} and has ${capacity}`
+      return `${told}, which asked for ${claim?.spec.resources?.requests?.storage} and has ${capacity}`
     },
   },
   {
@@ -93,7 +81,7 @@ export const storage: readonly Lesson[] = [
       await volume(first)
       await claim(trial, 'early', second)
       const phases = async () => [
-        (await trial.writer.get<Volume>({ ...kinds.volume, name: first }))?.status.phase,
+        (await trial.writer.get<PersistentVolume>({ ...kinds.volume, name: first }))?.status.phase,
         (await claimOf(trial, 'early'))?.status.phase,
       ]
       await trial.until('both to wait', async () => {
@@ -110,7 +98,7 @@ export const storage: readonly Lesson[] = [
     title: 'A PVC gets a dynamically provisioned volume',
     async look(trial) {
       const name = await newVolume(trial, 'alone')
-      const volume = await trial.writer.get<Volume>({ ...kinds.volume, name })
+      const volume = await trial.writer.get<PersistentVolume>({ ...kinds.volume, name })
       return `a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
     },
   },
