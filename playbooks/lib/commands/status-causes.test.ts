@@ -32,6 +32,13 @@ const unschedulable = {
   },
   status: { phase: 'Pending', conditions: [{ type: 'PodScheduled', status: 'False', message: 'Insufficient cpu' }] },
 }
+const creating = (seconds: number) => ({
+  metadata: { creationTimestamp: new Date(Date.now() - seconds * 1000).toISOString() },
+  status: {
+    conditions: [],
+    containerStatuses: [{ restartCount: 0, state: { waiting: { reason: 'ContainerCreating' } } }],
+  },
+})
 const toPort = (targetPort: number | string) => ({ spec: { ports: [{ port: 80, targetPort, protocol: 'TCP' }] } })
 
 test('a healthy lab has no cause, and no workload is listed for it', async () => {
@@ -150,6 +157,13 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     lab => lab.edit('Service', 'kube-dns', { spec: { selector: { tier: 'dns' } } }),
     70,
     'Service kube-system/kube-dns > kubectl -n kube-system get pods --show-labels',
+  ],
+  ['a pod that is starting', lab => lab.edit('Pod', 'web-1', creating(5)), 70],
+  [
+    'a pod that is stuck',
+    lab => lab.edit('Pod', 'web-1', creating(90)),
+    70,
+    'Pod default/web-1 > kubectl -n default describe pod web-1',
   ],
   ['a workload without pods', lab => lab.objects.delete('/Pod/default/web-1'), 0],
   ...[81, 'htpp'].map((port): [string, (lab: FakeLab) => unknown, ...unknown[]] => [

@@ -7,6 +7,7 @@ import { type EtcdMember, hasQuorum, nameOf } from '../../../kube/control-plane/
 import { asidePath, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { type AddonName, type AddonState, addons, addonTrouble } from '../../../kube/kubeadm/addons.ts'
 import { type Component, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { stringsAt } from '../../../kube/manifest/references.ts'
 import { controlPlaneTaint, stateOf } from '../../../kube/nodes/labels.ts'
 import { podReadiness, podStanding, readiness } from '../../../kube/nodes/readiness.ts'
 import { type Evidence, expiryFindings, type HostEvidence, type StoppedComponent } from './control-plane-status.ts'
@@ -200,12 +201,22 @@ function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][numbe
 }
 
 const mostWorkloads = 5
+const startSeconds = 60
+
+/** These reasons are usual at first. Later they may mean a volume that does not mount, or a probe that fails. */
+function isStarting(pod: Pod, reason: string): boolean {
+  const times = stringsAt(pod, 'metadata.creationTimestamp', 'status.containerStatuses.state.running.startedAt')
+  return (
+    ['Pending', 'ContainerCreating', 'PodInitializing', 'NotReady'].includes(reason) &&
+    times.some(time => Date.now() - Date.parse(time) < startSeconds * 1000)
+  )
+}
 
 /** One for each workload. A pod that is only starting or ending has none. */
 function podCauses(lab: Lab, pods: readonly Pod[]): readonly Cause[] {
   const causes = pods.flatMap(pod => {
     const { ready, reason, container, restarts } = podStanding(pod)
-    if (ready || reason === 'Pending' || reason === 'Terminating') return []
+    if (ready || reason === 'Terminating' || isStarting(pod, reason)) return []
     const { namespace, name } = pod.metadata
     const hasCrashed =
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))
