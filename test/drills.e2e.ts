@@ -100,26 +100,38 @@ async function nothingDiffers(): Promise<void> {
 
 const afterUndo = async () => (values['drift-at-end'] ? undefined : nothingDiffers())
 
-const statusTries = 5
+const patienceSeconds = 90
 
 /** A crashing program needs a moment to write its error, and a pod to be refused by the scheduler. */
 async function named(name: string): Promise<readonly Cause[]> {
   const isExpected = ({ text, next }: Cause) => expected[name]?.test(`${text} ${next}`)
-  for (let tries = 1; ; tries++) {
+  const end = performance.now() + patienceSeconds * 1000
+  for (;;) {
     const status = await andamio('status')
     const causes = causesOf(status).filter(({ isWarning, ...cause }) => !isWarning || isExpected(cause))
     if (causes.length > 0 && causes.every(isExpected)) {
       say(`${name}: status took ${status.seconds.toFixed(1)} s and ended with ${status.exit}`)
       return causes
     }
-    holds(tries < statusTries, `status names ${name} and nothing else: ${JSON.stringify(causes)}`)
+    holds(performance.now() < end, `status names ${name} and nothing else: ${JSON.stringify(causes)}`)
+  }
+}
+
+/** A pod that has suffered from the drill before may fail its probe only after the undo. */
+async function inject(...args: readonly string[]): Promise<PlaybookResult> {
+  const end = performance.now() + patienceSeconds * 1000
+  for (;;) {
+    const result = await andamio('drill', ...args)
+    if (codeOf(result) !== 'lab-not-ready' || performance.now() > end) return result
+    say('the lab is not ready for this drill yet')
   }
 }
 
 let proven = 0
 
 async function injectAndUndo(name: string): Promise<void> {
-  const injected = await succeed('drill', name, '--yes')
+  const injected = await inject(name, '--yes')
+  equal(injected.exit, 0, 'exit status of the drill')
   const [, judged] = await Promise.all([named(name), andamio('drill', 'judge')])
   equal(codeOf(judged), 'drill-not-repaired', 'the verdict before the undo')
   const undone = await succeed('drill', 'undo')
@@ -130,7 +142,7 @@ async function injectAndUndo(name: string): Promise<void> {
 
 async function repairByStatus(): Promise<void> {
   const name = 'controller-manager'
-  equal((await andamio('drill', name, '--check')).exit, 2, 'exit status of --check')
+  equal((await inject(name, '--check')).exit, 2, 'exit status of --check')
   await succeed('drill', name, '--yes')
   equal(dataOf(await succeed('drill', 'hint')).filter(({ hint }) => hint).length, 1, 'hints')
   for (const { next } of await named(name))
@@ -140,7 +152,7 @@ async function repairByStatus(): Promise<void> {
 }
 
 async function badInput(): Promise<void> {
-  equal(codeOf(await andamio('drill', 'kubelet')), 'cannot-ask', 'a drill without an answer')
+  equal(codeOf(await inject('kubelet')), 'cannot-ask', 'a drill without an answer')
   const forward = (value: number) => succeed('exec', 'workers', '--', `sysctl -qw net.ipv4.ip_forward=${value}`)
   await forward(0)
   const refused = await andamio('drill', 'kubelet', '--yes').finally(() => forward(1))

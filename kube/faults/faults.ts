@@ -4,10 +4,11 @@ import type { Run } from '../../engine/play/run.ts'
 import type { Change, Json } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
-import { type AnyObject, type ManagedFields, type ObjectRef, refOf, showRef } from '../api/objects.ts'
+import { type AnyObject, type ManagedFields, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import { clusterOf, until, writerOf } from '../checks/cluster-reader.ts'
 import { settled, startHosts } from '../checks/hosts.ts'
-import { type Component, type NodePaths, nodePaths } from '../kubeadm/config.ts'
+import { etcdHostsOf } from '../control-plane/etcd.ts'
+import { type Component, components, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { isOurApply } from '../manifest/ownership.ts'
 import { type FieldPath, fieldAt } from '../manifest/read/reading.ts'
 import { statusOf } from '../manifest/status.ts'
@@ -96,6 +97,31 @@ async function setField(run: Run, { ref, path }: FieldFault, value: Json): Promi
   return live !== undefined
 }
 
+/** A kubelet without its API server has reported nothing, so its pods still look ready, by containers that are gone. */
+async function staleMirrorPods(run: Run): Promise<string | undefined> {
+  const where = { namespace: 'kube-system', labelSelector: 'tier=control-plane' }
+  const pods = await (await clusterOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
+  const stale = run.hostsIn(controlPlaneGroup).map(async host => {
+    const answer = await run.reach().readOn(host, 'ls /run/containerd/io.containerd.runtime.v2.task/k8s.io')
+    const running = expectPresent(answer, `The containers of ${host}`).split('\n')
+    const isCurrent = ({ status }: Pod): boolean =>
+      running.some(id => status.containerStatuses?.[0]?.containerID === `containerd://${id}`)
+    return components
+      .filter(name => name !== 'etcd' || etcdHostsOf(run.reach()).includes(host))
+      .map(name => `${name}-${host}`)
+      .filter(name => !pods.some(pod => pod.metadata.name === name && isCurrent(pod)))
+  })
+  const names = (await Promise.all(stale)).flat()
+  return names.length === 0 ? undefined : `no current report of ${names.join(', ')}`
+}
+
+async function untilPartWorks(run: Run, part: Part, limitSeconds: number): Promise<void> {
+  // API servers take a while to reconnect to etcd.
+  const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
+  await untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
+  if (!isUnit(part.name)) await until(run, 'the pods of the control plane', limitSeconds, () => staleMirrorPods(run))
+}
+
 const forwarding = 'net.ipv4.ip_forward'
 const powerOffLimitSeconds = 120
 
@@ -129,11 +155,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     remains: (run, { host, name }) =>
       holdsOn(run, host, isUnit(name) ? sh`! systemctl is-active --quiet ${name}` : sh`[ ! -e ${manifestOf(name)} ]`),
     undo: (run, part) => startParts(run, [part]),
-    recover(run, part, limitSeconds) {
-      // API servers take a while to reconnect to etcd.
-      const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
-      return untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
-    },
+    recover: untilPartWorks,
   },
   'misspelled-flag': {
     part: ({ host, name }) => `${name} on ${host}`,
@@ -143,7 +165,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     remains: (run, { host, name }) => holdsOn(run, host, sh`! grep -qse ${flags.right} ${manifestOf(name)}`),
     undo: (run, { host, name }) =>
       write(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.wrong, flags.right)),
-    recover: (run, part, limitSeconds) => untilHealthy(run, [part], limitSeconds),
+    recover: untilPartWorks,
   },
   'powered-off': {
     part: ({ host }) => `host ${host}`,

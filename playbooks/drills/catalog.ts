@@ -203,16 +203,16 @@ export const drills: readonly Drill[] = [
   },
   {
     name: 'cordon',
-    summary: 'every node is cordoned',
+    summary: 'every worker is cordoned',
     ...runbook(
       'pods',
       'The event FailedScheduling says why each node was rejected. See also: kubectl get nodes',
-      'For every node: kubectl uncordon NAME',
+      'For every worker: kubectl uncordon NAME',
     ),
     lacks: run => unless(hostsIn(run, 'workers').length > 0, 'a worker'),
-    plan: (_, { nodes }) =>
+    plan: (run, { nodes }) =>
       nodes
-        .filter(({ spec }) => !spec.unschedulable)
+        .filter(({ metadata, spec }) => hostsIn(run, 'workers').includes(metadata.name) && !spec.unschedulable)
         .map(node => fieldFault(asObject(node), ['spec', 'unschedulable'], true)),
   },
   {

@@ -76,8 +76,8 @@ test('a drill that was cut off after its first change is undone', async () => {
   }
   void perform(lab, 'cordon')
   await expect.poll(() => lab.isApiHanging, { timeout: 60_000 }).toBe(true)
-  expect(lab.objects.get('/Node//cp')?.spec).toEqual({ unschedulable: true })
-  expect(lab.objects.get('/Node//cp2')?.spec).toEqual({})
+  expect(lab.objects.get('/Node//worker1')?.spec).toEqual({ unschedulable: true })
+  expect(lab.objects.get('/Node//worker2')?.spec).toEqual({})
   Object.assign(lab, { edit, isApiHanging: false })
   const up = lab.run()
   await remindOfDrill().perform(up)

@@ -13,7 +13,7 @@ import { operator } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { cluster } from '../../kube/api/cluster.ts'
-import { anyRemains, changeOf, partOf, untilRecovered } from '../../kube/faults/faults.ts'
+import { anyRemains, changeOf, partOf, undoFaults, untilRecovered } from '../../kube/faults/faults.ts'
 import { hasCluster } from '../lib/lab/own-roles.ts'
 import { type Drill, drills } from './catalog.ts'
 import { begin, needHealthyLab, undo, untilLabHealthy } from './lifecycle.ts'
@@ -137,7 +137,7 @@ async function hint(run: Run): Promise<void> {
 
 const judgeLimitSeconds = 180
 
-/** Changes nothing on the lab. Throws `drill-not-repaired`. */
+/** Repairs nothing. Throws `drill-not-repaired`. */
 async function judge(run: Run): Promise<void> {
   const record = await needRecord(run)
   const { name, faults, hintsShown, startedAt } = record
@@ -156,7 +156,14 @@ async function judge(run: Run): Promise<void> {
   } catch (error) {
     throw error instanceof CheckFailed ? notRepaired(`The fault is gone, but: ${error.message}`) : error
   }
-  if (!run.options.check) await removeRecord(run)
+  if (!run.options.check) {
+    // A repair by `up` leaves the old manifest beside the new one, and `status` might suggest it one day.
+    await undoFaults(
+      run,
+      faults.filter(({ kind }) => kind === 'stopped'),
+    )
+    await removeRecord(run)
+  }
   const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
   say(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
 }
