@@ -6,7 +6,7 @@
  * `--inventory` takes a lab that is up, and keeps it; the step `restore` restarts all its pods. `--id` limits the steps
  * `verify` and `disturb` to some checks. `--results` keeps the results in a file, so that the figure covers several runs.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -47,20 +47,29 @@ async function kubectl({ inventory, env }: Lab, ...words: readonly string[]): Pr
   return (await here`node playbooks/kubectl.mjs --inventory ${inventory} ${words}`).stdout.trim()
 }
 
-/** Whether each check that ran has passed, by `LAB ID`. */
-const results: Record<string, boolean> =
-  values.results && existsSync(values.results) ? JSON.parse(readFileSync(values.results, 'utf8')) : {}
+/** Lines `LAB ID passed` or `LAB ID failed`, of this run. */
+const lines: string[] = []
 
-async function verify(lab: Lab, ...args: readonly string[]): Promise<void> {
-  const { exit, events } = await start(lab, 'verify', 'cluster', '--yes', '--verbose', ...args).done
-  const name = events.find(event => event.type === 'run.start')?.lab
-  for (const event of events)
-    if (event.type === 'check.end' && !event.skipped) results[`${name} ${event.id}`] = event.passed
-  if (values.results) writeFileSync(values.results, JSON.stringify(results, undefined, 2))
-  equal(exit, 0, 'exit status of verify')
+const disruptive = ['S4-07', 'S4-10', 'S4-13-stop', 'S4-20-replica', 'S4-24-stop', 'S4-25-takeover', 'S4-29', 'S4-33']
+
+/** Records each result at once, so that a run that is cut off keeps its earlier ones. */
+async function verify(lab: Lab, disturb: boolean): Promise<void> {
+  const ids =
+    values.id?.split(',').filter(id => disruptive.includes(id) === disturb) ?? (disturb ? disruptive : undefined)
+  if (ids?.length === 0) return say('--id names none of them')
+  const args = [...(disturb ? ['--disturb'] : []), ...(ids ? ['--id', ids.join()] : [])]
+  const running = start(lab, 'verify', 'cluster', '--yes', '--verbose', ...args)
+  let name = ''
+  await running.until(event => {
+    if (event.type === 'run.start') name = event.lab
+    if (event.type !== 'check.end' || event.skipped) return false
+    const line = `${name} ${event.id} ${event.passed ? 'passed' : 'failed'}`
+    lines.push(line)
+    if (values.results) appendFileSync(values.results, `${line}\n`)
+    return false
+  })
+  equal((await running.done).exit, 0, 'exit status of verify')
 }
-
-const disruptive = 'S4-07,S4-10,S4-13-stop,S4-20-replica,S4-24-stop,S4-25-takeover,S4-29,S4-33'
 
 async function interrupt(lab: Lab): Promise<void> {
   const running = start(lab, 'verify', 'cluster', '--yes', '--disturb', '--id', 'S4-13-stop')
@@ -96,8 +105,8 @@ async function restore(lab: Lab): Promise<void> {
 }
 
 const steps: Readonly<Record<string, readonly [string, (lab: Lab) => Promise<unknown>]>> = {
-  verify: ['the harmless checks pass', lab => verify(lab, ...(values.id ? ['--id', values.id] : []))],
-  disturb: ['the disruptive checks pass', lab => verify(lab, '--disturb', '--id', values.id ?? disruptive)],
+  verify: ['the harmless checks pass', lab => verify(lab, false)],
+  disturb: ['the disruptive checks pass', lab => verify(lab, true)],
   interrupt: ['an interrupted check starts again what it has stopped', interrupt],
   demo: ['the demo runs', lab => succeed(lab, 'demo', 'cluster', '--yes')],
   restore: ['a restore brings back a deleted object, and removes a newer one', restore],
@@ -113,10 +122,12 @@ async function proveOn(name: string, lab: Lab): Promise<void> {
   }
 }
 
-/** A row counts if a check of it has passed, and none has failed on any lab. */
+/** A row counts if a check of it has passed, and none has failed in its last run on any lab. */
 function countRows(): void {
   const rows = Array.from({ length: 34 }, (_, index) => `S4-${String(index + 1).padStart(2, '0')}`)
-  const resultsOf = (row: string) => Object.entries(results).filter(([key]) => key.includes(` ${row}`))
+  const all = values.results && existsSync(values.results) ? readFileSync(values.results, 'utf8').split('\n') : lines
+  const results = new Map(all.map(line => [line.replace(/ \w+$/, ''), line.endsWith(' passed')]))
+  const resultsOf = (row: string) => [...results].filter(([key]) => key.includes(` ${row}`))
   const open = rows.filter(row => resultsOf(row).length === 0 || resultsOf(row).some(([, passed]) => !passed))
   for (const row of open) say(`${row}: ${resultsOf(row).length === 0 ? 'no check ran' : 'a check failed'}`)
   figure('rows with a passing check', rows.length - open.length, { atLeast: 32 }, `of ${rows.length}`)

@@ -90,7 +90,7 @@ const acceptanceChecks = ({ disturb, system: name, ids }: Choice): Step => ({
         const more = commandChecks(system, run)
         const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
         const mayDisturb = disturb && use.disturbs !== undefined
-        const last = mayDisturb ? [...more.disruptive, ...((await system.disruptiveChecks?.(lab)) ?? [])] : []
+        const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
         const all = numbered(system, [...first, ...last])
         harmless.push(...all.slice(0, first.length))
         disruptive.push(...all.slice(first.length))

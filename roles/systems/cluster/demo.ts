@@ -1,8 +1,8 @@
-import type { Check } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { followed, onHost, onMaster, printed, scene, typed } from '../../../kube/checks/scene.ts'
 import { imageOf } from '../../images/role.ts'
-import { nodesOf, untilPods } from '../lessons/checks/lesson.ts'
+import { kinds, nodesOf, untilPods } from '../lessons/checks/lesson.ts'
 import type { CheckedLab } from '../system.ts'
 import { trialNamespace, trialUntilEnd } from '../trial.ts'
 import { quorum, takeover } from './checks/availability.ts'
@@ -27,7 +27,11 @@ export function demo(lab: CheckedLab): readonly Check[] {
   const events = (selector: string) =>
     kubectl(`get events --field-selector ${selector} -o custom-columns=REASON:.reason,MESSAGE:.message`)
   const showLeases = () => onMaster(run, '-n kube-system get lease kube-scheduler kube-controller-manager')
-  const pods = async () => untilPods(await trialOf(), 'web', replicas)
+  async function pods() {
+    const trial = await trialOf()
+    expect((await trial.writer.get(trial.ref(kinds.deployment, 'web'))) !== undefined, 'the Deployment was not created')
+    return untilPods(trial, 'web', replicas)
+  }
   const members = etcdHosts(run).length
   return [
     scene('S4-02', 'The API server takes a Deployment', async () => {
@@ -57,7 +61,7 @@ export function demo(lab: CheckedLab): readonly Check[] {
       onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
     ),
     followed(takeover(run), showLeases, showLeases),
-    quorum(run, () => onEtcd(run, `endpoint health --endpoints ${endpointsOf(run)}`)),
+    quorum(run, () => onEtcd(run, `endpoint health --command-timeout 5s --endpoints ${endpointsOf(run)}`)),
   ]
 }
 

@@ -3,18 +3,18 @@ import { type Check, expect, skipUnless } from '../../../../engine/play/checks.t
 import type { Run } from '../../../../engine/play/run.ts'
 import { sh } from '../../../../engine/shell/sh.ts'
 import { controlPlaneGroup, proxyPort } from '../../../../kube/api/cluster.ts'
-import { conditionOf, type KubeObject, type Node } from '../../../../kube/api/objects.ts'
+import { conditionOf, type Lease, type Node } from '../../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../../kube/checks/cluster-reader.ts'
 import { settled } from '../../../../kube/checks/hosts.ts'
 import { askText, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { limitSeconds } from '../../../../kube/checks/namespace.ts'
 import { kubectlOf, masterOf, outputOf } from '../../../../kube/checks/scene.ts'
 import { describeHealth } from '../../../../kube/control-plane/etcd.ts'
-import { type Part, whileStopped, whyUnhealthy } from '../../../../kube/faults/components.ts'
+import { type Part, untilHealthy, whileStopped, whyUnhealthy } from '../../../../kube/faults/components.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { kinds, shortly } from '../../lessons/checks/lesson.ts'
 import { inTrial, type Trial } from '../../trial.ts'
-import { etcdctl, etcdHosts, membersOf, quorumOf, seeStatus } from './etcd.ts'
+import { etcdctl, etcdHosts, healthyMembers, membersOf, quorumOf, seeStatus } from './etcd.ts'
 import { deployWeb, nameOf, readyEndpoints, replicas } from './web.ts'
 
 const hostsOf = (run: Run, group: string): readonly string[] => run.lab.groups.get(group) ?? []
@@ -22,10 +22,19 @@ const hostsOf = (run: Run, group: string): readonly string[] => run.lab.groups.g
 const needsControlPlanes = (run: Run, check: Check): Check =>
   skipUnless(hostsOf(run, controlPlaneGroup).length >= 3, 'needs three control planes', check)
 
+/** API servers take a while to reconnect to etcd, and until then the pods of their hosts show an old state. */
+async function untilWhole(run: Run): Promise<void> {
+  await untilHealthy(
+    run,
+    hostsOf(run, controlPlaneGroup).map((host): Part => ({ host, name: 'kube-apiserver' })),
+  )
+  await settled(run)
+}
+
 /** The next check finds a whole lab, whatever became of this one. */
 async function thenSettle(run: Run, experiment: Promise<string>): Promise<string> {
   await experiment.catch(() => undefined)
-  const settling = run.signal.aborted ? undefined : settled(run)
+  const settling = run.signal.aborted ? undefined : untilWhole(run)
   await settling?.catch(() => undefined)
   const saw = await experiment
   await settling
@@ -82,25 +91,20 @@ export const lostApiServer = (run: Run): Check =>
 
 const elected = ['kube-scheduler', 'kube-controller-manager'] as const
 
-export interface Lease {
-  /** `HOST_UUID`. */
-  readonly holderIdentity: string
-  readonly leaseDurationSeconds: number
-  readonly acquireTime: string
-  readonly renewTime: string
-}
+type LeaseSpec = Lease['spec']
 
-async function leaseOf(run: Run, name: string): Promise<Lease> {
+async function leaseOf(run: Run, name: string): Promise<LeaseSpec> {
   const ref = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', namespace: 'kube-system', name }
-  const lease = await (await clusterOf(run)).get<KubeObject & { readonly spec: Lease }>(ref)
+  const lease = await (await clusterOf(run)).get<Lease>(ref)
   expect(lease !== undefined, `there is no Lease ${name}`, seeStatus)
   return lease.spec
 }
 
-const holderOf = ({ holderIdentity = '' }: Lease): string => holderIdentity.split('_')[0] ?? ''
+/** An identity is `HOST_UUID`. */
+const holderOf = ({ holderIdentity = '' }: LeaseSpec): string => holderIdentity.split('_')[0] ?? ''
 
 /** Waits for a renewal, because a Lease also names a holder that has died. */
-async function untilHeld(run: Run, name: string): Promise<Lease> {
+async function untilHeld(run: Run, name: string): Promise<LeaseSpec> {
   let lease = await leaseOf(run, name)
   await until(run, `a renewal of the Lease ${name}`, limitSeconds, async () => {
     const before = lease
@@ -129,10 +133,10 @@ export const leases = (run: Run): Check =>
  * `last` is the Lease as its dead holder left it. Candidates look every 2 to 4.4 s, both for that renewal and for its
  * expiry, so a takeover needs up to 9 s more than the Lease lasts.
  */
-export function judgeTakeover(name: string, last: Lease, next: Lease): string {
-  const seconds = (Date.parse(next.acquireTime) - Date.parse(last.renewTime)) / 1000
+export function judgeTakeover(name: string, last: LeaseSpec, next: LeaseSpec): string {
+  const seconds = (Date.parse(next.acquireTime ?? '') - Date.parse(last.renewTime ?? '')) / 1000
   const saw = `${name}: ${holderOf(last)} -> ${holderOf(next)} ${shortly(seconds)} after the last renewal`
-  const isInTime = seconds <= 2 * last.leaseDurationSeconds
+  const isInTime = seconds <= 2 * (last.leaseDurationSeconds ?? 0)
   expect(holderOf(next) !== holderOf(last) && isInTime, `${saw}, with a Lease of ${last.leaseDurationSeconds} s`)
   return saw
 }
@@ -264,8 +268,10 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
   const saw = await whileStopped(run, spare, async () => {
     await trial.until('a write to etcd', whyEtcdRefuses)
     await write('with-majority')
-    const members = await membersOf(run)
-    expect(members.filter(({ isHealthy }) => isHealthy).length === needed, describeHealth(members))
+    await trial.until(`${needed} healthy members`, async () => {
+      const members = await membersOf(run)
+      return members.filter(({ isHealthy }) => isHealthy).length === needed ? undefined : describeHealth(members)
+    })
     await show()
     return whileStopped(run, decisive, async () => {
       const words = ['-n', trial.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
@@ -278,12 +284,12 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
     })
   })
   await write('with-all-again')
-  await trial.until('all members', async () => {
-    const members = await membersOf(run)
+  await healthyMembers(run, limitSeconds)
+  await trial.until('the earlier writes', async () => {
     const found = (await writer.list(kinds.configMap, { namespace: trial.namespace })).map(nameOf)
     const lost = written.filter(name => !found.includes(name))
     expect(lost.length === 0, `the ConfigMaps ${lost.join(', ')} are lost`)
-    return members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
+    return undefined
   })
   return `${saw}; ${parts.length} again: no write is lost`
 }

@@ -6,7 +6,7 @@ import { counted } from '../../../../engine/report/text.ts'
 import { sh } from '../../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import type { Pod } from '../../../../kube/api/objects.ts'
-import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
+import { clusterOf, until } from '../../../../kube/checks/cluster-reader.ts'
 import { askText } from '../../../../kube/checks/http.ts'
 import { kindOf } from '../../../../kube/checks/namespace.ts'
 import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
@@ -34,12 +34,22 @@ export const etcdHosts = (run: Run): readonly string[] => etcdHostsOf(run.view(s
 /** The member that the checks ask, and never stop. */
 export const firstEtcdHost = (run: Run): string => etcdHosts(run)[0] ?? ''
 
-/** `words` are shell text. */
+/** `words` are shell text. The default limits, 2 and 5 s, are too short for a busy host. */
 export const etcdctl = (run: Run, words: string): Promise<string> =>
-  outputOf(run, firstEtcdHost(run), `${etcdctlScript}\netcdctl ${words}`)
+  outputOf(run, firstEtcdHost(run), `${etcdctlScript}\netcdctl --dial-timeout 30s --command-timeout 30s ${words}`)
 
 export const membersOf = async (run: Run): Promise<readonly EtcdMember[]> =>
   expectPresent(await readMembers(readerOf(run.reach()), [firstEtcdHost(run)]), 'The members of etcd')
+
+/** Asks again for a while, because one slow answer makes a member unhealthy. */
+export async function healthyMembers(run: Run, limitSeconds = 30): Promise<readonly EtcdMember[]> {
+  let members: readonly EtcdMember[] = []
+  await until(run, 'all members of etcd', limitSeconds, async () => {
+    members = await membersOf(run)
+    return members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
+  })
+  return members
+}
 
 export const quorumOf = (members: number): number => Math.floor(members / 2) + 1
 
@@ -47,11 +57,6 @@ export const quorumOf = (members: number): number => Math.floor(members / 2) + 1
 export function judgeMembers(hosts: readonly string[], members: readonly EtcdMember[], status: string): string {
   const names = members.map(({ name }) => name).sort()
   expect(String(names) === String(hosts.toSorted()), `the members are ${names}, their hosts ${hosts}`, 'Run up.')
-  expect(
-    members.every(({ isHealthy }) => isHealthy),
-    describeHealth(members),
-    seeStatus,
-  )
   const votes = [...status.matchAll(/^"Leader" : (\d+)$/gm)].map(([, id = '']) => BigInt(id).toString(16))
   const leaders = [...new Set(votes)].map(id => members.find(member => member.id === id)?.name)
   const [leader] = leaders
@@ -65,10 +70,13 @@ export const keysIn = (output: string): readonly string[] => output.split('\n').
 export const store: Lesson = {
   id: 'S4-06',
   title: 'etcd has a leader, and a key for each object',
+  // Starting pods make the members slow.
+  alone: true,
   async look(trial) {
     const { run } = trial
-    const status = await etcdctl(run, 'endpoint status --cluster --write-out fields').catch(() => '')
-    const health = judgeMembers(etcdHosts(run), await membersOf(run), status)
+    const members = await healthyMembers(run)
+    const status = await etcdctl(run, 'endpoint status --cluster --write-out fields')
+    const health = judgeMembers(etcdHosts(run), members, status)
     const key = `/registry/pods/${trial.namespace}/stored`
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
@@ -163,12 +171,7 @@ export const clientCertificate: Check = {
   id: 'S4-11-access',
   title: 'etcd refuses a client without a certificate',
   async look(run) {
-    const members = await membersOf(run)
-    expect(
-      members.every(({ isHealthy }) => isHealthy),
-      `with a certificate: ${describeHealth(members)}`,
-      seeStatus,
-    )
+    const members = await healthyMembers(run)
     const ca = await outputOf(run, firstEtcdHost(run), sh`cat ${pki}/etcd/ca.crt`)
     for (const { name, address } of members) {
       const answer = await askText('GET', `https://${address}:${clientPort}/version`, {

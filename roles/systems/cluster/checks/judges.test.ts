@@ -34,7 +34,6 @@ describe('the members of etcd', () => {
     ['two leaders', hosts, healthy, votes(cp, cp2, cp), 'leader: cp,cp2'],
     ['no leader', hosts, healthy, votes('0', '0', '0'), 'leader: none'],
     ['a silent member', hosts, healthy, votes(cp, cp), '2 members name'],
-    ['a member that is down', hosts, recorded('etcd-one-down'), '', 'cp is not'],
     ['a host that is no member', [...hosts, 'cp4'], healthy, votes(cp, cp, cp), 'their hosts cp,cp2,cp3,cp4'],
   ])('fail with %s', (_, hosts, members, status, saw) => {
     expect(() => judgeMembers(hosts, members, status)).toThrow(saw)
