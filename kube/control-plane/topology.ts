@@ -44,7 +44,7 @@ export function refuseWithoutEtcd(findings: Findings): Failure | undefined {
     code: 'etcd-left',
     message: `${user.host} uses an external etcd, which the inventory no longer has`,
     place: user.host,
-    next: `Put its hosts back into the group etcd, and no node. ${howToMove}`,
+    next: `Put its hosts back into the group etcd, which must contain no node. ${howToMove}`,
   }
 }
 
