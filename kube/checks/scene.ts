@@ -1,7 +1,8 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
+import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { adminConfPath, controlPlaneGroup } from '../api/cluster.ts'
+import { NoAnswer } from './cluster-reader.ts'
 
 /** Part of a demo: commands as a user would type them, with their output. */
 export const scene = (id: string, title: string, act: () => Promise<void>): Check => ({
@@ -45,9 +46,16 @@ export async function kubectlOf(run: Run, words: readonly string[], timeoutSecon
   const { connection } = await run.session(masterOf(run))
   const stdin = kubectlScript(words.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
-  expect(code === 0, `kubectl ${words.join(' ')}: ${stderr.trim() || `status ${code}`}`)
-  return stdout.toString().trim()
+  if (code === 0) return stdout.toString().trim()
+  const saw = `kubectl ${words.join(' ')}: ${stderr.trim() || `status ${code}`}`
+  throw hasLostApi(stderr) ? new NoAnswer(saw) : new CheckFailed(saw)
 }
+
+/** HAProxy cuts the connections to an API server that is not ready for a moment. `stderr` is that of kubectl. */
+const hasLostApi = (stderr: string): boolean =>
+  /^(error: .*websocket: close 1006|error: Get "https:.*(connection reset|EOF)|Unable to connect to the server|The connection to the server)/m.test(
+    stderr,
+  )
 
 /** For a root shell on the control plane. */
 export const kubectlScript = (words: string): string => `export KUBECONFIG=${adminConfPath}\nkubectl ${words}`

@@ -19,15 +19,15 @@ import { deployWeb, nameOf, readyEndpoints, replicas } from './web.ts'
 
 const hostsOf = (run: Run, group: string): readonly string[] => run.lab.groups.get(group) ?? []
 
+const apiServers = (run: Run): readonly Part[] =>
+  hostsOf(run, controlPlaneGroup).map(host => ({ host, name: 'kube-apiserver' }))
+
 const needsControlPlanes = (run: Run, check: Check): Check =>
   skipUnless(hostsOf(run, controlPlaneGroup).length >= 3, 'needs three control planes', check)
 
 /** API servers take a while to reconnect to etcd, and until then the pods of their hosts show an old state. */
 async function untilWhole(run: Run): Promise<void> {
-  await untilHealthy(
-    run,
-    hostsOf(run, controlPlaneGroup).map((host): Part => ({ host, name: 'kube-apiserver' })),
-  )
+  await untilHealthy(run, apiServers(run))
   await settled(run)
 }
 
@@ -52,11 +52,9 @@ export const controlPlanes = (run: Run): Check =>
     title: 'All API servers serve, and workers reach them through a load balancer',
     async look() {
       const hosts = hostsOf(run, controlPlaneGroup)
-      for (const host of hosts) {
-        const trouble = await whyUnhealthy(run, { host, name: 'kube-apiserver' }, 30)
-        expect(trouble === undefined, `the API server of ${host}: ${trouble}`, seeStatus)
+      await untilHealthy(run, apiServers(run), 60)
+      for (const host of hosts)
         expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready`, seeStatus)
-      }
       const proxy = `https://127.0.0.1:${proxyPort}`
       const workers = hostsOf(run, 'workers').filter(host => !hosts.includes(host))
       for (const host of workers) {

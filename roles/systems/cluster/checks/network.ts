@@ -11,7 +11,7 @@ import { untilRules } from '../../ingress/load-balancer-checks.ts'
 import { kinds, type Lesson, nodesOf, shortly } from '../../lessons/checks/lesson.ts'
 import { inTrial, type Trial } from '../../trial.ts'
 import { seeStatus } from './etcd.ts'
-import { client, getFromClient, nameOf, port, replicas, startPod, web } from './web.ts'
+import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
 
 /** kubeadm gives the Service `kube-dns` the tenth address of the Services' subnet. */
 export const dnsAddress = '10.96.0.10'
@@ -111,7 +111,7 @@ export const dns: Lesson = {
     await trial.until('the full name', () => lookUp(trial, { [`web.${domain}`]: clusterIP }))
     const forms = Object.fromEntries(names.map(name => [name, clusterIP]))
     await trial.until('all names', () => lookUp(trial, { ...forms, ...apiName, [`missing.${domain}`]: 'no such host' }))
-    const resolver = await trial.inPod('client', 'read', '/etc/resolv.conf')
+    const resolver = await readInPod(trial, 'client', 'read', '/etc/resolv.conf')
     expect(resolver.includes(`nameserver ${dnsAddress}`), `the pod's resolv.conf: ${resolver}`)
     return `${length} replicas at ${dnsAddress}: ${names.join(', ')} are ${clusterIP}; kubernetes is ${apiServiceAddress}; an unknown name is not found`
   },

@@ -9,7 +9,7 @@ import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import { kubelet } from '../../../kubelet/role.ts'
 import { kinds, type Lesson, shared } from '../../lessons/checks/lesson.ts'
 import { dnsAddress } from './network.ts'
-import { port, startPod } from './web.ts'
+import { port, readInPod, startPod } from './web.ts'
 
 const kubeletPort = 10250
 
@@ -145,9 +145,9 @@ export const namespaces: Lesson = {
   async look(trial) {
     const saw = judgeNamespaces(await pair(trial))
     // Commands run in the first container.
-    const answer = await trial.inPod('pair', 'get', `http://localhost:${port}`)
+    const answer = await readInPod(trial, 'pair', 'get', `http://localhost:${port}`)
     expect(answer === 'pair', `localhost answers ${answer}`)
-    const first = (await trial.inPod('pair', 'read', '/proc/1/cmdline')).replaceAll('\0', ' ')
+    const first = (await readInPod(trial, 'pair', 'read', '/proc/1/cmdline')).replaceAll('\0', ' ')
     expect(first.startsWith('/toolbox load'), `the client sees ${first} as process 1`)
     return `the client reaches the server on localhost, and is its own process 1; ${saw}`
   },

@@ -45,11 +45,22 @@ export async function startPod(trial: Trial, name: string, spec: Readonly<Record
 
 export const client = shared(trial => startPod(trial, 'client'))
 
+/** Output of a command in a pod that may be repeated, as it is if the connection to the API was cut. */
+export async function readInPod(trial: Trial, pod: string, ...command: readonly string[]): Promise<string> {
+  let output = ''
+  await trial.until(`an answer of ${pod}`, async () => {
+    output = await trial.inPod(pod, ...command)
+    return undefined
+  })
+  return output
+}
+
 /** The answers to requests from the pod `client`. If one fails, a wait goes on. */
 export async function getFromClient(trial: Trial, urls: readonly string[]): Promise<readonly string[]> {
   await client(trial)
   const output = await trial.inPod('client', 'get', ...urls).catch((error: Error) => {
-    throw new NoAnswer(error.message.replace(/^kubectl .*?: (?=toolbox: )/, ''))
+    // Without the command, which has every URL.
+    throw new NoAnswer(error.message.replace(/^kubectl .*?: /, ''))
   })
   return output.split('\n')
 }

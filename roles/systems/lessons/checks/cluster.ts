@@ -5,7 +5,7 @@ import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../../kube/api/objects.ts'
-import { nodeAddresses } from '../../../../kube/checks/cluster-reader.ts'
+import { nodeAddresses, until } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { kubectlOf, kubectlScript, masterOf } from '../../../../kube/checks/scene.ts'
 import { hasExternalEtcd } from '../../../../kube/control-plane/etcd.ts'
@@ -25,19 +25,21 @@ export const componentsRun: Lesson = {
   id: 'S5-01',
   title: 'The cluster components are running',
   async look({ run, writer }) {
-    const [nodes, pods] = await Promise.all([
-      writer.list<Node>(kinds.node),
-      writer.list<Pod>(kinds.pod, { namespace: 'kube-system' }),
-    ])
-    const running = pods.filter(pod => podReadiness(pod).ready)
     const { lab } = run.view(sharedTarget)
     const controlPlanes = lab.hostsOf(controlPlaneGroup)
     const parts = components.filter(part => part !== 'etcd' || !hasExternalEtcd(lab))
-    const found = running.map(({ metadata, spec }) => `${metadata.labels?.component} on ${spec.nodeName}`)
-    const missing = controlPlanes
-      .flatMap(host => parts.map(part => `${part} on ${host}`))
-      .filter(part => !found.includes(part))
-    expect(missing.length === 0, `${missing.join(', ')} not ready`)
+    let running: readonly Pod[] = []
+    // A busy host's components miss a readiness probe now and then.
+    await until(run, 'the control plane', 60, async () => {
+      const pods = await writer.list<Pod>(kinds.pod, { namespace: 'kube-system' })
+      running = pods.filter(pod => podReadiness(pod).ready)
+      const found = running.map(({ metadata, spec }) => `${metadata.labels?.component} on ${spec.nodeName}`)
+      const missing = controlPlanes
+        .flatMap(host => parts.map(part => `${part} on ${host}`))
+        .filter(part => !found.includes(part))
+      return missing.length === 0 ? undefined : `${missing.join(', ')} not ready`
+    })
+    const nodes = await writer.list<Node>(kinds.node)
     const told = nodes.map(node => {
       const { name } = node.metadata
       const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo ?? {}

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest'
+import type { Run } from '../../engine/play/run.ts'
+import { NoAnswer } from './cluster-reader.ts'
+import { kubectlOf } from './scene.ts'
+
+async function failureFor(stderr: string): Promise<unknown> {
+  const connection = { exec: async () => ({ code: 1, stdout: Buffer.of(), stderr }) }
+  const run = { lab: { groups: new Map() }, session: async () => ({ connection }) } as unknown as Run
+  return kubectlOf(run, ['exec']).catch(error => error)
+}
+
+test.each([
+  'Defaulted container "client"\nerror: error reading from error stream: next reader: websocket: close 1006 (abnormal closure)',
+  'error: Get "https://127.0.0.1:6444/api/v1/namespaces/a/pods/client": read tcp: read: connection reset by peer',
+])('a wait goes on after kubectl has lost the API (%#)', async stderr => {
+  expect(await failureFor(stderr)).toBeInstanceOf(NoAnswer)
+})
+
+test.each([
+  'toolbox: Get "https://web": read: connection reset by peer\ncommand terminated with exit code 1',
+  'Error from server (Forbidden): secrets "password" is forbidden',
+])("a failure of the pod's command or a refusal is final (%#)", async stderr => {
+  const failure = await failureFor(stderr)
+  expect(failure).toHaveProperty('message', `kubectl exec: ${stderr}`)
+  expect(failure).not.toBeInstanceOf(NoAnswer)
+})
