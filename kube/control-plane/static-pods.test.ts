@@ -7,7 +7,7 @@ import { Late } from '../../engine/resource/late.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { configScript, type NodeSettings, nodePaths } from '../kubeadm/config.ts'
+import { components, configScript, type NodeSettings, nodePaths, runsHereScript } from '../kubeadm/config.ts'
 import { Rendering } from '../kubeadm/render.ts'
 import { useNodeRoot } from '../kubeadm/testing/node-root.ts'
 import { kubeletScript } from '../nodes/kubelet.ts'
@@ -15,14 +15,7 @@ import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
 import { compareCredential, credentials, nextExpiry } from './certificates.ts'
 import { desiredObjects } from './cluster-settings.ts'
 import { sharedFiles } from './shared-files.ts'
-import {
-  droppedEncryption,
-  planRepair,
-  repairScript,
-  runningScript,
-  staticPods,
-  staticPodsScript,
-} from './static-pods.ts'
+import { droppedEncryption, planRepair, repairScript, staticPods, staticPodsScript } from './static-pods.ts'
 import { evidenceScript, parseEvidence } from './survey.ts'
 
 // The real kubeadm writes to a folder of the test, which a mount namespace shows as /etc/kubernetes and /var/lib.
@@ -51,6 +44,10 @@ const running = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-sche
   .join('')
 const plan = (wanted = settings, desired = rendered) => planRepair(read(), desired, wanted, {}, paths)
 const named = ({ changes }: { changes: readonly { attribute: string }[] }) => changes.map(({ attribute }) => attribute)
+const runningHere = (): string =>
+  onNode(
+    `${runsHereScript(paths)}\nfor name in ${components.join(' ')}; do if runs_here $name; then echo $name; fi; done`,
+  )
 const file = (name: string): string => join(root(), 'etc/kubernetes', name)
 const edit = (name: string, from: string | RegExp, to: string): void =>
   writeFileSync(file(name), readFileSync(file(name), 'utf8').replace(from, to))
@@ -185,7 +182,7 @@ test('with an external etcd, a control plane has no member, and issues its own c
   onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
   expect(plan(wanted, external).reissue).toEqual([])
   expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({ cluster: 'demo', usesExternalEtcd: true })
-  expect(parseFiles(onNode(runningScript)).get('elsewhere')).toBe('etcd\n')
+  expect(runningHere()).toBe('kube-apiserver\nkube-controller-manager\nkube-scheduler\n')
 })
 
 test('a host of an external etcd needs only the manifest and the certificates of its member', () => {
@@ -197,5 +194,5 @@ test('a host of an external etcd needs only the manifest and the certificates of
   onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
   const files = parseFiles(onNode(staticPodsScript(paths, [], true)))
   expect([named(plan(wanted)), files.get('cluster')]).toEqual([[], 'demo\n'])
-  expect(files.get('elsewhere')).toBe('kube-apiserver\nkube-controller-manager\nkube-scheduler\n')
+  expect(runningHere()).toBe('etcd\n')
 })

@@ -13,7 +13,6 @@ import {
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  runsHereScript,
   type WantedSettings,
 } from '../kubeadm/config.ts'
 import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
@@ -112,14 +111,8 @@ export function staticPods(
 
 const isStopped = ({ attribute }: Difference): boolean => attribute.endsWith(' running')
 
-/** Prints the processes of the control plane under the name `running`, and those of other hosts under `elsewhere`. */
-export const runningScript = sh`${raw(runsHereScript(nodePaths()))}
-for name in ${components}; do
-  if ! runs_here "$name"; then echo "elsewhere:$name"; elif pidof -q "$name"; then echo "running:$name"; fi
-done`
-
-export const stoppedComponents = (files: Files): readonly Component[] =>
-  components.filter(name => !['running', 'elsewhere'].some(list => files.get(list)?.split('\n').includes(name)))
+/** Prints the processes of the control plane under the name `running`. */
+const runningScript = sh`for name in ${components}; do if pidof -q "$name"; then echo "running:$name"; fi; done`
 
 /** Prints the name of the cluster, once the host's init or join has ended. */
 function clusterNameScript(paths: NodePaths, isEtcdHost: boolean): string {
@@ -160,7 +153,7 @@ export function planRepair(
   const strays = [...files].flatMap(([path, text]) => (isStray(path, text, paths) ? [path] : []))
   const fetch = listed('missing').filter(path => holders[path] !== undefined)
   const exposed = listed('exposed').toSorted()
-  const stopped = stoppedComponents(files).filter(name => componentsOf(settings).includes(name))
+  const stopped = componentsOf(settings).filter(name => !listed('running').includes(name))
   const changed = new Set([
     ...pods.flatMap(({ name, changes }) => (changes.length > 0 ? [name] : [])),
     ...invalid.flatMap(({ usedBy }) => usedBy ?? []),

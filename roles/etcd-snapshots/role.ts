@@ -30,7 +30,7 @@ export const etcdSnapshots = defineRole({
     if (keep === 0 || !timerHosts(view).includes(view.host)) return [noSnapshotTimer]
     return [
       file({ path: script, mode: '0755', content: template(here('etcd-snapshot.eta'), { saveScript, keep }) }),
-      systemdUnit({ name: service, unitFile: template(here(service), { script, source: mountSource(view) }) }),
+      systemdUnit({ name: 'etcd-snapshot', unitFile: template(here(service), { script, source: mountSource(view) }) }),
       systemdUnit({
         name: timer,
         unitFile: template(here(timer), { schedule }),
