@@ -2,7 +2,7 @@
 import { stringify } from 'yaml'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
-import { absent, present, type Resource } from '../../engine/resource/resource.ts'
+import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { compareYaml, type Difference } from '../kubeadm/compare.ts'
@@ -55,7 +55,7 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
     id: host,
     probe: onNodes(async nodes => {
       const output = await nodes.read(host, script)
-      if (output.is !== 'present') return output.is === 'absent' ? absent : output
+      if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       const differs = (attribute: string, name: string, desired: string): readonly Difference[] =>
         files.get(name) === desired

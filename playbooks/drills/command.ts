@@ -84,7 +84,7 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
       ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }
       : undefined,
   )
-  const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'one, not told' }]
+  const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
   await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => begin(run, chosen, faults))
   if (run.options.check) return
   say(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })

@@ -40,7 +40,7 @@ export const componentsRun: Lesson = {
       return missing.length === 0 ? undefined : `${missing.join(', ')} not ready`
     })
     const nodes = await writer.list<Node>(kinds.node)
-    const told = nodes.map(node => {
+    const described = nodes.map(node => {
       const { name } = node.metadata
       const { kubeletVersion, containerRuntimeVersion } = node.status.nodeInfo ?? {}
       const isProxied = running.some(
@@ -49,7 +49,7 @@ export const componentsRun: Lesson = {
       expect(readiness(node).ready && isProxied, `${name}: ${readiness(node).why || 'no kube-proxy'}`)
       return `${name} (kubelet ${kubeletVersion}, ${containerRuntimeVersion})`
     })
-    return `${parts.join(', ')} on ${controlPlanes.join(', ')}; kubelet, kube-proxy and runtime on ${told.join(', ')}`
+    return `${parts.join(', ')} on ${controlPlanes.join(', ')}; kubelet, kube-proxy and runtime on ${described.join(', ')}`
   },
 }
 
