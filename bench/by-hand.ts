@@ -1,9 +1,5 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
 import { openAuthority } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
@@ -15,6 +11,7 @@ import { project } from '../test/e2e/run-playbook.ts'
 import { type ScratchLab, scratchLab } from '../test/e2e/scratch-lab.ts'
 import { SmallLab } from '../test/e2e/small-lab.ts'
 import { writeFiles } from './by-hand/files.ts'
+import { runScript } from './by-hand/run-script.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
 
 /**
@@ -55,18 +52,7 @@ const byHand: Contender = async (lab, { provider }) => {
   await mkdir(folder)
   const registry = await openRegistryIdentity(stateFolder, lab.name, storage)
   await writeFiles(folder, { hosts: endpoints, workers, source: await mirrorSource(options), registry })
-  const began = performance.now()
-  await shell(folder)
-  return (performance.now() - began) / 1000
-}
-
-async function shell(folder: string): Promise<void> {
-  const script = fileURLToPath(new URL('./by-hand/build.sh', import.meta.url))
-  const child = spawn('sh', [script, folder], { stdio: ['ignore', 'pipe', 'pipe'], timeout: 40 * 60_000 })
-  for (const stream of [child.stdout, child.stderr])
-    createInterface({ input: stream }).on('line', line => say(`  by hand: ${line}`))
-  const [code] = (await once(child, 'close')) as [number | null]
-  equal(code, 0, 'exit status of the scripts')
+  return runScript('build.sh', folder)
 }
 
 const seconds = { ours: [] as number[], byHand: [] as number[] }

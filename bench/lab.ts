@@ -1,6 +1,6 @@
 /**
  * The default lab of this checkout beside that of another commit, on this machine: `up` from a built mirror, the idle lab,
- * and `up --check` on it. One after the other, so nothing else may run. Needs root and both mirrors, which are built first
+ * and a converged `up` and `up --check` on it. One after the other, so nothing else may run. Needs root and both mirrors, which are built first
  * if necessary; then about 20 minutes.
  *
  *   npm run bench:lab [-- COMMIT]      default f7dc5fe; `-- none`: only this checkout
@@ -23,7 +23,7 @@ const [commit = 'f7dc5fe'] = process.argv.slice(2)
 /** Pods that were just started are busier than they will be. */
 const settleSeconds = 60
 const idleSeconds = 60
-const checks = 3
+const rounds = 3
 
 async function measure(release: string, name: string, scratch: string): Promise<LabFigures> {
   const lab = nameOfThisRun('bench')
@@ -52,14 +52,18 @@ async function measure(release: string, name: string, scratch: string): Promise<
     await pause(idleSeconds * 1000)
     const idle = ((await guestCpuSeconds(state, hosts)) - before) / idleSeconds
 
-    const times: number[] = []
-    for (let round = 0; round < checks; round++)
-      times.push(expect(await playbook('up', '--check'), 'up --check').seconds)
+    const medianOf = async (...flags: readonly string[]) => {
+      const times: number[] = []
+      for (let round = 0; round < rounds; round++)
+        times.push(expect(await playbook('up', ...flags), `up ${flags}`).seconds)
+      return median(times)
+    }
     return {
       release: name,
       up: up.seconds - mirror,
       idle,
-      check: median(times),
+      converged: await medianOf('--yes'),
+      check: await medianOf('--check'),
       memory: (up.end?.memoryBytes ?? 0) / 2 ** 20,
     }
   } finally {
@@ -113,5 +117,9 @@ async function measureReleases(): Promise<void> {
   const labs: LabFigures[] = []
   for (const { name, folder } of releases) labs.push(await measure(folder, name, scratch))
   console.table(labs)
-  if (labs.length > 1) say(`kept in ${await keep({ labs })}`)
+  const [before, now] = labs
+  if (!before || !now) return
+  for (const name of ['up', 'converged', 'idle', 'check'] as const)
+    say(`${name}: ${(Number(now[name]) / Number(before[name])).toFixed(2)} times that of ${commit}`)
+  say(`kept in ${await keep({ labs })}`)
 }

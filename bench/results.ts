@@ -55,6 +55,8 @@ export interface LabFigures {
   readonly up: number
   /** Processors that the hosts of the idle lab use. */
   readonly idle: number
+  /** Seconds of an `up` that changes nothing. */
+  readonly converged?: number
   /** Seconds of `up --check` on the finished lab. */
   readonly check: number
   /** Peak MiB of `up`. */

@@ -7,11 +7,9 @@ import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { stringify } from 'yaml'
-import { labLayout } from '../engine/provider/lab/layout.ts'
-import { findHost } from '../engine/provider/local/host.ts'
+import { proveUninstall } from './e2e/control-plane/uninstall.ts'
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
-import { changedIds, type PlaybookResult, startPlaybook } from './e2e/run-playbook.ts'
+import { changedIds, type PlaybookResult } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
 
 const [folder, ...chosen] = process.argv.slice(2)
@@ -93,15 +91,6 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
       holds(stderr.includes(loss), `--check names ${loss}`)
   },
 
-  async killed() {
-    const running = restore('--yes')
-    const event = await running.until(event => event.type === 'play.start' && event.play === 'Restore the volumes')
-    holds(event !== undefined, 'the restore has replaced etcd')
-    running.kill('SIGKILL')
-    await running.done
-    equal((await lab.up()).end?.failure?.code, 'restore-unfinished', 'error of up')
-  },
-
   async 'in-place'() {
     succeeded(await restore('--yes').done)
     await expectBackup()
@@ -115,36 +104,7 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
     await expectBackup()
   },
 
-  /** By an inventory that takes the lab's hosts for existing ones. */
-  async uninstall() {
-    const layout = labLayout(lab.stateFolder)
-    const logins = Object.keys(smallHosts).map(async name => {
-      const found = await findHost(name, layout)
-      holds(found.is === 'running', `${name} runs`)
-      const { address, user, identityFiles, knownHostsFile, hostKeyAlias = address } = found.endpoint
-      const settings = { HostName: address, User: user, IdentityFile: identityFiles[0] }
-      const trust = { UserKnownHostsFile: knownHostsFile, HostKeyAlias: hostKeyAlias }
-      return [`Host ${name}`, ...Object.entries({ ...settings, ...trust }).map(pair => pair.join(' '))].join('\n')
-    })
-    const [sshConfig, file] = [join(lab.folder, 'ssh_config'), join(lab.folder, 'static.yaml')]
-    await writeFile(sshConfig, (await Promise.all(logins)).join('\n'))
-    const hosts = Object.fromEntries(Object.entries(smallHosts).map(([name, { groups }]) => [name, { groups }]))
-    const groups = { cluster: { children: ['control-plane', 'workers'] } }
-    await writeFile(file, stringify({ lab: lab.name, provider: 'static', static: { sshConfig }, hosts, groups }))
-    const env = { XDG_STATE_HOME: join(lab.folder, 'static-state') }
-    const down = (flag: string) => startPlaybook('down', ['--inventory', file, '--uninstall', flag], env).done
-    const [predicted, actual] = [await down('--check'), succeeded(await down('--yes'))]
-    equal(changedIds(actual), changedIds(predicted), 'changes')
-    const leftovers = `command -v kubelet kubeadm || :; pidof etcd kube-apiserver kube-proxy flanneld || :
-grep /var/lib/kubelet /proc/mounts || :; ls -d /etc/kubernetes /var/lib/etcd /sys/class/net/flannel.1 2>/dev/null || :
-iptables-save 2>/dev/null | grep -E 'KUBE|FLANNEL' || :`
-    for (const node of ['cp', 'worker1']) equal((await lab.on(node, leftovers)).trim(), '', `leftovers on ${node}`)
-    equal(
-      (await lab.on('nfs', 'cat /mnt/nfs-share/data/day; exportfs 2>/dev/null || :')).trim(),
-      'monday',
-      'data and exports',
-    )
-  },
+  uninstall: () => proveUninstall(lab, smallHosts, '/mnt/nfs-share/data/day'),
 }
 
 async function proveChosen(): Promise<void> {

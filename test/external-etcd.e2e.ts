@@ -11,6 +11,7 @@ import { parseArgs } from 'node:util'
 import pRetry from 'p-retry'
 import { etcdctlScript } from '../kube/control-plane/etcd.ts'
 import { attributes, converge, failures } from './e2e/control-plane/converge.ts'
+import { proveUninstall } from './e2e/control-plane/uninstall.ts'
 import { killHost } from './e2e/local-lab.ts'
 import { equal, holds, proof, proveSteps } from './e2e/proof.ts'
 import { changedIds } from './e2e/run-playbook.ts'
@@ -29,14 +30,18 @@ const etcdctl = (args: string) => lab.on('etcd2', `${etcdctlScript}\netcdctl ${a
 /** All steps after `build` have them. */
 const etcdFlags = { 'quota-backend-bytes': 1073741824 }
 
-function declare({ etcd = three, controlPlanes = ['cp'], vars = {} } = {}): Promise<void> {
+function hostsWith(etcd: readonly string[], controlPlanes: readonly string[]) {
   const { cp, ...others } = smallHosts
+  return {
+    ...Object.fromEntries(controlPlanes.map(name => [name, { ...cp }])),
+    ...Object.fromEntries(etcd.map(name => [name, { groups: ['etcd'], memory: '1G', cpus: 1 }])),
+    ...others,
+  }
+}
+
+function declare({ etcd = three, controlPlanes = ['cp'], vars = {} } = {}): Promise<void> {
   return lab.rewrite({
-    hosts: {
-      ...Object.fromEntries(controlPlanes.map(name => [name, { ...cp }])),
-      ...Object.fromEntries(etcd.map(name => [name, { groups: ['etcd'], memory: '1G', cpus: 1 }])),
-      ...others,
-    },
+    hosts: hostsWith(etcd, controlPlanes),
     vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'], etcdFlags, ...vars }, 'etcd-snapshots': { keep: 2 } },
   })
 }
@@ -124,6 +129,12 @@ async function grow(): Promise<void> {
   equal((await kubectl('get nodes', 'cp3')).match(/ Ready /g)?.length, 4, 'ready nodes')
 }
 
+async function uninstall(): Promise<void> {
+  const file = '/mnt/nfs-share/data'
+  await lab.on('nfs', `echo ${secret} >${file}`)
+  await proveUninstall(lab, hostsWith(['etcd2'], ['cp', 'cp2', 'cp3']), file)
+}
+
 const steps = {
   build: ['up builds the lab, and no control plane runs etcd', build],
   refuse: ['an inventory that would lose the data or the keys is refused', refuse],
@@ -132,6 +143,7 @@ const steps = {
   restore: ['a backup is restored in place', restore],
   shrink: ['three members become one, and the key is rotated', shrink],
   grow: ['one control plane becomes three', grow],
+  uninstall: ['down --uninstall leaves only the data', uninstall],
 } as const
 
 await proof(

@@ -6,7 +6,7 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { findHost } from '../../engine/provider/local/host.ts'
 import { leftovers } from './local-lab.ts'
-import { equal } from './proof.ts'
+import { equal, holds } from './proof.ts'
 import { type PlaybookResult, type RunningPlaybook, runPlaybook, startPlaybook } from './run-playbook.ts'
 import { runOn } from './system-ssh.ts'
 
@@ -101,6 +101,21 @@ export class SmallLab {
   async on(host: string, script: string): Promise<string> {
     const found = await findHost(host, labLayout(this.stateFolder))
     return runOn(found, `sudo -n sh -eu <<'end of script'\n${script}\nend of script\n`)
+  }
+
+  /** Writes a configuration with which OpenSSH reaches these hosts by their names, and returns its path. */
+  async writeSshConfig(hosts: readonly string[]): Promise<string> {
+    const entries = hosts.map(async name => {
+      const found = await findHost(name, labLayout(this.stateFolder))
+      holds(found.is === 'running', `${name} runs`)
+      const { address, user, identityFiles, knownHostsFile, hostKeyAlias = address } = found.endpoint
+      const settings = { HostName: address, User: user, IdentityFile: identityFiles[0] }
+      const trust = { UserKnownHostsFile: knownHostsFile, HostKeyAlias: hostKeyAlias }
+      return [`Host ${name}`, ...Object.entries({ ...settings, ...trust }).map(pair => pair.join(' '))].join('\n')
+    })
+    const path = join(this.folder, 'ssh_config')
+    await writeFile(path, `${(await Promise.all(entries)).join('\n')}\n`)
+    return path
   }
 
   /** Removes the lab, and fails if anything is left; does nothing if the lab is kept. */

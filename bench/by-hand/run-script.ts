@@ -1,0 +1,17 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { equal, say } from '../../test/e2e/proof.ts'
+
+/** Runs a script of this folder, prints its output, and returns its seconds. */
+export async function runScript(name: string, ...args: readonly string[]): Promise<number> {
+  const began = performance.now()
+  const script = fileURLToPath(new URL(name, import.meta.url))
+  const child = spawn('sh', [script, ...args], { stdio: ['ignore', 'pipe', 'pipe'], timeout: 40 * 60_000 })
+  for (const stream of [child.stdout, child.stderr])
+    createInterface({ input: stream }).on('line', line => say(`  by hand: ${line}`))
+  const [code] = (await once(child, 'close')) as [number | null]
+  equal(code, 0, `exit status of ${name}`)
+  return (performance.now() - began) / 1000
+}

@@ -1,0 +1,55 @@
+/**
+ * Compares an upgrade to the next minor with kubeadm's own steps in a script (by-hand/upgrade.sh), each on a lab of its
+ * own and under the same load. Needs root; about 25 minutes once both versions are compiled.
+ *
+ * npm run bench:upgrade [-- --in FOLDER]
+ * With a folder, andamio upgrades the lab that `npm run e2e -- upgrade build patch --in FOLDER` has kept, and removes it.
+ */
+import { parseArgs } from 'node:util'
+import { openAuthority } from '../engine/pki/authority.ts'
+import { cacheFolder } from '../engine/play/folders.ts'
+import { startMirror } from '../mirror/serve.ts'
+import { compile, minor, patch, UpgradeLab, workers } from '../test/e2e/control-plane/upgrade-lab.ts'
+import { equal, figure, proof, prove, say } from '../test/e2e/proof.ts'
+import { runScript } from './by-hand/run-script.ts'
+
+const { values } = parseArgs({ options: { in: { type: 'string' } } })
+let cluster: UpgradeLab | undefined
+const seconds = { ours: 0, byHand: 0 }
+
+async function upgradeWithAndamio(): Promise<void> {
+  cluster = await UpgradeLab.make(values.in)
+  await cluster.build(patch)
+  seconds.ours = await cluster.upgradeAsPredicted(minor)
+  await cluster.expectConverged(minor)
+  equal((await cluster.lab.start('down', '--yes').done).exit, 0, 'exit status of down')
+  await cluster.lab.end()
+}
+
+async function upgradeByHand(): Promise<void> {
+  cluster = await UpgradeLab.make()
+  await cluster.build(patch)
+  const { lab } = cluster
+  const { stateFolder } = lab
+  const address = (
+    await lab.on('cp', "sed -n 's,^URIs: http://\\([0-9.]*\\):.*,\\1,p' /etc/apt/sources.list.d/kubernetes.sources")
+  ).trim()
+  const authority = await openAuthority(stateFolder, lab.name)
+  const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority, kubernetesVersion: minor }
+  await startMirror(mirror, new AbortController().signal)
+  const sshConfig = await lab.writeSshConfig(['cp', ...workers])
+  const { sent, failed } = await cluster.underLoad(async () => {
+    seconds.byHand = await runScript('upgrade.sh', sshConfig, minor, ...workers)
+  })
+  say(`by hand: ${Math.round(seconds.byHand)} s; ${failed} of ${sent} requests failed`)
+  await cluster.expectVersion(minor)
+}
+
+async function steps(): Promise<void> {
+  for (const version of [patch, minor]) await compile(version)
+  await prove(`andamio upgrades ${patch} to ${minor}`, upgradeWithAndamio)
+  await prove("a script does the same with kubeadm's steps", upgradeByHand)
+  figure('upgrade, relative to the script', seconds.ours / seconds.byHand, { atMost: 1.2 }, 'times')
+}
+
+await proof("an upgrade compared with kubeadm's steps", steps, async () => cluster?.lab.end())

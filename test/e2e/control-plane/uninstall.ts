@@ -1,0 +1,34 @@
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { stringify } from 'yaml'
+import { equal } from '../proof.ts'
+import { changedIds, runPlaybook } from '../run-playbook.ts'
+import type { SmallLab } from '../small-lab.ts'
+
+type Hosts = Readonly<Record<string, { readonly groups: readonly string[] }>>
+
+const leftovers = `command -v kubelet kubeadm || :; pidof etcd kube-apiserver kube-proxy flanneld haproxy || :
+grep /var/lib/kubelet /proc/mounts || :; ls -d /etc/kubernetes /var/lib/etcd /sys/class/net/flannel.1 2>/dev/null || :
+iptables-save 2>/dev/null | grep -E 'KUBE|FLANNEL' || :; exportfs 2>/dev/null || :`
+
+/** Uninstalls a running lab by an inventory that takes its hosts for existing ones. `file` is on the export. */
+export async function proveUninstall(lab: SmallLab, hosts: Hosts, file: string): Promise<void> {
+  const names = Object.keys(hosts)
+  const inventory = join(lab.folder, 'static.yaml')
+  const document = {
+    lab: lab.name,
+    provider: 'static',
+    static: { sshConfig: await lab.writeSshConfig(names) },
+    hosts: Object.fromEntries(Object.entries(hosts).map(([name, { groups }]) => [name, { groups: [...groups] }])),
+    groups: { cluster: { children: ['control-plane', 'workers'] } },
+  }
+  await writeFile(inventory, stringify(document))
+  const content = await lab.on('nfs', `cat ${file}`)
+  const env = { XDG_STATE_HOME: join(lab.folder, 'static-state') }
+  const down = (flag: string) => runPlaybook('down', ['--inventory', inventory, '--uninstall', flag], env)
+  const [predicted, actual] = [await down('--check'), await down('--yes')]
+  equal(actual.exit, 0, 'exit status of down')
+  equal(changedIds(actual), changedIds(predicted), 'changes, and those that check has predicted')
+  for (const host of names) equal((await lab.on(host, leftovers)).trim(), '', `leftovers on ${host}`)
+  equal(await lab.on('nfs', `cat ${file}`), content, 'the exported file')
+}

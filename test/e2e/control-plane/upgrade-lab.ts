@@ -1,0 +1,157 @@
+import { join } from 'node:path'
+import pRetry from 'p-retry'
+import { stringify } from 'yaml'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { companionsOf, images } from '../../../kube/versions.ts'
+import { buildMirror } from '../../../mirror/build-mirror.ts'
+import { patchSteps } from '../../../mirror/other-kubernetes.ts'
+import { equal, figure, say } from '../proof.ts'
+import { changedIds } from '../run-playbook.ts'
+import { SmallLab, smallHosts } from '../small-lab.ts'
+
+export const [patch, minor] = ['1.36.8', '1.37.3']
+export const workers = ['worker1', 'worker2']
+
+const nodePort = 30999
+const labels = { app: 'web' }
+const named = (apiVersion: string, kind: string, rest: object) => ({
+  apiVersion,
+  kind,
+  metadata: { name: 'web' },
+  ...rest,
+})
+
+/** CoreDNS's health endpoint is a web server that every node can pull. */
+const container = {
+  name: 'web',
+  image: images.coredns,
+  args: ['-conf', '/etc/web/Corefile'],
+  volumeMounts: [{ name: 'config', mountPath: '/etc/web' }],
+  readinessProbe: { httpGet: { path: '/health', port: 8080 }, periodSeconds: 3, timeoutSeconds: 10 },
+  lifecycle: { preStop: { sleep: { seconds: 10 } } },
+}
+const objects = [
+  named('v1', 'Secret', { stringData: { word: 'kept' } }),
+  named('v1', 'ConfigMap', { data: { Corefile: '.:1053 {\n  health :8080\n}\n' } }),
+  named('apps/v1', 'Deployment', {
+    spec: {
+      replicas: 2,
+      selector: { matchLabels: labels },
+      template: {
+        metadata: { labels },
+        spec: { containers: [container], volumes: [{ name: 'config', configMap: { name: 'web' } }] },
+      },
+    },
+  }),
+  named('policy/v1', 'PodDisruptionBudget', { spec: { minAvailable: 1, selector: { matchLabels: labels } } }),
+  named('v1', 'Service', { spec: { type: 'NodePort', selector: labels, ports: [{ port: 8080, nodePort }] } }),
+]
+
+/** Before an upgrade, so that the compiler takes no CPU from the service. */
+export const compile = (version: string): Promise<void> =>
+  buildMirror(
+    { cacheFolder: cacheFolder(), emit: () => undefined, signal: new AbortController().signal },
+    patchSteps(version),
+  )
+
+/** A lab with two workers, and a service with two replicas that an upgrade must not disturb. */
+export class UpgradeLab {
+  readonly lab: SmallLab
+  readonly #controlPlanes: readonly string[]
+
+  private constructor(lab: SmallLab, controlPlanes: number) {
+    this.lab = lab
+    this.#controlPlanes = ['cp', 'cp2', 'cp3'].slice(0, controlPlanes)
+  }
+
+  static async make(folder?: string, controlPlanes = 1): Promise<UpgradeLab> {
+    const lab = await SmallLab.make({ name: 'upgrade', folder })
+    // For the backups and their key.
+    process.env.XDG_DATA_HOME = process.env.XDG_CONFIG_HOME = lab.folder
+    return new UpgradeLab(lab, controlPlanes)
+  }
+
+  get backups(): string {
+    return join(this.lab.folder, 'andamio', 'backups')
+  }
+
+  kubectl(command: string): Promise<string> {
+    return this.lab.on('cp', `kubectl --kubeconfig /etc/kubernetes/admin.conf ${command}`)
+  }
+
+  declare(version?: string, moreWorkers: readonly string[] = []): Promise<void> {
+    const { cp, worker1, nfs } = smallHosts
+    const hosts = [
+      ...this.#controlPlanes.map(name => [name, { ...cp }]),
+      ...[...workers, ...moreWorkers].map(name => [name, { ...worker1 }]),
+    ]
+    return this.lab.rewrite({
+      hosts: { ...Object.fromEntries(hosts), nfs },
+      vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'] }, ...(version && { kubernetes: { version } }) },
+    })
+  }
+
+  async build(version?: string): Promise<void> {
+    await this.declare(version)
+    equal((await this.lab.up()).exit, 0, 'exit status of up')
+    await this.kubectl(`apply -f - <<'END'\n${objects.map(object => stringify(object)).join('---\n')}END`)
+    await pRetry(() => this.kubectl('rollout status deployment/web --timeout 100s'), { retries: 3 })
+  }
+
+  /** Sends a request, each on a new connection, five times a second. Returns how many were sent, and have failed. */
+  async underLoad(work: () => Promise<void>): Promise<{ sent: number; failed: number }> {
+    const address = await this.kubectl("get node cp --output 'jsonpath={.status.addresses[0].address}'")
+    const options = () => ({ headers: { connection: 'close' }, signal: AbortSignal.timeout(10_000) })
+    const request = () =>
+      fetch(`http://${address.trim()}:${nodePort}/health`, options())
+        .then(async response => (await response.text()) === 'OK')
+        .catch((error: Error) => say(`  a request failed: ${error.cause ?? error}`))
+    const requests: Promise<unknown>[] = []
+    const timer = setInterval(() => requests.push(request()), 200)
+    await work().finally(() => clearInterval(timer))
+    return { sent: requests.length, failed: (await Promise.all(requests)).filter(isOk => isOk !== true).length }
+  }
+
+  async loseNoRequest(what: string, work: () => Promise<void>): Promise<void> {
+    const { sent, failed } = await this.underLoad(work)
+    figure(`${what}: of ${sent} requests, failed`, failed, { atMost: 0 }, '')
+  }
+
+  /** Returns the seconds of the run. */
+  async upgradeAsPredicted(version: string): Promise<number> {
+    await this.declare(version)
+    const check = await this.lab.up('--check')
+    equal(check.exit, 2, 'exit status of check')
+    let seconds = 0
+    await this.loseNoRequest(version, async () => {
+      const up = await this.lab.up()
+      equal(up.exit, 0, 'exit status of up')
+      equal(changedIds(up), changedIds(check), 'changes of the run, and those that check has predicted')
+      seconds = up.seconds
+      say(`${version}: ${changedIds(up).length} changes as predicted, ${Math.round(seconds)} s`)
+    })
+    return seconds
+  }
+
+  async expectVersion(version: string): Promise<void> {
+    const list = async (what: string, path: string) => {
+      const words = await this.kubectl(`get ${what} --output 'jsonpath={.items[*]${path}}'`)
+      return words.split(/\s+/).filter(Boolean)
+    }
+    const distinct = (words: readonly unknown[]) => [...new Set(words)].sort()
+    equal(distinct(await list('nodes', '.status.nodeInfo.kubeletVersion')), [`v${version}`], "the kubelets' versions")
+    equal(await list('nodes', '.spec.unschedulable'), [], 'cordoned nodes')
+    const { etcd, coredns } = companionsOf(version)
+    const running = await list('pods --namespace kube-system', '.spec.containers[*].image')
+    const tags = distinct(running.map(image => image.split(':')[1]))
+    equal(tags, [`${etcd}-0`, `v${coredns}`, `v${version}`], 'tags of the images in kube-system')
+    equal(atob(await this.kubectl("get secret web --output 'jsonpath={.data.word}'")), 'kept', 'the Secret')
+  }
+
+  async expectConverged(version: string): Promise<void> {
+    await this.expectVersion(version)
+    const second = await this.lab.up()
+    equal(second.exit, 0, 'exit status of a second up')
+    figure(`${version}: changes of a second up`, changedIds(second).length, { atMost: 0 }, '')
+  }
+}
