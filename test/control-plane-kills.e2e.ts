@@ -39,7 +39,9 @@ async function expectWhole(what: string): Promise<void> {
 }
 
 async function build(): Promise<void> {
-  equal((await lab.up()).exit, 0, 'exit status of up')
+  const { exit, events } = await lab.up()
+  equal(exit, 0, 'exit status of up')
+  equal(JSON.stringify(events).match(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/), null, 'bootstrap tokens in the events')
   await kubectl('create secret generic data --from-literal day=monday')
   await lab.on('nfs', `echo monday >${file}`)
 }

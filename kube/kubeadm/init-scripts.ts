@@ -35,7 +35,7 @@ if [ "$ignored" = none ]; then : > ${paths.initBegun}; fi
 ${raw(ignoreKernelCheckScript(paths))}
 skipped=show-join-command
 if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
-kubeadm init --config ${paths.initConfig} --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
+kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
 rm -f ${paths.initBegun}`
 
 /** A playbook without the survey does not know of the encryption, and its init would drop it. */
