@@ -61,8 +61,8 @@ export function planUpgrade(version: string, findings: Findings): Upgrade | unde
 
 const minorNumber = (version: string): number => Number(version.split('.')[1])
 
-/** Returns why the upgrade must not begin. */
-export function refuseUpgrade({ version, outdated }: Upgrade, findings: Findings): Failure | undefined {
+/** Returns why the nodes cannot get this version. */
+export function refuseVersion({ version, outdated }: Upgrade): Failure | undefined {
   const found = Object.entries(outdated)
     .flatMap(([host, installed]) => versionsIn(installed).map(running => ({ host, running })))
     .toSorted((a, b) => compareVersions(a.running, b.running))
@@ -79,10 +79,17 @@ export function refuseUpgrade({ version, outdated }: Upgrade, findings: Findings
       message: `${oldest.host} has Kubernetes ${oldest.running}, and an upgrade takes one minor at a time`,
       next: `Upgrade to a patch of 1.${minorNumber(oldest.running) + 1} first.`,
     }
-  for (const [host, answer] of findings)
-    if (answer.is === 'unknown')
-      return impossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
   return undefined
+}
+
+/** Returns why the upgrade must not begin. */
+export function refuseUpgrade(upgrade: Upgrade, findings: Findings): Failure | undefined {
+  const [silent] = [...findings].flatMap(([host, answer]) =>
+    answer.is === 'unknown'
+      ? impossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
+      : [],
+  )
+  return refuseVersion(upgrade) ?? silent
 }
 
 export const impossible = (cause: string, next: string): Failure => ({

@@ -1933,6 +1933,8 @@ declare function noSupply(): Step;
 declare const surveyControlPlane: () => Step;
 /** Asks, then removes what `up` has installed from hosts that existed before the lab. */
 declare function uninstall(): Step;
+/** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
+declare const needLaterVersion: () => Step;
 /**
  * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
  * upgrade keeps the backup from its start.
@@ -1944,7 +1946,7 @@ declare const upgradeNodes: () => Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;

@@ -43,6 +43,7 @@ export function clusterPlays(words, restore) {
     words.imageBuilder(),
     words.mirror(),
     words.hosts(),
+    ...(restore ? [] : [words.needLaterVersion()]),
     play('Prepare every host', { on: 'all', roles: [roles.base] }),
     words.supply(),
     ...(restore

@@ -54,7 +54,7 @@ export { askToRetire, retire } from '../steps/retire.ts'
 export { needUpstream, noSupply, supply } from '../steps/supply.ts'
 export { surveyControlPlane } from '../steps/survey.ts'
 export { uninstall } from '../steps/uninstall.ts'
-export { prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../steps/upgrade.ts'
+export { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../steps/upgrade.ts'
 export { whatNow } from '../steps/what-now.ts'
 
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */

@@ -18,6 +18,7 @@ import {
   impossible,
   planUpgrade,
   refuseUpgrade,
+  refuseVersion,
   type Upgrade,
   upgradeFact,
   upgradeOf,
@@ -26,6 +27,18 @@ import { controlPlanesUpgrade, isDrained, nodesUpgrade } from '../../../roles/up
 import { backup } from '../commands/backup.ts'
 import { ifFound } from './control-plane.ts'
 import { refuse } from './survey.ts'
+
+/** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
+export const needLaterVersion = (): Step => ({
+  title: 'Compare the pinned version with that of the nodes',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    const version = pinnedVersion(run.view(sharedTarget))
+    const upgrade = version === undefined ? undefined : planUpgrade(version, await readFindings(run, []))
+    if (upgrade) refuse(refuseVersion(upgrade))
+  },
+})
 
 /**
  * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
