@@ -47,7 +47,7 @@ async function build(): Promise<void> {
 }
 
 const ofGrowth: readonly Moment[] = [
-  ['while the first control plane gets leader election', waitsFor('the control plane', 'waiting for'), 2],
+  ['while the only member of etcd restarts', waitsFor('the control plane', 'waiting for etcd'), 2],
   ["while the clients get the proxy's address", starts('cluster-settings'), 1],
   ['when the second member is a learner', waitsFor('kubeadm join', '[etcd]'), 0],
   ['with two members', ends('kubeadm-join'), 3],
@@ -59,6 +59,8 @@ async function grow(): Promise<void> {
   await killAt(ofGrowth, () => lab.start('up', '--yes'))
   equal((await lab.up()).exit, 0, 'exit status of the last run')
   await expectWhole('growth')
+  const direct = "ss -Htnp state established '( dport = :6443 )' | grep -E 'kubelet|kube-proxy|flanneld' || :"
+  equal(await lab.on('worker1', direct), '', 'clients that bypass the proxy')
 }
 
 const ofRestore: readonly Moment[] = [

@@ -89,11 +89,22 @@ test('with several control planes, joins are sent to the proxy, and no pod is re
   expect(patches).toEqual([['ConfigMap cluster-info', { data: clusterInfo('https://127.0.0.1:6444').data }]])
 })
 
+const pending = (value: unknown) => ({ annotations: { 'andamio.dev/restart-pending': value } })
+
+test('pods that a killed run has left with the previous configuration are a difference', async () => {
+  const marked = { ...coredns(), metadata: { ...metadata('coredns'), ...pending('1') } }
+  expect(await lab([marked, corefile('cache 30')]).differing()).toEqual(['Deployment coredns restart'])
+})
+
 test('a new configuration restarts its pods, and is rolled back if they crash', async () => {
   const objects = [coredns(), corefile('cache 5')]
   const rollout = (Corefile: string) => [
+    ['Deployment coredns', { metadata: pending(expect.any(String)) }],
     ['ConfigMap coredns', { data: { Corefile } }],
-    ['Deployment coredns', { spec: { template: { metadata: { annotations: expect.anything() } } } }],
+    [
+      'Deployment coredns',
+      { metadata: pending(null), spec: { template: { metadata: { annotations: expect.anything() } } } },
+    ],
   ]
   const [starting, crashing] = [lab(objects), lab(objects, { restartCount: 3 })]
   await starting.apply()

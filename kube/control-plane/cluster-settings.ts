@@ -127,6 +127,9 @@ export function fixData(actual: ConfigMap, desired: ConfigMap): Fix {
 type Container = { readonly [field: string]: Json }
 type Workload = { readonly template: { readonly spec: { readonly containers: readonly Container[] } } }
 
+/** Marks a workload from the change of its ConfigMap until its pods are replaced, for the run after a killed one. */
+const restartPending = 'andamio.dev/restart-pending'
+
 /** The API server adds defaults to a workload, so only what it runs is compared. */
 export function fixContainer(actual: AnyObject, desired: AnyObject): Fix {
   const containersOf = ({ spec }: AnyObject) => (spec as Workload).template.spec.containers
@@ -134,9 +137,14 @@ export function fixContainer(actual: AnyObject, desired: AnyObject): Fix {
   const [first, ...others] = containersOf(actual)
   const wanted = program(containersOf(desired)[0])
   const patchOf = (containers: readonly unknown[]) => ({ spec: { template: { spec: { containers } } } })
+  const name = `${desired.kind} ${desired.metadata.name}`
+  const restart = { attribute: `${name} restart`, before: 'pending', after: 'done' }
   return {
     ref: refOf(desired),
-    changes: compareFields(`${desired.kind} ${desired.metadata.name}`, program(first), wanted),
+    changes: [
+      ...compareFields(name, program(first), wanted),
+      ...(actual.metadata.annotations?.[restartPending] ? [restart] : []),
+    ],
     patch: patchOf([{ ...first, ...wanted }, ...others]),
     undo: patchOf(containersOf(actual)),
   }
@@ -165,8 +173,12 @@ async function rollOut(
 ): Promise<void> {
   const restart = async (which: 'patch' | 'undo'): Promise<string> => {
     const id = randomUUID()
+    await api.patch(workload, { metadata: { annotations: { [restartPending]: id } } })
     for (const fix of fixes) await api.patch(fix.ref, fix[which])
-    await api.patch(workload, { spec: { template: { metadata: { annotations: { [restartAnnotation]: id } } } } })
+    await api.patch(workload, {
+      metadata: { annotations: { [restartPending]: null } },
+      spec: { template: { metadata: { annotations: { [restartAnnotation]: id } } } },
+    })
     return id
   }
   if (fixes.length === 0) return
