@@ -9,15 +9,16 @@ const { adminConf, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()
 /**
  * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is given up as a
  * whole. etcd's data stays. Without an admin.conf, kubeadm does not wait for the API; it only warns about containers
- * that it cannot remove.
+ * that it cannot remove. Its output is held back, because a write to the connection of a killed run would end it.
  */
 export const wipeNodeScript = sh`
 if command -v kubeadm >/dev/null; then
-  rm -f ${adminConf}
-  kubeadm reset --force --skip-phases remove-etcd-member --cri-socket ${criSocket} >&2
+  rm -f ${adminConf} ${kubeletConf}
+  output=$(kubeadm reset --force --skip-phases remove-etcd-member --cri-socket ${criSocket} 2>&1) || { echo "$output" >&2; exit 1; }
 fi
-for task in $(ctr --namespace k8s.io tasks list --quiet 2>/dev/null); do
-  ctr --namespace k8s.io tasks delete --force "$task" >&2
+tasks() { ctr --namespace k8s.io tasks list --quiet 2>/dev/null; }
+for task in $(tasks); do
+  ctr --namespace k8s.io tasks delete --force "$task" >/dev/null 2>&1 || ! tasks | grep -xF "$task" >&2 || exit 1
 done
 rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
 ${raw(podNetworkGone)}`

@@ -1,4 +1,6 @@
 // What a restore finds out before it changes anything.
+
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
@@ -18,6 +20,7 @@ import { desiredVersion } from '../../../kube/source.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { refuseForeignEtcd } from '../steps/survey.ts'
 import { measure, needSpace, sectionOf, volumeFolders } from './backup-parts.ts'
+import { restoreMarker } from './restore-marker.ts'
 
 export interface RestoreOptions {
   readonly file: string
@@ -124,6 +127,8 @@ export async function describeLoss(run: Run, { time, volumes }: Restore): Promis
 }
 
 async function describeObjects(run: Run, time: Date): Promise<readonly string[]> {
+  // An interrupted restore may have left an API server without a quorum, for which every request would wait.
+  if (existsSync(restoreMarker(run))) return ['all new or edited objects']
   try {
     const api = await run.api(cluster)
     if (api.is === 'absent') return []
