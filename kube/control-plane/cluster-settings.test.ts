@@ -92,23 +92,20 @@ test('with several control planes, joins are sent to the proxy, and no pod is re
 const pending = (value: unknown) => ({ annotations: { 'andamio.dev/restart-pending': value } })
 
 test('pods that a killed run has left with the previous configuration are a difference', async () => {
-  const marked = { ...coredns(), metadata: { ...metadata('coredns'), ...pending('1') } }
+  const marked = { ...coredns(), metadata: { ...metadata('coredns'), ...pending('true') } }
   expect(await lab([marked, corefile('cache 30')]).differing()).toEqual(['Deployment coredns restart'])
 })
 
 test('a new configuration restarts its pods, and is rolled back if they crash', async () => {
   const objects = [coredns(), corefile('cache 5')]
   const rollout = (Corefile: string) => [
-    ['Deployment coredns', { metadata: pending(expect.any(String)) }],
     ['ConfigMap coredns', { data: { Corefile } }],
-    [
-      'Deployment coredns',
-      { metadata: pending(null), spec: { template: { metadata: { annotations: expect.anything() } } } },
-    ],
+    ['Deployment coredns', { spec: { template: { metadata: { annotations: expect.anything() } } } }],
   ]
+  const [begun, ended] = ['true', null].map(value => ['Deployment coredns', { metadata: pending(value) }])
   const [starting, crashing] = [lab(objects), lab(objects, { restartCount: 3 })]
   await starting.apply()
-  expect(starting.patches).toEqual(rollout('cache 30'))
+  expect(starting.patches).toEqual([begun, ...rollout('cache 30'), ended])
   await expect(crashing.apply()).rejects.toMatchObject({ failure: { code: 'setting-rolled-back' } })
-  expect(crashing.patches).toEqual([...rollout('cache 30'), ...rollout('cache 5')])
+  expect(crashing.patches).toEqual([begun, ...rollout('cache 30'), ...rollout('cache 5'), ended])
 })

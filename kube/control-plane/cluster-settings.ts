@@ -171,14 +171,12 @@ async function rollOut(
   { workload, selector }: (typeof addons)['CoreDNS'],
   fixes: readonly Fix[],
 ): Promise<void> {
+  const setPending = (value: 'true' | null) =>
+    api.patch(workload, { metadata: { annotations: { [restartPending]: value } } })
   const restart = async (which: 'patch' | 'undo'): Promise<string> => {
     const id = randomUUID()
-    await api.patch(workload, { metadata: { annotations: { [restartPending]: id } } })
     for (const fix of fixes) await api.patch(fix.ref, fix[which])
-    await api.patch(workload, {
-      metadata: { annotations: { [restartPending]: null } },
-      spec: { template: { metadata: { annotations: { [restartAnnotation]: id } } } },
-    })
+    await api.patch(workload, { spec: { template: { metadata: { annotations: { [restartAnnotation]: id } } } } })
     return id
   }
   if (fixes.length === 0) return
@@ -186,6 +184,7 @@ async function rollOut(
     for (const { ref, patch } of fixes) await api.patch(ref, patch)
     return
   }
+  await setPending('true')
   const id = await restart('patch')
   await api.until(`the new pods of ${workload.name}`, rolloutLimitSeconds, async () => {
     const [found, nodes, pods] = await Promise.all([
@@ -200,6 +199,7 @@ async function rollOut(
     if (crashing.length > 0) {
       const troubles = await podTroubles(api, crashing.slice(0, 1))
       await restart('undo')
+      await setPending(null)
       throw rolledBack(workload.name, troubles.join('; '))
     }
     // A node that is not ready holds a rollout up, and may be repaired only later in this run.
@@ -207,6 +207,7 @@ async function rollOut(
     const { ready, why } = statusOf(found)
     return ready || why
   })
+  await setPending(null)
 }
 
 const rolledBack = (name: string, cause: string): AndamioError =>
