@@ -4,6 +4,7 @@
 set -eu
 config=$1 version=$2
 shift 2
+sources=/etc/apt/sources.list.d/kubernetes.sources
 began=$(date +%s)
 
 say() { echo "$(($(date +%s) - began)) s  $*"; }
@@ -15,8 +16,8 @@ on() {
 install() { echo "apt-get install -qq --allow-change-held-packages $* >/dev/null; apt-mark hold kubeadm kubelet kubectl"; }
 
 upgrade_kubeadm() {
-  on "$1" "sed -i -E 's,stable:/v[0-9.]+/,stable:/v${version%.*}/,' /etc/apt/sources.list.d/kubernetes.sources
-apt-get update -qq
+  on "$1" "sed -i -E 's,stable:/v[0-9.]+/,stable:/v${version%.*}/,' $sources
+apt-get update -qq -o Dir::Etc::sourcelist=$sources -o Dir::Etc::sourceparts=- -o APT::Get::List-Cleanup=0
 $(install "kubeadm=$version-*")"
 }
 

@@ -7,7 +7,8 @@ import type { SmallLab } from '../small-lab.ts'
 
 type Hosts = Readonly<Record<string, { readonly groups: readonly string[] }>>
 
-const leftovers = `command -v kubelet kubeadm || :; pidof etcd kube-apiserver kube-proxy flanneld haproxy || :
+const leftovers = `command -v kubelet || :; command -v kubeadm || :
+pidof etcd kube-apiserver kube-proxy flanneld haproxy || :
 grep /var/lib/kubelet /proc/mounts || :; ls -d /etc/kubernetes /var/lib/etcd /sys/class/net/flannel.1 2>/dev/null || :
 iptables-save 2>/dev/null | grep -E 'KUBE|FLANNEL' || :; exportfs 2>/dev/null || :`
 
@@ -23,11 +24,13 @@ export async function proveUninstall(lab: SmallLab, hosts: Hosts, file: string):
     groups: { cluster: { children: ['control-plane', 'workers'] } },
   }
   await writeFile(inventory, stringify(document))
+  // Otherwise it is removed with the kubelet, and nothing could list the rules.
+  for (const host of names) await lab.on(host, 'if command -v iptables; then apt-mark manual iptables; fi')
   const content = await lab.on('nfs', `cat ${file}`)
   const env = { XDG_STATE_HOME: join(lab.folder, 'static-state') }
   const down = (flag: string) => runPlaybook('down', ['--inventory', inventory, '--uninstall', flag], env)
   const [predicted, actual] = [await down('--check'), await down('--yes')]
-  equal(actual.exit, 0, 'exit status of down')
+  equal([predicted.exit, actual.exit], [2, 0], 'exit status of check and of down')
   equal(changedIds(actual), changedIds(predicted), 'changes, and those that check has predicted')
   for (const host of names) equal((await lab.on(host, leftovers)).trim(), '', `leftovers on ${host}`)
   equal(await lab.on('nfs', `cat ${file}`), content, 'the exported file')
