@@ -1,5 +1,6 @@
 import type { RoleView } from '../../engine/play/role.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
@@ -21,6 +22,16 @@ export const externalEtcdHostsOf = (lab: Groups): readonly string[] =>
 /** The hosts that run a member of etcd: the group `etcd`, or else the control planes. */
 export const etcdHostsOf = (lab: Groups): readonly string[] =>
   lab.hostsOf(hasExternalEtcd(lab) ? etcdGroup : controlPlaneGroup)
+
+/** The hosts that run it in fact: a lab that was founded with stacked etcd ignores the group `etcd`. */
+export async function findEtcdHosts(lab: Groups & Pick<Reach, 'readOn'>): Promise<readonly string[]> {
+  const controlPlanes = lab.hostsOf(controlPlaneGroup)
+  if (!hasExternalEtcd(lab)) return controlPlanes
+  const script = sh`if [ -e ${nodePaths().etcdMember} ]; then echo data; fi`
+  const answers = await Promise.all(controlPlanes.map(host => lab.readOn(host, script).catch(() => undefined)))
+  const isStacked = answers.some(answer => answer?.is === 'present' && answer.state.trim() === 'data')
+  return isStacked ? controlPlanes : lab.hostsOf(etcdGroup)
+}
 
 const pki = '/etc/kubernetes/pki/etcd'
 

@@ -5,7 +5,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { AnyObject, KubeObject, ObjectRef, Service } from '../../kube/api/objects.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
 import { canStart } from '../../kube/checks/hosts.ts'
-import { etcdHostsOf } from '../../kube/control-plane/etcd.ts'
+import { etcdHostsOf, findEtcdHosts } from '../../kube/control-plane/etcd.ts'
 import { leaderOf, type Part } from '../../kube/faults/components.ts'
 import { type Fault, fieldFault } from '../../kube/faults/faults.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
@@ -29,7 +29,7 @@ export interface Drill {
 
 const hostsIn = ({ lab }: Run, group: string): readonly string[] => lab.groups.get(group) ?? []
 const controlPlanes = (run: Run) => hostsIn(run, controlPlaneGroup)
-const etcdHosts = (run: Run) => etcdHostsOf({ hostsOf: group => hostsIn(run, group) })
+const wholeLab = (run: Run) => ({ ...run.reach(), hostsOf: (group: string) => hostsIn(run, group) })
 
 /** Workers that have no other job. */
 const plainWorkers = (run: Run): readonly string[] =>
@@ -154,8 +154,8 @@ export const drills: readonly Drill[] = [
     name: 'etcd-member',
     summary: 'one member of etcd stops',
     ...runbook('redundancy', staticPodHint, `Its data is intact. On the host without etcd: ${moveBack('etcd')}`),
-    lacks: run => unless(etcdHosts(run).length >= 3, '3 members of etcd'),
-    plan: run => stop('etcd', etcdHosts(run).slice(-1)),
+    lacks: run => unless(etcdHostsOf(wholeLab(run)).length >= 3, '3 members of etcd'),
+    plan: async run => stop('etcd', (await findEtcdHosts(wholeLab(run))).slice(-1)),
   },
   {
     name: 'etcd-quorum',
@@ -165,7 +165,10 @@ export const drills: readonly Drill[] = [
       'etcd needs a majority of its members. Before you restore a backup, see whether they still have /var/lib/etcd/member.',
       `Their data is intact. On each host without etcd: ${moveBack('etcd')}`,
     ),
-    plan: run => stop('etcd', etcdHosts(run).slice(Math.floor(etcdHosts(run).length / 2))),
+    async plan(run) {
+      const members = await findEtcdHosts(wholeLab(run))
+      return stop('etcd', members.slice(Math.floor(members.length / 2)))
+    },
   },
   {
     name: 'leader',

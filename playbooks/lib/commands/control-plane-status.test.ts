@@ -47,6 +47,13 @@ test('an external etcd is looked for on its own hosts', async () => {
   expect((await findings(lab)).troubles).toEqual(['etcd is not running on etcd1'])
 })
 
+test('a lab that was founded with stacked etcd has none in its group etcd', async () => {
+  const lab = new FakeLab({ 'control-plane': ['cp'], cluster: ['cp'], etcd: ['etcd1'] })
+  lab.kill('etcd1', 'etcd')
+  write(lab.path('cp', 'var/lib/etcd/member/wal'))
+  expect((await findings(lab)).troubles).toEqual(['etcd is not running on cp'])
+})
+
 test('the hosts that answer report a lost member, and a lost quorum', async () => {
   const lab = new FakeLab()
   lab.found.set('cp', { is: 'stopped' })

@@ -7,7 +7,7 @@ import { certificatesScript, nextExpiry } from '../../../kube/control-plane/cert
 import {
   describeHealth,
   type EtcdMember,
-  etcdHostsOf,
+  findEtcdHosts,
   hasQuorum,
   readMembers,
 } from '../../../kube/control-plane/etcd.ts'
@@ -97,7 +97,8 @@ const runs = ({ components, stopped }: HostEvidence, name: Component): boolean =
 
 export async function readEvidence(run: Run): Promise<Evidence> {
   const hostsOf = (group: string) => run.lab.groups.get(group) ?? []
-  const [controlPlanes, etcdHosts] = [hostsOf(controlPlaneGroup), etcdHostsOf({ hostsOf })]
+  const controlPlanes = hostsOf(controlPlaneGroup)
+  const etcdHosts = await findEtcdHosts({ ...run.reach(), hostsOf })
   const answers = [...new Set([...controlPlanes, ...etcdHosts, ...hostsOf('cluster')])].map(async host => {
     const names = components.filter(name => (name === 'etcd' ? etcdHosts : controlPlanes).includes(host))
     const answer = await run

@@ -140,7 +140,7 @@ export class FakeLab {
   async #readOn(host: string, script: string) {
     if (this.found.get(host)?.is !== 'running') return unknown(`${host} is stopped`)
     if (script.includes('member list')) return present(this.etcd)
-    if (!script.includes('units:')) return absent
+    if (!script.includes('/var/lib/etcd/member')) return absent
     const ROOT = this.path(host, '')
     const inRoot = script.replace(/(?<=[ '])\/(etc|var|proc)\//g, `${ROOT}$&`)
     const env = { ROOT, PATH: `${this.folder}/bin:${process.env.PATH}` }
