@@ -120,6 +120,7 @@ async function steps(): Promise<void> {
       'load-balancer': { installed: true },
       'name-server': { installed: true },
       'nfs-client': { iscsi: true },
+      'etcd-snapshots': { keep: 1 },
     }
     const vars = { ...builtin.vars, ...roles }
     // Several control planes give every node the API proxy.
