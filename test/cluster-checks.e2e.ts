@@ -21,10 +21,10 @@ const options = { inventory: { type: 'string' }, id: { type: 'string' }, results
 const { values, positionals } = parseArgs({ options, allowPositionals: true })
 
 const installed = { installed: true }
-/** Three control planes leave a small machine no room for `monitoring`. */
+/** Three control planes leave a small machine no room for more systems. */
 const labs = {
-  ha: { 'etcd-snapshots': { keep: 2 }, metrics: installed, policies: installed, 'small-ingress': installed },
-  single: { 'etcd-snapshots': { keep: 2 }, monitoring: installed },
+  ha: { 'etcd-snapshots': { keep: 2 } },
+  single: { monitoring: installed, metrics: installed, policies: installed, 'small-ingress': installed },
 }
 
 interface Lab {
