@@ -6,7 +6,16 @@ import { endpointOf } from '../../connection/ssh-config-endpoint.ts'
 import { AndamioError } from '../../errors.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../resource/resource.ts'
 import { labLayout } from '../lab/layout.ts'
-import { freeSubnet, overlaps, readRecord, removeRecord, subnetsOfOthers, writeRecord } from '../lab/subnet.ts'
+import {
+  diffSubnet,
+  freeSubnet,
+  overlaps,
+  readRecord,
+  refuseOtherSubnet,
+  removeRecord,
+  subnetsOfOthers,
+  writeRecord,
+} from '../lab/subnet.ts'
 import { type DockerClient, labelled, mtuOption, ownerOf } from './client.ts'
 
 /** How this machine reaches the containers. */
@@ -69,8 +78,10 @@ export function dockerNetwork(wish: NetworkWish): Resource<NetworkState, undefin
     probe: onOperator(() => look(wish)),
     diff: is => {
       if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: wish.subnet ?? 'a free one' }]
-      return is.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
+      const record = is.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
+      return [...diffSubnet(is.state.subnet, wish.subnet), ...record]
     },
+    refuse: is => (is.is === 'present' ? refuseOtherSubnet(is.state.subnet, wish.subnet) : undefined),
     async apply(_, is) {
       const subnet = is.is === 'present' ? is.state.subnet : (wish.subnet ?? (await free(client, layout.network)))
       if (is.is === 'absent') {

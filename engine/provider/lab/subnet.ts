@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import type { Change, Failure } from '../../report/events.ts'
 import { readJson, writeFileAtomically } from './atomic.ts'
 
 /** An IPv4 network such as `10.55.0.0/24`. */
@@ -105,4 +106,21 @@ export async function subnetsOfOthers(file: string): Promise<string[]> {
   return entries
     .filter(entry => (entry.isDirectory() || entry.isSymbolicLink()) && entry.name !== basename(own))
     .flatMap(({ name }) => readRecord(join(dirname(own), name, basename(file)))?.subnet ?? [])
+}
+
+/** A lab whose inventory names no subnet keeps the one that it has. */
+export const diffSubnet = (subnet: Cidr, wanted: Cidr | undefined): readonly Change[] =>
+  subnet === '' || wanted === undefined || wanted === subnet
+    ? []
+    : [{ attribute: 'subnet', before: subnet, after: wanted }]
+
+/** Hosts keep their addresses, which are also in the cluster's certificates and in etcd. */
+export function refuseOtherSubnet(subnet: Cidr, wanted: Cidr | undefined): Failure | undefined {
+  if (diffSubnet(subnet, wanted).length === 0) return undefined
+  return {
+    code: 'subnet-differs',
+    message: `The lab's subnet is ${subnet}, and the inventory wants ${wanted}`,
+    cause: 'Hosts cannot move to another subnet.',
+    next: `Set the subnet to ${subnet} again. To move the lab, run backup, down and restore.`,
+  }
 }

@@ -2,9 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { present } from '../../resource/resource.ts'
 import { writeRecord } from '../lab/subnet.ts'
 import type { NetworkWish } from './names.ts'
-import { chooseSubnet } from './network.ts'
+import { chooseSubnet, labNetwork } from './network.ts'
 
 let folder: string
 beforeEach(async () => {
@@ -33,4 +34,15 @@ it('refuses an address outside the network, and a network without room', async (
   await expect(chooseSubnet(wish({ hosts }))).rejects.toThrow('cp asks for 10.200.0.10')
   await expect(chooseSubnet(wish({ hosts, subnet: '10.201.0.0/24' }))).rejects.toThrow('not in the subnet')
   await expect(chooseSubnet(wish({ subnet: '10.201.0.0/28' }))).rejects.toThrow('too small')
+})
+
+it('refuses another subnet for a lab that has one', () => {
+  const parts = { namespace: true, uplink: true, firewall: true, forwarding: true }
+  const is = present({ subnet: '10.55.0.0/24', addresses: {}, ...parts })
+  const will = { change: () => false }
+  const [unnamed, same, other] = [{}, { subnet: '10.55.0.0/24' }, { subnet: '10.56.0.0/24' }].map(more =>
+    labNetwork(wish(more)),
+  )
+  expect([unnamed, same, other].map(network => network?.diff(is, will).length)).toEqual([0, 0, 1])
+  expect(other?.refuse?.(is, will)?.code).toBe('subnet-differs')
 })

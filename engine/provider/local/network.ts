@@ -6,10 +6,12 @@ import {
   addressIn,
   allot,
   type Cidr,
+  diffSubnet,
   freeSubnet,
   operatorNumber,
   overlaps,
   readRecord,
+  refuseOtherSubnet,
   removeRecord,
   subnetsOfOthers,
   switchNumber,
@@ -51,6 +53,7 @@ export function labNetwork(wish: NetworkWish): Resource<NetworkState, undefined>
         ({ name, address }) => !state.addresses[name] || (address && state.addresses[name] !== address),
       )
       return [
+        ...diffSubnet(state.subnet, wish.subnet),
         ...missing,
         ...unnamed.map(({ name, address }) => ({
           attribute: `address of ${name}`,
@@ -59,6 +62,7 @@ export function labNetwork(wish: NetworkWish): Resource<NetworkState, undefined>
         })),
       ]
     },
+    refuse: is => (is.is === 'present' ? refuseOtherSubnet(is.state.subnet, wish.subnet) : undefined),
     apply: () =>
       withMachineLock(async () => {
         const record = readRecord(wish.record)
