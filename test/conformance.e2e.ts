@@ -70,7 +70,9 @@ async function openLab(): Promise<Lab> {
     return readLab(name, scratchState(name))
   }
   const hosts = { ...smallHosts, worker2: smallHosts.worker1 }
-  ownLab = await SmallLab.make({ name: nameOfThisRun('conformance'), inventory: { hosts } })
+  // The garbage collector's tests fill half of the nodes' capacity, which is 100 pods by default.
+  const vars = { 'control-plane': { ignorePreflightErrors: ['NumCPU'] }, kubelet: { config: { maxPods: 40 } } }
+  ownLab = await SmallLab.make({ name: nameOfThisRun('conformance'), inventory: { hosts, vars } })
   equal((await ownLab.up()).exit, 0, 'exit status of up')
   equal((await ownLab.start('kubeconfig', '--out', kubeconfig).done).exit, 0, 'exit status of kubeconfig')
   return readLab(ownLab.name, ownLab.stateFolder)
@@ -118,6 +120,8 @@ async function runSuite(names: readonly string[], suiteFolder: string): Promise<
   const lab = await openLab()
   await prove('neither the lab nor the suite has a route out of this machine', async () => {
     await isolate(lab)
+    // A search domain of this machine now gives SERVFAIL, at which the DNS tests' dig would give up.
+    await Promise.all([...lab.hosts.values()].map(shell => shell("sudo -n sed -i '/^search /d' /etc/resolv.conf")))
     await assertIsolated(lab, lab.hosts)
   })
   const program = join(await folderOf(cacheFolder(), registryProgram), 'docker-registry')
