@@ -13,6 +13,8 @@ on() {
   printf '{\nexport KUBECONFIG=/etc/kubernetes/admin.conf DEBIAN_FRONTEND=noninteractive\n%s\n} </dev/null\n' "$2" |
     ssh -F "$config" "$1" sudo -n sh -eu -s
 }
+# A new kubelet restarts the control plane once more.
+retry() { echo "tries=0; until $*; do [ \$((tries += 1)) -lt 200 ]; sleep 2; done"; }
 install() { echo "apt-get install -qq --allow-change-held-packages $* >/dev/null; apt-mark hold kubeadm kubelet kubectl"; }
 
 upgrade_kubeadm() {
@@ -22,10 +24,10 @@ $(install "kubeadm=$version-*")"
 }
 
 upgrade_kubelet() {
-  on cp "kubectl drain $1 --ignore-daemonsets --delete-emptydir-data"
+  on cp "$(retry kubectl drain "$1" --ignore-daemonsets --delete-emptydir-data)"
   on "$1" "$(install "kubelet=$version-*" "kubectl=$version-*")
 systemctl daemon-reload; systemctl restart kubelet"
-  on cp "for _ in \$(seq 60); do kubectl uncordon $1 && break; sleep 1; done"
+  on cp "$(retry kubectl uncordon "$1")"
   say "$1 is upgraded"
 }
 
@@ -38,7 +40,7 @@ upgrade_kubelet cp
 
 for worker; do
   upgrade_kubeadm "$worker"
-  on "$worker" 'kubeadm upgrade node --patches /var/lib/andamio/patches'
+  on "$worker" "$(retry kubeadm upgrade node --patches /var/lib/andamio/patches)"
   upgrade_kubelet "$worker"
 done
 

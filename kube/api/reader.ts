@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ApiClient } from './client.ts'
 import { ApiRefusal, isAlreadyThere, isNotFound, isUnknownKind } from './errors.ts'
 import { builtIn, pathOf, type ServedKind } from './kinds.ts'
-import type { AnyObject, KindRef, KubeObject, ObjectRef } from './objects.ts'
+import type { AnyObject, KindRef, KubeObject, ObjectRef, Pod } from './objects.ts'
 
 /** Field manager of the fields that we apply. */
 export const fieldManager = 'andamio'
@@ -92,6 +92,12 @@ export class ClusterReader {
   async list<T extends KubeObject = AnyObject>(of: KindRef, where: Where = {}): Promise<readonly T[]> {
     const kind = await this.client.servedKind(of)
     return this.#items<T>(kind, where)
+  }
+
+  /** The pods that a node's kubelet knows, by its own account. */
+  async listKubeletPods(node: string): Promise<readonly Pod[]> {
+    const path = `/api/v1/nodes/${node}/proxy/pods`
+    return (await this.client.call<{ items: readonly Pod[] | null }>({ method: 'GET', path })).items ?? []
   }
 
   /** Objects of a kind, metadata only. */

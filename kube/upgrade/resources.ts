@@ -3,11 +3,13 @@ import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import type { Node } from '../api/objects.ts'
+import { controlPlaneRole } from '../kubeadm/cluster-parts.ts'
 import type { Component } from '../kubeadm/config.ts'
 import { readiness } from '../nodes/readiness.ts'
 import { expectPresent, type NodesReader, type NodesWriter, nodes as nodesTarget, onNodes } from '../nodes/target.ts'
 import { companionsOf } from '../versions.ts'
 import { whileDrained } from './drain.ts'
+import { checkMirrorPods } from './mirror-pods.ts'
 import { type Installed, installHeld, programs, readInstalled } from './packages.ts'
 
 /** A part of the cluster's settings, for the new version. Only the new kubeadm can tell how it differs. */
@@ -81,7 +83,7 @@ export function addonsUpgrade({ version, settings }: Omit<Turn, 'host'>, from: s
   )
 }
 
-const readyLimitSeconds = 300
+const readyLimitSeconds = 480
 
 /** Replaces the kubelet of a node. Without `drains`, its pods keep running. */
 export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean): Resource<Installed, NodesWriter> {
@@ -98,7 +100,8 @@ export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean):
         await api.until(`${host} to be ready with the new kubelet`, readyLimitSeconds, async () => {
           const node = await api.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host })
           if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'it has not reported yet'
-          return readiness(node).ready || readiness(node).why
+          if (!readiness(node).ready) return readiness(node).why
+          return node.metadata.labels?.[controlPlaneRole] === undefined || checkMirrorPods(api, host)
         })
       }
       await (drains ? whileDrained(api, host, replaceKubelet) : replaceKubelet())
