@@ -1,29 +1,29 @@
 /**
  * Compares an upgrade to the next minor with kubeadm's own steps in a script (by-hand/upgrade.sh), each on a lab of its
- * own and under the same load. Needs root; about 25 minutes once both versions are compiled.
+ * own and under the same load. Needs root; about 27 minutes. andamio's lab is built first, and removed here:
  *
- * npm run bench:upgrade [-- --in FOLDER]
- * With a folder, andamio upgrades the lab that `npm run e2e -- upgrade build patch --in FOLDER` has kept, and removes it.
+ * npm run e2e -- upgrade build patch --in FOLDER
+ * npm run bench:upgrade -- FOLDER
  */
-import { parseArgs } from 'node:util'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { openAuthority } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { startMirror } from '../mirror/serve.ts'
 import { compile, minor, patch, UpgradeLab, workers } from '../test/e2e/control-plane/upgrade-lab.ts'
-import { equal, figure, proof, prove, say } from '../test/e2e/proof.ts'
+import { equal, figure, holds, proof, prove, say } from '../test/e2e/proof.ts'
 import { runScript } from './by-hand/run-script.ts'
 
-const { values } = parseArgs({ options: { in: { type: 'string' } } })
+const [folder = ''] = process.argv.slice(2)
 let cluster: UpgradeLab | undefined
 const seconds = { ours: 0, byHand: 0 }
 
 async function upgradeWithAndamio(): Promise<void> {
-  cluster = await UpgradeLab.make(values.in)
+  cluster = await UpgradeLab.make(folder)
   await cluster.build(patch)
   seconds.ours = await cluster.upgradeAsPredicted(minor)
   await cluster.expectConverged(minor)
   equal((await cluster.lab.start('down', '--yes').done).exit, 0, 'exit status of down')
-  await cluster.lab.end()
 }
 
 async function upgradeByHand(): Promise<void> {
@@ -46,7 +46,8 @@ async function upgradeByHand(): Promise<void> {
 }
 
 async function steps(): Promise<void> {
-  for (const version of [patch, minor]) await compile(version)
+  holds(existsSync(join(folder, 'lab.yaml')), 'the argument is the FOLDER of e2e -- upgrade build patch --in FOLDER')
+  await compile(minor)
   await prove(`andamio upgrades ${patch} to ${minor}`, upgradeWithAndamio)
   await prove("a script does the same with kubeadm's steps", upgradeByHand)
   figure('upgrade, relative to the script', seconds.ours / seconds.byHand, { atMost: 1.2 }, 'times')
