@@ -131,18 +131,22 @@ function uploadSection(row: Row | undefined): string | undefined {
 }
 
 function labSection(all: readonly Results[]): string | undefined {
-  const { labs, date } = all.find(results => results.labs) ?? {}
-  const [lab, first] = [labs?.at(-1), all.find(results => results.first)?.first]
+  const { labs, date, machine } = all.find(results => results.labs) ?? {}
+  const { first, machine: firstMachine } = all.find(results => results.first) ?? {}
+  const lab = labs?.at(-1)
   if (!lab) return undefined
+  const elsewhere = firstMachine?.processors === machine?.processors ? '' : `, on ${firstMachine?.processors}`
   const lines = [
-    ...(first ? [['first `up`, which compiles the mirror', `${Math.round(first.seconds / 60)} min`]] : []),
+    ...(first
+      ? [[`first \`up\`, which compiles the mirror${elsewhere}`, `${Math.round(first.seconds / 60)} min`]]
+      : []),
     ['`up` with a finished mirror', `${(lab.up / 60).toFixed(1)} min`],
     ['peak memory of `up`', `${Math.round(lab.memory)} MiB`],
     ['`up --check`, median of three runs', `${lab.check.toFixed(1)} s`],
     ['the idle lab, in the second minute after `up`', `${lab.idle.toFixed(2)} CPUs`],
   ]
   return `## A local lab
-Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}.
+Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on ${machine?.processors}.
 
 ${table(['', ''], lines)}`
 }
