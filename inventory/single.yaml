@@ -4,10 +4,9 @@ lab: single
 provider: local
 source: mirror
 hosts:
-  cp: { groups: [control-plane, workers, storage, registry], memory: 4G, cpus: 1 }
+  cp: { groups: [control-plane, workers, storage, registry], memory: 4G, cpus: 2 } # Kubernetes itself requests almost one CPU
 groups:
   cluster: { children: [control-plane, workers] }
 vars:
-  control-plane: { ignorePreflightErrors: [NumCPU] }
   file-manager: { variant: advanced2 }
   cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/systems/cluster.md

@@ -121,6 +121,6 @@ export function refuseOtherSubnet(subnet: Cidr, wanted: Cidr | undefined): Failu
     code: 'subnet-differs',
     message: `The lab's subnet is ${subnet}, and the inventory wants ${wanted}`,
     cause: 'Hosts cannot move to another subnet.',
-    next: `Set the subnet to ${subnet} again. To move the lab, run backup, down and restore.`,
+    next: `Remove \`subnet\` from the inventory, or set it to ${subnet}. To move the lab, run backup, down and restore.`,
   }
 }
