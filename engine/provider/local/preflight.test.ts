@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdir, mkdtemp, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -69,7 +70,10 @@ afterEach(async () => {
 
 /** A process with the command line of a host's kernel. */
 async function starts(...words: readonly string[]): Promise<void> {
-  child = spawn('sh', ['-c', 'read -r _', 'linux', ...words], { stdio: ['pipe', 'ignore', 'ignore'] })
+  const shell = spawn('sh', ['-c', 'echo; read -r _', 'linux', ...words], { stdio: ['pipe', 'pipe', 'ignore'] })
+  child = shell
+  // Its command line is empty until the exec has ended.
+  await once(shell.stdout, 'data')
   await writeFile(layout.process, JSON.stringify(await identify(child.pid ?? 0)))
 }
 
