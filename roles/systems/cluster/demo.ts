@@ -1,5 +1,6 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { counted } from '../../../engine/report/text.ts'
 import { followed, onHost, onMaster, printed, scene, typed } from '../../../kube/checks/scene.ts'
 import { imageOf } from '../../images/role.ts'
 import { kinds, nodesOf, untilPods } from '../lessons/checks/lesson.ts'
@@ -57,7 +58,7 @@ export function demo(lab: CheckedLab): readonly Check[] {
         'get pods -o custom-columns=NAME:.metadata.name,STATUS:.status.phase,IP:.status.podIP,NODE:.spec.nodeName',
       )
     }),
-    scene('S4-08', `A write needs ${quorumOf(members)} of etcd's ${members} members`, () =>
+    scene('S4-08', `A write needs ${quorumOf(members)} of etcd's ${counted(members, 'member')}`, () =>
       onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
     ),
     followed(takeover(run), showLeases, showLeases),
