@@ -30,7 +30,7 @@ spec:
           image: <%= it.image('monitoring/control-plane-exporter') %>
           args:
             - -listen=$(HOST_IP):9110
-<% if (it.isEtcdStacked) { -%>
+<% if (it.monitoring.isEtcdStacked) { -%>
             - -etcd-metrics=http://127.0.0.1:2381/metrics
             # Unlike /readyz, this tells a member that has stopped from one that has lost its quorum.
             - etcd=http://127.0.0.1:2381/livez

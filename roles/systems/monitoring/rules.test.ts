@@ -3,6 +3,13 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { needs } from '../../../engine/testing/needs.ts'
+import { manifestObjects } from '../../manifests/role.ts'
+import { viewOf } from '../../role-fixture.ts'
+import { containersIn } from '../images.ts'
+import ingress from '../ingress/system.ts'
+import { systemsFact } from '../system.ts'
+import volumes from '../volumes/system.ts'
+import monitoring from './system.ts'
 
 const config = fileURLToPath(new URL('./config', import.meta.url))
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8')
@@ -29,4 +36,13 @@ it('the exporter passes on every metric of etcd that the rules and the page use'
   const used = new Set(texts.flatMap(text => text.match(/\betcd_\w+/g) ?? []))
   expect(used.size).toBeGreaterThan(4)
   expect([...used].filter(name => !offered.test(name))).toEqual([])
+})
+
+it('the exporter is told where a stacked etcd has its metrics', () => {
+  const facts = { [systemsFact]: [ingress, volumes, monitoring] }
+  const others = { monitoring: { installed: true }, manifests: { folders: [] } }
+  const [exporter] = manifestObjects(viewOf({ host: 'cluster', facts, others }))
+    .filter(({ metadata }) => metadata.name === 'control-plane-exporter')
+    .flatMap(object => containersIn(object))
+  expect(exporter).toMatchObject({ args: expect.arrayContaining(['-etcd-metrics=http://127.0.0.1:2381/metrics']) })
 })
