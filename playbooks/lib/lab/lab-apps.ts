@@ -17,7 +17,7 @@ import { platformOf } from '../../../roles/images/role.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
 import { systemImages } from '../../../roles/systems/images.ts'
 import { type AnySystem, selectedApp, systemsFact, systemsOf } from '../../../roles/systems/system.ts'
-import { findMemoryShortage } from './lab-memory.ts'
+import { findShortage } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
 
@@ -97,7 +97,7 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const { mistakes = [], notes = [], objects = [] } = isLeftOut ? {} : checkSystems(files)
   const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
   refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
-  return [describeApps(apps, notes), checkMemory(objects.map(({ object }) => object)), ...steps]
+  return [describeApps(apps, notes), checkRequests(objects.map(({ object }) => object)), ...steps]
 }
 
 function checkSystems({ lab, known, app }: Files): Partial<Reading> {
@@ -116,12 +116,12 @@ function checkSystems({ lab, known, app }: Files): Partial<Reading> {
 }
 
 /** Only warns on a lab that exists: its hosts may be larger than the inventory says. */
-const checkMemory = (objects: readonly AnyObject[]): Step => ({
-  title: 'Check memory requests',
+const checkRequests = (objects: readonly AnyObject[]): Step => ({
+  title: 'Check memory and CPU requests',
   roles: [],
   groups: [],
   async perform(run) {
-    const shortage = findMemoryShortage(run.lab, objects)
+    const shortage = findShortage(run.lab, objects)
     if (!shortage) return
     if ([...run.found.values()].every(({ is }) => is === 'absent')) throw usageError(shortage)
     run.emit({ type: 'notice', level: 'warning', text: `${shortage.message}: ${shortage.cause}. ${shortage.next}` })
