@@ -76,10 +76,11 @@ export function restore(options: RestoreOptions): RestoreSteps {
 async function confirm(run: Run, plan: Restore): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
   const loss = await describeLoss(run, plan)
-  const text = [`${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`, ...loss].join('\n')
-  if (run.options.check || run.options.yes || loss.length === 0)
-    run.emit({ type: 'notice', level: loss.length > 0 ? 'warning' : 'info', text })
-  else await askName(run, text, 'nothing was restored')
+  const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
+  const asks = !run.options.check && !run.options.yes && loss.length > 0
+  if (asks) return askName(run, [intact, ...loss].join('\n'), 'nothing was restored')
+  run.emit({ type: 'notice', level: 'info', text: intact })
+  if (loss.length > 0) run.emit({ type: 'notice', level: 'warning', text: loss.join('\n') })
 }
 
 function restoreState(run: Run, { backup, volumes, snapshot }: Restore): Promise<void> {
@@ -159,7 +160,7 @@ function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<v
   const api = () => run.apiWriter(cluster, cluster.name)
   const nodes: Task = {
     ...{ target: cluster.name, kind: 'restore', id: 'nodes' },
-    changes: [{ attribute: 'nodes', before: null, after: 'waiting for their hosts' }],
+    changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
     perform: async () => releaseNodes(await api(), founder),
   }
   const [before, after] = [backup.storageAddress, storageAddress(run)]
