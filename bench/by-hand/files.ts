@@ -8,6 +8,7 @@ import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import type { RegistryIdentity } from '../../kube/registry/identity.ts'
 import type { Source } from '../../kube/source.ts'
 import { images, minorOf, versions } from '../../kube/versions.ts'
+import { sshConfigEntry } from '../../test/e2e/system-ssh.ts'
 
 export interface Given {
   readonly hosts: ReadonlyMap<string, SshEndpoint>
@@ -40,7 +41,7 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
     PUSH_TO: `${address('nfs')}:${pushPort}/probe:by-hand`,
   }
   await write({
-    ssh_config: [...given.hosts].map(sshConfig).join(''),
+    ssh_config: [...given.hosts].map(([name, endpoint]) => sshConfigEntry(name, endpoint)).join(''),
     'settings.sh': Object.entries(settings)
       .map(([name, value]) => `${name}=${quote(value)}\n`)
       .join(''),
@@ -61,17 +62,6 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
 
 const under = (folder: string, files: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(files).map(([path, content]) => [`${folder}/${path}`, content]))
-
-const sshConfig = ([name, endpoint]: [string, SshEndpoint]): string => `Host ${name}
-  HostName ${endpoint.address}
-  User ${endpoint.user}
-  IdentityFile ${endpoint.identityFiles[0]}
-  IdentitiesOnly yes
-  UserKnownHostsFile ${endpoint.knownHostsFile}
-  HostKeyAlias ${endpoint.hostKeyAlias}
-  BatchMode yes
-  ServerAliveInterval 10
-`
 
 /** With the timeouts of our own role: kubeadm's are too short for hosts that unpack images at the same time. */
 const initYaml = (): string =>

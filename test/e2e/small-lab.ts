@@ -8,7 +8,7 @@ import { findHost } from '../../engine/provider/local/host.ts'
 import { leftovers } from './local-lab.ts'
 import { equal, holds } from './proof.ts'
 import { type PlaybookResult, type RunningPlaybook, runPlaybook, startPlaybook } from './run-playbook.ts'
-import { runOn } from './system-ssh.ts'
+import { runOn, sshConfigEntry } from './system-ssh.ts'
 
 /** The smallest lab with every part: the probe runs on the only worker. `up` takes about five minutes on two cores. */
 export const smallHosts = {
@@ -108,13 +108,10 @@ export class SmallLab {
     const entries = hosts.map(async name => {
       const found = await findHost(name, labLayout(this.stateFolder))
       holds(found.is === 'running', `${name} runs`)
-      const { address, user, identityFiles, knownHostsFile, hostKeyAlias = address } = found.endpoint
-      const settings = { HostName: address, User: user, IdentityFile: identityFiles[0] }
-      const trust = { UserKnownHostsFile: knownHostsFile, HostKeyAlias: hostKeyAlias }
-      return [`Host ${name}`, ...Object.entries({ ...settings, ...trust }).map(pair => pair.join(' '))].join('\n')
+      return sshConfigEntry(name, found.endpoint)
     })
     const path = join(this.folder, 'ssh_config')
-    await writeFile(path, `${(await Promise.all(entries)).join('\n')}\n`)
+    await writeFile(path, (await Promise.all(entries)).join(''))
     return path
   }
 

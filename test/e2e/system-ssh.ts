@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { outputOf } from './child-output.ts'
 
@@ -27,3 +28,14 @@ export async function runOn(found: Found | undefined, script: string, limitSecon
   if (code !== 0) throw new Error(`on ${address}, status ${code}: ${script}\n${stderr}`)
   return stdout
 }
+
+export const sshConfigEntry = (name: string, endpoint: SshEndpoint): string => `Host ${name}
+  HostName ${endpoint.address}
+  User ${endpoint.user}
+  IdentityFile ${endpoint.identityFiles[0]}
+  IdentitiesOnly yes
+  UserKnownHostsFile ${endpoint.knownHostsFile}
+  HostKeyAlias ${endpoint.hostKeyAlias}
+  BatchMode yes
+  ServerAliveInterval 10
+`
