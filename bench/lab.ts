@@ -1,7 +1,7 @@
 /**
  * The default lab of this checkout beside that of another commit, on this machine: `up` from a built mirror, the idle lab,
  * and a converged `up` and `up --check` on it. One after the other, so nothing else may run. Needs root and both mirrors, which are built first
- * if necessary; then about 20 minutes.
+ * if necessary; then about 25 minutes.
  *
  *   npm run bench:lab [-- COMMIT]      default f7dc5fe; `-- none`: only this checkout
  *   npm run bench:lab -- first         instead, the first `up` with empty caches of this program and of Go: 25 minutes
@@ -23,7 +23,8 @@ const [commit = 'f7dc5fe'] = process.argv.slice(2)
 /** Pods that were just started are busier than they will be. */
 const settleSeconds = 60
 const idleSeconds = 60
-const rounds = 3
+/** A run without changes varies by a fifth. */
+const rounds = 7
 
 async function measure(release: string, name: string, scratch: string): Promise<LabFigures> {
   const lab = nameOfThisRun('bench')
@@ -42,6 +43,10 @@ async function measure(release: string, name: string, scratch: string): Promise<
     say(`${name}: plays of up`)
     const ends = up.events.filter((event): event is PlayEnd => event.type === 'play.end')
     for (const { play, seconds } of ends) say(`  ${seconds.toFixed(1).padStart(6)} s  ${play}`)
+    say(`${name}: slowest resources`)
+    const applied = up.events.flatMap(event => (event.type === 'resource.end' ? [event] : []))
+    for (const { seconds, host, kind } of applied.sort((a, b) => b.seconds - a.seconds).slice(0, 20))
+      say(`  ${seconds.toFixed(1).padStart(6)} s  ${host} ${kind}`)
     // The mirror may have been built first; the bench is about the lab.
     const mirror = ends.find(({ play }) => play === 'Build the mirror')?.seconds ?? 0
 
@@ -52,18 +57,18 @@ async function measure(release: string, name: string, scratch: string): Promise<
     await pause(idleSeconds * 1000)
     const idle = ((await guestCpuSeconds(state, hosts)) - before) / idleSeconds
 
-    const medianOf = async (...flags: readonly string[]) => {
-      const times: number[] = []
-      for (let round = 0; round < rounds; round++)
-        times.push(expect(await playbook('up', ...flags), `up ${flags}`).seconds)
-      return median(times)
+    const [converged, check]: [number[], number[]] = [[], []]
+    for (let round = 0; round < rounds; round++) {
+      converged.push(expect(await playbook('up', '--yes'), 'a converged up').seconds)
+      check.push(expect(await playbook('up', '--check'), 'up --check').seconds)
     }
+    say(`${name}: converged runs took ${converged.map(seconds => seconds.toFixed(1)).join(', ')} s`)
     return {
       release: name,
       up: up.seconds - mirror,
       idle,
-      converged: await medianOf('--yes'),
-      check: await medianOf('--check'),
+      converged: median(converged),
+      check: median(check),
       memory: (up.end?.memoryBytes ?? 0) / 2 ** 20,
     }
   } finally {

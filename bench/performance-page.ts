@@ -142,7 +142,7 @@ function labSection(all: readonly Results[]): string | undefined {
       : []),
     ['`up` with a finished mirror', `${(lab.up / 60).toFixed(1)} min`],
     ['peak memory of `up`', `${Math.round(lab.memory)} MiB`],
-    ['`up --check`, median of three runs', `${lab.check.toFixed(1)} s`],
+    ['`up --check`, median', `${lab.check.toFixed(1)} s`],
     ['the idle lab, in the second minute after `up`', `${lab.idle.toFixed(2)} CPUs`],
   ]
   return `## A local lab
