@@ -6,7 +6,7 @@ import { counted } from '../../../../engine/report/text.ts'
 import { sh } from '../../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import type { Pod } from '../../../../kube/api/objects.ts'
-import { clusterOf, until } from '../../../../kube/checks/cluster-reader.ts'
+import { clusterOf, NoAnswer, until } from '../../../../kube/checks/cluster-reader.ts'
 import { askText } from '../../../../kube/checks/http.ts'
 import { kindOf } from '../../../../kube/checks/namespace.ts'
 import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
@@ -38,8 +38,12 @@ export const firstEtcdHost = (run: Run): string => etcdHosts(run)[0] ?? ''
 export const etcdctl = (run: Run, words: string): Promise<string> =>
   outputOf(run, firstEtcdHost(run), `${etcdctlScript}\netcdctl --dial-timeout 30s --command-timeout 30s ${words}`)
 
-export const membersOf = async (run: Run): Promise<readonly EtcdMember[]> =>
-  expectPresent(await readMembers(readerOf(run.reach()), [firstEtcdHost(run)]), 'The members of etcd')
+/** A wait goes on if there is no answer, because a busy member can be too slow even for the list. */
+export async function membersOf(run: Run): Promise<readonly EtcdMember[]> {
+  const answer = await readMembers(readerOf(run.reach()), [firstEtcdHost(run)])
+  if (answer.is === 'unknown') throw new NoAnswer(`the members of etcd cannot be read: ${answer.why}`, seeStatus)
+  return expectPresent(answer, 'The members of etcd')
+}
 
 /** Asks again for a while, because one slow answer makes a member unhealthy. */
 export async function healthyMembers(run: Run, limitSeconds = 30): Promise<readonly EtcdMember[]> {

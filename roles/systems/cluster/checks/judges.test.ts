@@ -4,14 +4,17 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import type { Run } from '../../../../engine/play/run.ts'
+import { present, unknown } from '../../../../engine/resource/resource.ts'
 import type { Event, Node, Pod } from '../../../../kube/api/objects.ts'
 import { parseMembers } from '../../../../kube/control-plane/etcd.ts'
+import { recordedEtcd } from '../../../../kube/control-plane/testing/recorded.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { judgeRights } from './api.ts'
 import { judgeTakeover } from './availability.ts'
 import { judgeSnapshot } from './backup.ts'
 import { judgeCertificates, listScript, parseCertificates } from './certificates.ts'
-import { type EtcdClient, judgeEncryption, judgeMembers, judgeTopology, quorumOf } from './etcd.ts'
+import { type EtcdClient, healthyMembers, judgeEncryption, judgeMembers, judgeTopology, quorumOf } from './etcd.ts'
 import { judgeSubnets, wrongLookups } from './network.ts'
 import { compareKubelet, judgeNamespaces, parseContainers } from './nodes.ts'
 import { judgeLimits, missingSteps } from './workloads.ts'
@@ -37,6 +40,16 @@ describe('the members of etcd', () => {
     ['a host that is no member', [...hosts, 'cp4'], healthy, votes(cp, cp, cp), 'their hosts cp,cp2,cp3,cp4'],
   ])('fail with %s', (_, hosts, members, status, saw) => {
     expect(() => judgeMembers(hosts, members, status)).toThrow(saw)
+  })
+
+  test('are asked again if their list times out', async () => {
+    const answers = [unknown('cp: Error: context deadline exceeded'), present(recordedEtcd('healthy'))]
+    const run = {
+      signal: new AbortController().signal,
+      view: () => ({ lab: { hostsOf: () => hosts } }),
+      reach: () => ({ readOn: async () => answers.shift(), waiting: () => undefined }),
+    }
+    expect(await healthyMembers(run as unknown as Run)).toEqual(healthy)
   })
 
   test('have a quorum of more than half', () => {
