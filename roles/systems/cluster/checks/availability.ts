@@ -153,19 +153,18 @@ async function killLeader(run: Run, name: (typeof elected)[number]): Promise<str
   })
 }
 
+/** In turn: both may be on one host, and an interrupted run does not wait for its lock to start a part again. */
+async function killLeaders(run: Run): Promise<string> {
+  const seen: string[] = []
+  for (const name of elected) seen.push(await killLeader(run, name))
+  return seen.join('; ')
+}
+
 export const takeover = (run: Run): Check =>
   needsControlPlanes(run, {
     id: 'S4-25-takeover',
     title: 'Another scheduler and controller manager take over from killed leaders',
-    look() {
-      // Both must have been started again before a failure of one is reported.
-      const results = elected.map(name => killLeader(run, name))
-      const both = Promise.allSettled(results).then(() => Promise.all(results))
-      return thenSettle(
-        run,
-        both.then(seen => seen.join('; ')),
-      )
-    },
+    look: () => thenSettle(run, killLeaders(run)),
   })
 
 export const stoppedKubelet: Check = {
