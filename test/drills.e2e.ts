@@ -100,7 +100,8 @@ async function nothingDiffers(): Promise<void> {
 
 const afterUndo = async () => (values['drift-at-end'] ? undefined : nothingDiffers())
 
-const patienceSeconds = 90
+/** On a busy lab, a pod may take two minutes to start, and `status` one. */
+const patienceSeconds = 180
 
 /** A crashing program needs a moment to write its error, and a pod to be refused by the scheduler. */
 async function named(name: string): Promise<readonly Cause[]> {
