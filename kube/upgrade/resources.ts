@@ -3,6 +3,7 @@ import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import type { Node } from '../api/objects.ts'
+import { restartComponents } from '../control-plane/restart.ts'
 import { controlPlaneRole } from '../kubeadm/cluster-parts.ts'
 import type { Component } from '../kubeadm/config.ts'
 import { readiness } from '../nodes/readiness.ts'
@@ -53,6 +54,12 @@ export function controlPlaneUpgrade(
   })
 }
 
+/** A new kubelet may restart etcd some seconds after its start. Ending etcd first makes that a restart to wait for. */
+const restartKubeletAndEtcd = `systemctl daemon-reload; systemctl stop kubelet
+pidof etcd | xargs -r kill || :
+while pidof -q etcd; do sleep 1; done
+systemctl start kubelet`
+
 /** The same for a member of an external etcd, with all its packages: it has no node to drain. */
 export function etcdUpgrade(
   { host, version, settings }: Turn,
@@ -66,8 +73,8 @@ export function etcdUpgrade(
   return task({ kind: 'etcd-upgrade', id: host }, nodesTarget, changes, async nodes => {
     const on = await nodes.shell(host)
     await installHeld(on, ['kubeadm', 'kubelet'], version)
-    await on.run(restartKubelet, { what: 'restart the kubelet' })
     await applySettings(nodes, settings)
+    await restartComponents(nodes, { host, manifests: new Map(), prepare: restartKubeletAndEtcd })
     await installHeld(on, ['kubectl'], version)
   })
 }
