@@ -14,9 +14,11 @@ import { editedSince } from '../../../kube/backup/objects.ts'
 import { controlPlaneSection, intactScript, timerFolder } from '../../../kube/backup/snapshot.ts'
 import { etcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
-import { expectPresent } from '../../../kube/nodes/target.ts'
+import { expectPresent, readerOf } from '../../../kube/nodes/target.ts'
 import { refuseForeign } from '../../../kube/nodes/wipe.ts'
 import { desiredVersion } from '../../../kube/source.ts'
+import { readInstalled } from '../../../kube/upgrade/packages.ts'
+import { refuseUnpinned } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { refuseForeignEtcd } from '../steps/survey.ts'
 import { measure, needSpace, sectionOf, volumeFolders } from './backup-parts.ts'
@@ -41,6 +43,9 @@ export interface Restore {
   readonly snapshot?: { readonly host: string; readonly name: string; readonly path: string }
 }
 
+const pinVersionOf = ({ kubernetesVersion }: Backup): string =>
+  `Set vars: { kubernetes: { version: ${kubernetesVersion} } } in the inventory.`
+
 /** Verifies the backup, and that it fits the inventory. Throws `backup-mismatch` and the errors of `readBackup`. */
 export async function openRestore(run: Run, options: RestoreOptions): Promise<Restore> {
   const backup = await readBackup(resolve(options.file), await readKey(resolve(options.key ?? defaultKeyFile())))
@@ -55,10 +60,7 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
     refuse(`no host is in the group ${controlPlaneGroup}`, 'Give the inventory of the cluster.')
   const version = desiredVersion(run.view(sharedTarget))
   if (minorOf(backup.kubernetesVersion) !== minorOf(version))
-    refuse(
-      `it is of Kubernetes ${backup.kubernetesVersion}, and the lab would run ${version}`,
-      `Set vars: { kubernetes: { version: ${backup.kubernetesVersion} } } in the inventory.`,
-    )
+    refuse(`it is of Kubernetes ${backup.kubernetesVersion}, and the lab would run ${version}`, pinVersionOf(backup))
   const places = volumeFolders(run).map(sectionOf)
   const homeless = volumes.filter(volume => !places.includes(sectionOf(volume)))
   if (homeless.length > 0)
@@ -93,12 +95,18 @@ elif ! grep -qF -e ${backup.ca.trim().split('\n').at(-3) ?? ''} ${path}; then ec
 
 const isRunning = (run: Run, host: string): boolean => run.found.get(host)?.is === 'running'
 
-/** Of the hosts that run: throws `foreign-cluster` or `disk-full`. */
+/** Of the hosts that run: throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
 export async function checkHosts(run: Run, { backup, volumes }: Restore): Promise<void> {
   const running = (group: string) => run.hostsIn(group).filter(host => isRunning(run, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
     await refuseForeign(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
   await refuseForeignEtcd(run)
+  // Only a pin lets the roles replace the packages of an upgraded lab.
+  for (const host of running(controlPlaneGroup)) {
+    const found = await readInstalled(readerOf(run.reach()), host)
+    const failure = found.is === 'present' && refuseUnpinned(run.view(sharedTarget), found.state.kubeadm)
+    if (failure) throw usageError({ ...failure, next: pinVersionOf(backup) })
+  }
   // The snapshot, the database that is made of it, and etcd's log.
   const etcdBytes = 2 * (backup.sections[controlPlaneSection]?.bytes ?? 0) + 128e6
   for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run, host))) {
