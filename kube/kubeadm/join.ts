@@ -133,6 +133,7 @@ function differences(worker: Worker): readonly Change[] {
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
   if (worker.node && hasJoined(worker)) await drainNode(api, on.host)
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
+  if (worker.controlPlane) await on.run(sh`rm -f ${nodePaths().encryption}`, { what: "remove the Secrets' key" })
   // A restored Node keeps its labels, taints and pods.
   if (worker.node && worker.node.why !== restored) await api.delete(nodeOf(on.host), worker.node.uid)
 }
