@@ -91,8 +91,10 @@ export async function adminConf(lab: Reach): Promise<Answer<ReachedAdminConf>> {
 
 async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<ReachedAdminConf>; isServing: boolean }> {
   // An API server whose own etcd is down holds every request until it times out.
-  const script = `if pidof -q kube-apiserver && { [ ! -d /var/lib/etcd/member ] || pidof -q etcd; }; then echo '# serving'; fi
-if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`
+  const serving =
+    "if pidof -q kube-apiserver && { [ ! -d /var/lib/etcd/member ] || pidof -q etcd; }; then echo '# serving'; fi\n"
+  const hasChoice = lab.hostsOf(controlPlaneGroup).length > 1
+  const script = `${hasChoice ? serving : ''}if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`
   const output = await lab.readOn(host, script)
   if (output.is !== 'present') return { answer: output, isServing: false }
   const text = output.state.replace(/^# serving/, '')

@@ -39,7 +39,7 @@ mount -t overlay overlay -o lowerdir=/etc,upperdir=etc,workdir=work /etc; mount 
 const nodes = (folder?: string) =>
   ({ read: async (_: string, script: string) => present(onNode(script, folder)) }) as NodesReader
 const read = (): Files => parseFiles(onNode(staticPodsScript(paths, sharedFiles.slice(0, -1))) + running)
-const running = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
+const running = ['etcd', 'kube-apiserver', 'kube-controller', 'kube-scheduler']
   .map(name => `running:${name}\n`)
   .join('')
 const plan = (wanted = settings, desired = rendered) => planRepair(read(), desired, wanted, {}, paths)

@@ -17,7 +17,7 @@ import {
 } from '../kubeadm/config.ts'
 import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
-import { type Files, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
+import { type Files, isRunning, type NodesWriter, onNodes, parseFiles, runningScript } from '../nodes/target.ts'
 import { certificatesScript, compareCredential, credentials, credentialsOf, issueScript } from './certificates.ts'
 import { restartAnnotation, restartComponents } from './restart.ts'
 import { copySharedFiles, type Holders } from './shared-files.ts'
@@ -111,9 +111,6 @@ export function staticPods(
 
 const isStopped = ({ attribute }: Difference): boolean => attribute.endsWith(' running')
 
-/** Prints the processes of the control plane under the name `running`. */
-const runningScript = sh`for name in ${components}; do if pidof -q "$name"; then echo "running:$name"; fi; done`
-
 /** Prints the name of the cluster, once the host's init or join has ended. */
 function clusterNameScript(paths: NodePaths, isEtcdHost: boolean): string {
   const [file, pattern] = isEtcdHost
@@ -129,7 +126,7 @@ grep -Has '' -- ${paths.manifests}/* ${recordOf('static-pods', paths)}
 ${raw(certificatesScript(paths))}
 for file in ${shared}; do if [ ! -s "$file" ]; then echo "missing:$file"; fi; done
 find ${paths.kubernetes} -type f -perm /066 '(' -name '*.key' -o -name '*.conf' -o -path ${paths.encryption} ')' -printf 'exposed:%p\n' 2>/dev/null
-${raw(runningScript)}`
+${raw(runningScript(components))}`
 
 /** Fields that differ by design: the first counts only at a member's first start. */
 const ignored = [' --initial-cluster', ` metadata.annotations.${restartAnnotation}`]
@@ -153,7 +150,7 @@ export function planRepair(
   const strays = [...files].flatMap(([path, text]) => (isStray(path, text, paths) ? [path] : []))
   const fetch = listed('missing').filter(path => holders[path] !== undefined)
   const exposed = listed('exposed').toSorted()
-  const stopped = componentsOf(settings).filter(name => !listed('running').includes(name))
+  const stopped = componentsOf(settings).filter(name => !isRunning(files, name))
   const changed = new Set([
     ...pods.flatMap(({ name, changes }) => (changes.length > 0 ? [name] : [])),
     ...invalid.flatMap(({ usedBy }) => usedBy ?? []),

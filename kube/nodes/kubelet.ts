@@ -17,7 +17,16 @@ import {
   type WantedSettings,
 } from '../kubeadm/config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
-import { expectPresent, type Files, filesScript, type NodesWriter, onNodes, parseFiles } from './target.ts'
+import {
+  expectPresent,
+  type Files,
+  filesScript,
+  isRunning,
+  type NodesWriter,
+  onNodes,
+  parseFiles,
+  runningScript,
+} from './target.ts'
 
 interface Kubelet {
   readonly settings: WantedSettings
@@ -92,7 +101,7 @@ ${raw(filesScript([paths.kubeletConfig, ...[flagsFile, servingCertificate].map(n
 ${raw(filesScript([paths.kubeletConf], '^ *(server|client-certificate): '))}
 sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/s/^/client:/p' ${paths.kubelet}/${clientCertificate} 2>/dev/null
 if [ -e ${paths.manifests}/kube-apiserver.yaml ]; then echo 'is:control plane'; fi
-if pidof -q kubelet; then echo running:kubelet; fi`
+${raw(runningScript(['kubelet']))}`
 
 /** A worker that has lost its kubeconfig, or that was a control plane until now, joins again. */
 function isOurs({ ca, isControlPlane }: Kubelet, files: Files, paths: NodePaths): boolean {
@@ -121,7 +130,7 @@ export function compareKubelet(
     ...(client && new Date(client.validTo) < now ? [renewal(clientCertificate, client)] : []),
     ...(serving && isDue(serving, now) ? [renewal(servingCertificate, serving)] : []),
     // On a worker, the join reports this.
-    ...(wish.isControlPlane && !files.has('running')
+    ...(wish.isControlPlane && !isRunning(files, 'kubelet')
       ? [{ attribute: 'kubelet running', before: false, after: true }]
       : []),
   ]

@@ -1,9 +1,12 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { needs } from '../../engine/testing/needs.ts'
 import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
-import { filesScript, parseFiles, turns } from './target.ts'
+import { filesScript, isRunning, parseFiles, runningScript, turns } from './target.ts'
 
 const root = useNodeRoot()
 
@@ -37,3 +40,17 @@ test('changes one host at a time, and none after a failure', async () => {
   ])
   expect(log).toEqual(['cp begins', 'cp ends', 'cp2 begins'])
 })
+
+test.runIf(needs('linux'))(
+  'finds a running program whose name the kernel has cut, and not one that only starts alike',
+  async () => {
+    const programs = ['andamio-test-controller-manager', 'andamio-test']
+    const path = join(root(), 'andamio-test-controller-manager')
+    symlinkSync('/bin/sh', path)
+    const child = spawn(path, ['-c', 'echo; read line'])
+    await once(child.stdout, 'data')
+    const files = parseFiles(execFileSync('sh', ['-c', runningScript(programs)], { encoding: 'utf8' }))
+    child.kill()
+    expect(programs.map(name => isRunning(files, name))).toEqual([true, false])
+  },
+)

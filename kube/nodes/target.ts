@@ -109,6 +109,16 @@ export type Files = ReadonlyMap<string, string>
 export const filesScript = (paths: readonly string[], pattern = ''): string =>
   sh`grep -HasE -e ${pattern} -- ${paths} || :`
 
+/** The kernel keeps this much of a program's name. */
+const commOf = (program: string): string => program.slice(0, 15)
+
+/** Prints, as the file `running`, which of these programs run. One process, where pidof would read all of /proc for each. */
+export const runningScript = (programs: readonly string[]): string =>
+  sh`for name in $(grep -hxsF ${programs.flatMap(name => ['-e', commOf(name)])} /proc/[0-9]*/comm); do echo "running:$name"; done`
+
+export const isRunning = (files: Files, program: string): boolean =>
+  files.get('running')?.split('\n').includes(commOf(program)) ?? false
+
 export function parseFiles(output: string): Files {
   const files = new Map<string, string>()
   for (const line of output.split('\n')) {
