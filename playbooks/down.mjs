@@ -4,7 +4,7 @@ import { playbook } from './lib/playbook.mjs'
 
 /** @type {import('./lib/program/about.ts').About} */
 const about = {
-  summary: 'Removes the lab: hosts, disks, network, and everything on them. What the mirror has built is kept.',
+  summary: 'Removes the lab: hosts, disks, network, and everything on them. Backups and the mirror are kept.',
   uses: ['inventory', 'limit', 'check', 'yes', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
   extraOptions: [
     { flags: '--uninstall', help: 'on existing hosts: remove what up has installed, and keep exported data' },

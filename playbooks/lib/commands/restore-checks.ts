@@ -131,6 +131,7 @@ export async function describeLoss(run: Run, { time, volumes }: Restore): Promis
     `All pods are restarted, and every change since ${time.toISOString()} is lost:`,
     ...(await describeObjects(run, time)).map(line => `  ${line}`),
     ...(await Promise.all(files)),
+    'What was deleted since then comes back, and is not listed.',
   ]
 }
 

@@ -36,6 +36,8 @@ const titles = {
   adapt: 'Adapt the cluster to its hosts',
 }
 
+const notInPlan = 'Not in this plan: the restore also starts the cluster and applies the inventory, as up does.'
+
 export interface RestoreSteps {
   /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
   readonly begin: Step
@@ -68,7 +70,8 @@ export function restore(options: RestoreOptions): RestoreSteps {
     }),
     afterControlPlane: step([titles.adapt], async run => {
       await adaptCluster(run, plan, founder)
-      if (!run.options.check) await rm(restoreMarker(run))
+      if (run.options.check) run.emit({ type: 'notice', level: 'info', text: notInPlan })
+      else await rm(restoreMarker(run))
     }),
   }
 }

@@ -54,6 +54,7 @@ test('estimates the time to build, and suggests something faster', () => {
 
   const programs = all.filter(({ name }) => name === 'go-kubernetes')
   expect(timeToBuild(lab, programs, 2)).toMatch(/Quicker: .* builds nothing and takes/)
+  expect(timeToBuild(lab, programs, 2, false)).not.toContain('Quicker')
   const packages = all.filter(({ name }) => name === 'apt')
   expect(timeToBuild(lab, packages, 2)).not.toContain('Quicker')
   const upstream = labWith({ cp: {} }, { source: 'upstream' })

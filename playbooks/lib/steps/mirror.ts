@@ -42,8 +42,9 @@ export function mirror(): Step {
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (!run.options.check && missing.length > 0) await refuseInVain(run)
+      const isNew = [...run.found.values()].every(({ is }) => is === 'absent')
       if (run.options.playbook === 'up' && missing.length > 0)
-        run.emit({ type: 'notice', level: 'info', text: timeToBuild(run.lab, missing) })
+        run.emit({ type: 'notice', level: 'info', text: timeToBuild(run.lab, missing, availableParallelism(), isNew) })
       const began = performance.now()
       run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
       await playList(run, title, sharedTarget, false, async () => [
@@ -64,17 +65,14 @@ async function refuseInVain(run: Run): Promise<void> {
 /** Below this time, another source is not suggested. */
 const leastSecondsSaved = 180
 
-/** Reports how long building the missing parts takes here, and what is quicker. */
-export function timeToBuild(
-  lab: LabHosts,
-  missing: readonly MirrorStep[],
-  processors = availableParallelism(),
-): string {
+/** Reports how long building the missing parts takes here, and for a new lab what is quicker. */
+export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], processors: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, processors)} with ${counted(processors, 'processor')}, longer if the machine is busy`
   const told = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
-  if (expectedSeconds(missing, processors) - expectedSeconds(fewer, processors) < leastSecondsSaved) return told
+  const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
+  if (!isNew || saved < leastSecondsSaved) return told
   const there = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
   const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, processors)})`
   return `${told} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`

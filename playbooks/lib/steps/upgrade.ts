@@ -66,11 +66,14 @@ export const prepareUpgrade = (): Step => ({
       host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
     )
     await checkDrains(run, upgrade, isResumed)
+    if (members.length === 1) run.emit({ type: 'notice', level: 'info', text: downtime })
     await confirm(run, upgrade)
     if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
     run.tell(upgradeFact, upgrade)
   },
 })
+
+const downtime = 'With one control plane, the API is unavailable while it restarts; pods keep running.'
 
 async function readFindings(run: Run, etcdMembers: readonly string[]): Promise<Findings> {
   const hosts = new Set([...etcdMembers, ...[controlPlaneGroup, 'workers'].flatMap(run.reach().hostsOf)])
