@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { ClusterReader } from '../api/reader.ts'
-import { checkApiServerPod } from './mirror-pods.ts'
+import { checkMirrorPods } from './mirror-pods.ts'
 
 // Annotations as kubelet 1.37.3 writes them.
 const pod = (name: string, config: Record<string, string>, ready = 'True') => ({
@@ -13,21 +13,19 @@ const pod = (name: string, config: Record<string, string>, ready = 'True') => ({
   status: { phase: 'Running', conditions: [{ type: 'Ready', status: ready }] },
 })
 
-const name = 'kube-apiserver-cp'
-const known = [pod(name, { source: 'file', hash: 'new' }), pod('flannel', { source: 'api' })]
-const check = (mirror: object | undefined, ofKubelet = known) =>
-  checkApiServerPod(
-    { listKubeletPods: async () => ofKubelet, get: async () => mirror } as unknown as ClusterReader,
+const known = [pod('etcd-cp', { source: 'file', hash: 'new' }), pod('flannel', { source: 'api' })]
+const check = (mirrors: readonly object[], ofKubelet = known) =>
+  checkMirrorPods(
+    { listKubeletPods: async () => ofKubelet, list: async () => mirrors } as unknown as ClusterReader,
     'cp',
   )
 
 test("a ready mirror pod counts only with the new kubelet's hash", async () => {
-  expect(await check(undefined)).toBe(`${name} is not ready`)
-  expect(await check(pod(name, { mirror: 'old' }))).toBe(`${name} is not ready`)
-  expect(await check(pod(name, { mirror: 'new' }, 'False'))).toBe(`${name} is not ready`)
-  expect(await check(pod(name, { mirror: 'new' }))).toBe(true)
+  expect(await check([pod('etcd-cp', { mirror: 'old' })])).toBe('not ready: etcd-cp')
+  expect(await check([pod('etcd-cp', { mirror: 'new' }, 'False')])).toBe('not ready: etcd-cp')
+  expect(await check([pod('etcd-cp', { mirror: 'new' })])).toBe(true)
 })
 
 test('a kubelet without static pods has not started yet', async () => {
-  expect(await check(pod(name, { mirror: 'old' }), [])).toMatch(/has not read its manifests/)
+  expect(await check([pod('etcd-cp', { mirror: 'old' })], [])).toMatch(/has not read its manifests/)
 })

@@ -7,21 +7,22 @@ const annotationOf = ({ metadata }: Pod, name: string) => metadata.annotations?.
 
 /**
  * A kubelet of another minor may compute other hashes for the same manifests, and then restarts every static pod, some
- * seconds after it has reported its version. Returns true if the API server has a ready mirror pod with the kubelet's hash.
+ * seconds after it has reported its version. Returns true if each has a ready mirror pod with the kubelet's hash.
  *
- * That implies a healthy etcd. The other mirror pods are created up to two minutes late, because the first try finds no API.
+ * The API server is not enough: without the controller manager, a Service keeps the endpoints of the next drain's pods.
  */
-export async function checkApiServerPod(api: ClusterReader, node: string): Promise<true | string> {
-  const name = `kube-apiserver-${node}`
+export async function checkMirrorPods(api: ClusterReader, node: string): Promise<true | string> {
   try {
-    const [known, mirror] = await Promise.all([
+    const [known, mirrors] = await Promise.all([
       api.listKubeletPods(node),
-      api.get<Pod>({ apiVersion: 'v1', kind: 'Pod', namespace: 'kube-system', name }),
+      api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${node}` }),
     ])
-    const pod = known.find(pod => pod.metadata.name === name && annotationOf(pod, 'source') === 'file')
-    if (!pod) return 'the kubelet has not read its manifests yet'
-    const isCurrent = mirror !== undefined && annotationOf(mirror, 'mirror') === annotationOf(pod, 'hash')
-    return (isCurrent && podStanding(mirror).ready) || `${name} is not ready`
+    const statics = known.filter(pod => annotationOf(pod, 'source') === 'file')
+    if (statics.length === 0) return 'the kubelet has not read its manifests yet'
+    const isReady = (pod: Pod): boolean =>
+      mirrors.some(mirror => annotationOf(mirror, 'mirror') === annotationOf(pod, 'hash') && podStanding(mirror).ready)
+    const waiting = statics.filter(pod => !isReady(pod)).map(({ metadata }) => metadata.name)
+    return waiting.length === 0 || `not ready: ${waiting.sort().join(', ')}`
   } catch (error) {
     // An API server that has just started refuses requests until it has read the RBAC rules.
     if (error instanceof ApiRefusal) return error.failure.cause ?? error.message

@@ -10,7 +10,7 @@ import { readiness } from '../nodes/readiness.ts'
 import { expectPresent, type NodesReader, type NodesWriter, nodes as nodesTarget, onNodes } from '../nodes/target.ts'
 import { companionsOf } from '../versions.ts'
 import { whileDrained } from './drain.ts'
-import { checkApiServerPod } from './mirror-pods.ts'
+import { checkMirrorPods } from './mirror-pods.ts'
 import { type Installed, installHeld, programs, readInstalled } from './packages.ts'
 
 /** A part of the cluster's settings, for the new version. Only the new kubeadm can tell how it differs. */
@@ -108,7 +108,7 @@ export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean):
           const node = await api.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host })
           if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'it has not reported yet'
           if (!readiness(node).ready) return readiness(node).why
-          return node.metadata.labels?.[controlPlaneRole] === undefined || checkApiServerPod(api, host)
+          return node.metadata.labels?.[controlPlaneRole] === undefined || checkMirrorPods(api, host)
         })
       }
       await (drains ? whileDrained(api, host, replaceKubelet) : replaceKubelet())
