@@ -70,6 +70,7 @@ export class Tally {
         break
       case 'resource.end': {
         this.activities.delete(event.host)
+        this.#endWaitsOutsidePlays()
         const column = event.outcome === 'would-change' ? 'changed' : event.outcome
         add(this.#countOf(event.host), column)
         const play = this.plays.get(event.play)
@@ -119,6 +120,13 @@ export class Tally {
     const before = this.activities.get(host)
     const since = before?.words === words ? before.since : began
     this.activities.set(host, { words, since, limitSeconds, ...(detail ? { detail: oneLine(detail) } : {}) })
+  }
+
+  /** A resource of an API may wait on a host, which has no event of its own that would end the wait. */
+  #endWaitsOutsidePlays(): void {
+    const isPlaying = (host: string) => [...this.plays.values()].some(({ hosts }) => hosts.includes(host))
+    for (const [host, { limitSeconds }] of this.activities)
+      if (limitSeconds !== undefined && !isPlaying(host)) this.activities.delete(host)
   }
 
   #runFailure(failure: Failure | undefined): void {
