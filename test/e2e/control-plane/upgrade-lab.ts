@@ -28,7 +28,8 @@ const container = {
   args: ['-conf', '/etc/web/Corefile'],
   volumeMounts: [{ name: 'config', mountPath: '/etc/web' }],
   readinessProbe: { httpGet: { path: '/health', port: 8080 }, periodSeconds: 3, timeoutSeconds: 10 },
-  lifecycle: { preStop: { sleep: { seconds: 10 } } },
+  // On a busy local host, kube-proxy has taken 16 s to remove an endpoint.
+  lifecycle: { preStop: { sleep: { seconds: 20 } } },
 }
 const objects = [
   named('v1', 'Secret', { stringData: { word: 'kept' } }),
