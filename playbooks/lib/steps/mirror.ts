@@ -70,12 +70,12 @@ export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], proce
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, processors)} with ${counted(processors, 'processor')}, longer if the machine is busy`
-  const told = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
+  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
   const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
-  if (!isNew || saved < leastSecondsSaved) return told
+  if (!isNew || saved < leastSecondsSaved) return estimate
   const there = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
   const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, processors)})`
-  return `${told} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`
+  return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`
 }
 
 const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab)

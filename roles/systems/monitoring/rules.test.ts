@@ -38,7 +38,7 @@ it('the exporter passes on every metric of etcd that the rules and the page use'
   expect([...used].filter(name => !offered.test(name))).toEqual([])
 })
 
-it('the exporter is told where a stacked etcd has its metrics', () => {
+it('the exporter gets the metrics URL of a stacked etcd', () => {
   const facts = { [systemsFact]: [ingress, volumes, monitoring] }
   const others = { monitoring: { installed: true }, manifests: { folders: [] } }
   const [exporter] = manifestObjects(viewOf({ host: 'cluster', facts, others }))
