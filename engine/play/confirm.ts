@@ -3,6 +3,7 @@ import { Writable } from 'node:stream'
 import { type AndamioError, exitCode, usageError } from '../errors.ts'
 import { keptOf } from './forget-lab.ts'
 import type { Run } from './run.ts'
+import { hasHosts } from './run-parts.ts'
 import type { Step } from './step.ts'
 import { RunStopped } from './stop.ts'
 
@@ -50,8 +51,7 @@ export function confirmName(consequence: string): Step {
     async perform(run: Run): Promise<void> {
       if (run.provider.hostsStay) throw hostsStay(run.provider.name)
       const { name } = run.lab
-      const seen = [...run.found.values()].some(({ is }) => is !== 'absent')
-      if (!seen && (await keptOf(run)).length === 0) {
+      if (!hasHosts(run) && (await keptOf(run)).length === 0) {
         run.emit({ type: 'notice', level: 'info', text: `There is no lab ${name} on this machine.` })
         return
       }

@@ -1,6 +1,7 @@
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Run } from './run.ts'
+import { hasHosts } from './run-parts.ts'
 import type { Step } from './step.ts'
 
 /**
@@ -14,7 +15,7 @@ export function forgetLab({ hostsStay = false } = {}): Step {
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
-      const remain = !hostsStay && [...run.found.values()].some(({ is }) => is !== 'absent')
+      const remain = !hostsStay && hasHosts(run)
       if (run.options.check || run.limited || remain) return
       const kept = await keptOf(run)
       await Promise.all(kept.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))

@@ -6,6 +6,7 @@ import type { Failure } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
 import { playList } from './play-roles.ts'
 import type { Run } from './run.ts'
+import { hasHosts } from './run-parts.ts'
 import type { Step } from './step.ts'
 import { stopIfFailed } from './stop.ts'
 
@@ -91,12 +92,13 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
   }
 }
 
-function reportStopped({ found, provider, lab, emit }: Run): void {
+function reportStopped(run: Run): void {
+  const { provider, lab, emit } = run
   const cost = provider.stillThere?.()
   if (cost) emit({ type: 'notice', level: 'info', ...cost })
-  const text = [...found.values()].every(({ is }) => is === 'absent')
-    ? `The lab ${lab.name} has no hosts at ${provider.name}. If you meant another lab, give its --inventory.`
-    : `All data is kept. To start again: ${commandFor(lab, 'up')}`
+  const text = hasHosts(run)
+    ? `All data is kept. To start again: ${commandFor(lab, 'up')}`
+    : `The lab ${lab.name} has no hosts at ${provider.name}. If you meant another lab, give its --inventory.`
   emit({ type: 'notice', level: 'info', text })
 }
 

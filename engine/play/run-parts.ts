@@ -117,3 +117,7 @@ export const byUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, words: st
   heldBy
     ? `Wait for the end of the run that holds this lab: ${holderWords(heldBy)}.`
     : `${words}: ${commandFor(lab, 'up')}`
+
+/** Whether any host of the lab exists, or may exist. */
+export const hasHosts = ({ found }: Pick<RunCore, 'found'>): boolean =>
+  [...found.values()].some(({ is }) => is !== 'absent')

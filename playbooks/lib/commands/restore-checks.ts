@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
 import { counted, shortened } from '../../../engine/report/text.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -121,7 +122,7 @@ export async function checkHosts(run: Run, { backup, volumes }: Restore): Promis
 
 /** Lines that say what the restore destroys. Empty if the lab has no hosts. */
 export async function describeLoss(run: Run, { time, volumes }: Restore): Promise<readonly string[]> {
-  if ([...run.found.values()].every(({ is }) => is === 'absent')) return []
+  if (!hasHosts(run)) return []
   const files = volumes.map(async volume => {
     const place = `${volume.path} on ${volume.host}`
     if (!isRunning(run, volume.host)) return `  all newer files in ${place}`

@@ -4,6 +4,7 @@ import type { RefuseHost } from '../../../engine/inventory/parse.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { inventoryView } from '../../../engine/play/role.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { fileTrouble } from '../../../engine/play/stop.ts'
 import type { Output } from '../../../engine/report/failures.ts'
@@ -123,7 +124,7 @@ const checkRequests = (objects: readonly AnyObject[]): Step => ({
   async perform(run) {
     const shortage = findShortage(run.lab, objects)
     if (!shortage) return
-    if ([...run.found.values()].every(({ is }) => is === 'absent')) throw usageError(shortage)
+    if (!hasHosts(run)) throw usageError(shortage)
     run.emit({ type: 'notice', level: 'warning', text: `${shortage.message}: ${shortage.cause}. ${shortage.next}` })
   },
 })

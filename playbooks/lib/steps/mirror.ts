@@ -8,6 +8,7 @@ import { refuseForeseen, sharedTarget } from '../../../engine/play/hosts.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import { inventoryView } from '../../../engine/play/role.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import { counted } from '../../../engine/report/text.ts'
@@ -42,7 +43,7 @@ export function mirror(): Step {
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (!run.options.check && missing.length > 0) await refuseInVain(run)
-      const isNew = [...run.found.values()].every(({ is }) => is === 'absent')
+      const isNew = !hasHosts(run)
       if (run.options.playbook === 'up' && missing.length > 0)
         run.emit({ type: 'notice', level: 'info', text: timeToBuild(run.lab, missing, availableParallelism(), isNew) })
       const began = performance.now()
