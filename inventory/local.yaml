@@ -4,7 +4,7 @@
 lab: lab
 provider: local
 source: mirror # packages and images are built here; `upstream` takes them from pkgs.k8s.io, registry.k8s.io and ghcr.io
-# One processor each: more processors than the machine has only make the hosts wait for each other. kubeadm requires two on
+# One CPU each: more CPUs than the machine has only make the hosts wait for each other. kubeadm requires two on
 # a control plane; `ignorePreflightErrors` below turns that check off.
 hosts:
   cp: { groups: [control-plane], memory: 3G, cpus: 1 }

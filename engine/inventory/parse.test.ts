@@ -128,7 +128,7 @@ describe('an inventory', () => {
     [
       'a wrong type',
       lab.replace('cpus: 1', 'cpus: two'),
-      ['lab.yaml:7:49 hosts.nfs.cpus: expected a number of processors, a whole number from 1 to 128, got "two" ()'],
+      ['lab.yaml:7:49 hosts.nfs.cpus: expected a number of CPUs, a whole number from 1 to 128, got "two" ()'],
     ],
     [
       'an unknown child group',
@@ -218,7 +218,7 @@ describe('an inventory', () => {
     expect(reportOf(worse)).toEqual([
       'lab.yaml:2:11 provider: expected a provider, got "locl" (did you mean local?)',
       'lab.yaml:3:1 sauce: unknown key (did you mean source?)',
-      'lab.yaml:8:49 hosts.nfs.cpus: expected a number of processors, a whole number from 1 to 128, got 0 ()',
+      'lab.yaml:8:49 hosts.nfs.cpus: expected a number of CPUs, a whole number from 1 to 128, got 0 ()',
     ])
     expect(reportOf(lab.replace('provider: local', 'provider: locl'))).toHaveLength(1)
   })

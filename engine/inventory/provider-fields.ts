@@ -26,7 +26,7 @@ const whole = (what: string, least: number, most: number) => {
   return z.int({ error }).min(least, { error }).max(most, { error })
 }
 const usd = z.number({ error: 'an amount of USD such as 0.5' }).positive({ error: 'an amount of USD such as 0.5' })
-const cpus = whole('a number of processors', 1, 128)
+const cpus = whole('a number of CPUs', 1, 128)
 const port = whole('a TCP port', 1, 65535)
 const yesOrNo = z.boolean({ error: 'true or false' })
 

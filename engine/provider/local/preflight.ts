@@ -39,7 +39,7 @@ export function cannotBe(
   },
 ): string | undefined {
   if (platform !== 'linux') return `they need Linux, and this is ${platform}`
-  if (arch !== 'x64') return `they need an x86-64 processor, and this one is ${arch}`
+  if (arch !== 'x64') return `they need an x86-64 CPU, and this one is ${arch}`
   if (uid !== 0) return 'they need root, for network namespaces: run the same command with sudo'
   return undefined
 }

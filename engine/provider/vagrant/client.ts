@@ -316,7 +316,7 @@ export const vagrant: Tool = {
     },
     {
       when: /Box\w*(NotFound|NoMatching|Mismatch|Failure|Failed|DownloadError|Corrupted|Malformed)|DownloaderError|box '.*' could not be found/i,
-      next: 'Check `vagrant box list`, the connection to the server of the box, and whether the box exists for this hypervisor and processor. The inventory sets it in vagrant: { box: ... }.',
+      next: 'Check `vagrant box list`, the connection to the server of the box, and whether the box exists for this hypervisor and CPU architecture. The inventory sets it in vagrant: { box: ... }.',
     },
     {
       when: /Vagrantfile(Syntax|Load|Name)Error|Config(Invalid|UpgradeErrors)|syntax error in the following Vagrantfile|error loading a Vagrantfile/i,

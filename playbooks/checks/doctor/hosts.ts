@@ -60,11 +60,11 @@ export const hostChecks: readonly Check[] = [
       const [first] = facts
       if (first === undefined) return noneRunning
       const [host, { cpus, memoryBytes }] = first
-      const has = `${host} has ${counted(cpus, 'processor')} and ${Math.round(memoryBytes / 2 ** 20)} MiB`
+      const has = `${host} has ${counted(cpus, 'CPU')} and ${Math.round(memoryBytes / 2 ** 20)} MiB`
       const small = cpus < controlPlaneNeeds.cpus || memoryBytes < controlPlaneNeeds.memoryBytes
       const ignored = run.lab.vars[controlPlaneGroup]?.ignorePreflightErrors
       const next =
-        'Give it 2 processors and 1,700 MiB; kubeadm refuses less, unless ignorePreflightErrors names NumCPU and Mem.'
+        'Give it 2 CPUs and 1,700 MiB; kubeadm refuses less, unless ignorePreflightErrors names NumCPU and Mem.'
       expect(!small || ignored !== undefined, has, next)
       return has
     },

@@ -45,7 +45,7 @@ test('estimates the time to build, and suggests something faster', () => {
   const lab = labWith({ cp: {} })
   const all = mirrorStepsOf(lab)
   const message = timeToBuild(lab, all, 2)
-  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes about 2\d min with 2 processors, /)
+  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes about 2\d min with 2 CPUs, /)
   expect(message).toMatch(
     /Quicker: .*up.* --source upstream builds only kernel and host-image \(about \d min\) and takes/,
   )

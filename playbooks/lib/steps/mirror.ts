@@ -70,7 +70,7 @@ const leastSecondsSaved = 180
 export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], processors: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
-  const time = `${expectedTime(missing, processors)} with ${counted(processors, 'processor')}, longer if the machine is busy`
+  const time = `${expectedTime(missing, processors)} with ${counted(processors, 'CPU')}, longer if the machine is busy`
   const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
   const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
   if (!isNew || saved < leastSecondsSaved) return estimate
