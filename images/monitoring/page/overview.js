@@ -166,6 +166,8 @@ async function refresh() {
   lastAnswer = new Date()
 }
 
+const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`
+
 function show(alerts, figures, end) {
   const byNamespace = Map.groupBy(figures.pods.values(), ({ namespace }) => namespace)
   const byNode = found => [...found.values()].sort((one, other) => one.node.localeCompare(other.node))
@@ -173,7 +175,7 @@ function show(alerts, figures, end) {
   const down = nodes.filter(({ value }) => value !== 1).length
   const problems = Math.max(alerts.length, down)
   if (nodes.length === 0 && problems === 0) say('bad', 'There are no metrics of the cluster yet.')
-  else if (problems === 0) say('good', `Everything works: ${nodes.length} nodes, ${figures.pods.size} pods.`)
+  else if (problems === 0) say('good', `Everything works: ${counted(nodes.length, 'node')}, ${counted(figures.pods.size, 'pod')}.`)
   else say('bad', problems === 1 ? 'There is a problem.' : `There are ${problems} problems.`)
   put('alerts', alerts.sort((one, other) => one.labels.severity.localeCompare(other.labels.severity)).map(alertLine).join(''))
   put('control-plane', byNode(figures.exporters).map(host => controlPlaneCard(host, figures, end)).join(''))
