@@ -58,7 +58,7 @@ export function demo(lab: CheckedLab): readonly Check[] {
         'get pods -o custom-columns=NAME:.metadata.name,STATUS:.status.phase,IP:.status.podIP,NODE:.spec.nodeName',
       )
     }),
-    scene('S4-08', `A write needs ${quorumOf(members)} of etcd's ${counted(members, 'member')}`, () =>
+    scene('S4-08', `etcd has ${counted(members, 'member')}, and a quorum of ${quorumOf(members)}`, () =>
       onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
     ),
     followed(takeover(run), showLeases, showLeases),
