@@ -12,6 +12,7 @@ async function failureFor(stderr: string): Promise<unknown> {
 test.each([
   'Defaulted container "client"\nerror: error reading from error stream: next reader: websocket: close 1006 (abnormal closure)',
   'error: Get "https://127.0.0.1:6444/api/v1/namespaces/a/pods/client": read tcp: read: connection reset by peer',
+  'error: unexpected EOF',
 ])('a wait goes on after kubectl has lost the API (%#)', async stderr => {
   expect(await failureFor(stderr)).toBeInstanceOf(NoAnswer)
 })

@@ -53,7 +53,7 @@ export async function kubectlOf(run: Run, words: readonly string[], timeoutSecon
 
 /** HAProxy cuts the connections to an API server that is not ready for a moment. `stderr` is that of kubectl. */
 const hasLostApi = (stderr: string): boolean =>
-  /^(error: .*websocket: close 1006|error: Get "https:.*(connection reset|EOF)|Unable to connect to the server|The connection to the server)/m.test(
+  /^(error: .*websocket: close 1006|error: Get "https:.*(connection reset|EOF)|error: (unexpected )?EOF$|Unable to connect to the server|The connection to the server)/m.test(
     stderr,
   )
 
