@@ -97,6 +97,12 @@ const extraArgs = (flags: Flags) => Object.entries(flags).map(([name, value]) =>
  */
 const patientEtcd = { 'heartbeat-interval': 300, 'election-timeout': 3000 }
 
+/**
+ * HAProxy closes all connections to an API server that is not ready. With the default of 2 s, an election or a busy host is
+ * enough for that, and the clients that reconnect add to the load. HAProxy waits 10 s for its check.
+ */
+const patientReadiness = { 'etcd-healthcheck-timeout': '9s', 'etcd-readycheck-timeout': '9s' }
+
 export const encryptionFlag = 'encryption-provider-config'
 
 const registration = ({ lab, host, address }: Pick<NodeSettings, 'lab' | 'host' | 'address'>) => ({
@@ -145,6 +151,7 @@ function clusterConfiguration(settings: NodeSettings): object {
   // With a single control plane, leader election would only write twice every two seconds, and stop the component if a
   // slow host answers late. With an external etcd, a control plane that has left the inventory works until it is reset.
   const controller = isHighlyAvailable || settings.etcdServers ? noProfiling : { ...noProfiling, 'leader-elect': false }
+  const readiness = isHighlyAvailable ? patientReadiness : {}
   const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
   const { coredns } = companionsOf(kubernetesVersion)
   const mounts = [...(encryption ? [dirname(nodePaths().encryption)] : []), ...(settings.apiServerMounts ?? [])]
@@ -156,7 +163,7 @@ function clusterConfiguration(settings: NodeSettings): object {
     ...(isHighlyAvailable && { controlPlaneEndpoint: endpointOf(settings) }),
     networking: { podSubnet },
     apiServer: {
-      extraArgs: extraArgs({ ...noProfiling, ...encrypting, ...flags.apiServer }),
+      extraArgs: extraArgs({ ...noProfiling, ...readiness, ...encrypting, ...flags.apiServer }),
       extraVolumes: mounts.map(path => ({
         name: path
           .slice(1)
