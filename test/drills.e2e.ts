@@ -118,15 +118,17 @@ async function named(name: string): Promise<readonly Cause[]> {
   }
 }
 
-/** A pod that has suffered from the drill before may fail its probe only after the undo. */
-async function inject(...args: readonly string[]): Promise<PlaybookResult> {
+/** Repeats a command while the lab is not ready: after a drill, or on a busy machine, a pod may fail a probe. */
+async function onceReady(command: string, ...args: readonly string[]): Promise<PlaybookResult> {
   const end = performance.now() + patienceSeconds * 1000
   for (;;) {
-    const result = await andamio('drill', ...args)
+    const result = await andamio(command, ...args)
     if (codeOf(result) !== 'lab-not-ready' || performance.now() > end) return result
-    say('the lab is not ready for this drill yet')
+    say(`the lab is not ready for ${command} yet`)
   }
 }
+
+const inject = (...args: readonly string[]) => onceReady('drill', ...args)
 
 let proven = 0
 
@@ -195,10 +197,12 @@ await proof(
     if (unknown) throw new Error(`There is no step ${unknown}: ${didYouMean(unknown, Object.keys(steps), 'there are')}`)
     if (own) await prove('the lab is built', async () => equal((await own.up()).exit, 0, 'exit status of up'))
     await prove('status finds no cause on the healthy lab', async () => {
-      const status = await succeed('status')
-      equal(causesOf(status), [], 'causes')
+      const status = await onceReady('status')
+      equal([status.exit, causesOf(status)], [0, []], 'exit status, and causes')
       say(`status took ${status.end?.seconds.toFixed(1)} s and ${status.end?.roundTrips} round trips`)
       hasData = true
+      // A run that was cut off may have left its data.
+      await removeData()
       await storeData()
     })
     const impossible = dataOf(await succeed('drill')).flatMap(({ drill, needs }) => (needs ? [drill] : []))
