@@ -32,6 +32,17 @@ test('a single control plane has no leader election', () => {
   })
 })
 
+test('API servers behind HAProxy wait longer for etcd, unless the inventory says otherwise', () => {
+  const timeoutsOf = (more: object) => {
+    const [, cluster] = parseAllDocuments(initConfig({ ...settings, ...more })).map(document => document.toJS())
+    return cluster.apiServer.extraArgs.filter(({ name }: { name: string }) => /^etcd-.*-timeout$/.test(name)).map(({ value }: { value: string }) => value)
+  }
+  expect(timeoutsOf({})).toEqual([])
+  expect(timeoutsOf({ isHighlyAvailable: true })).toEqual(['9s', '9s'])
+  const flags = { apiServer: { 'etcd-readycheck-timeout': '3s' } }
+  expect(timeoutsOf({ isHighlyAvailable: true, flags })).toEqual(['9s', '3s'])
+})
+
 const root = useNodeRoot()
 test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the number of connections if it may', () => {
   const run = (paths: NodePaths) =>
