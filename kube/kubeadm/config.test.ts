@@ -35,7 +35,9 @@ test('a single control plane has no leader election', () => {
 test('API servers behind HAProxy wait longer for etcd, unless the inventory says otherwise', () => {
   const timeoutsOf = (more: object) => {
     const [, cluster] = parseAllDocuments(initConfig({ ...settings, ...more })).map(document => document.toJS())
-    return cluster.apiServer.extraArgs.filter(({ name }: { name: string }) => /^etcd-.*-timeout$/.test(name)).map(({ value }: { value: string }) => value)
+    return cluster.apiServer.extraArgs
+      .filter(({ name }: { name: string }) => /^etcd-.*-timeout$/.test(name))
+      .map(({ value }: { value: string }) => value)
   }
   expect(timeoutsOf({})).toEqual([])
   expect(timeoutsOf({ isHighlyAvailable: true })).toEqual(['9s', '9s'])
