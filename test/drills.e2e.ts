@@ -1,5 +1,5 @@
 /**
- * Every drill: it is injected, `status` names its cause, the judge refuses it, and after the undo nothing differs and no
+ * Every drill is injected, `status` names its cause, the judge refuses it, and after the undo nothing differs and no
  * data is lost. Needs root.
  *
  * npm run e2e -- drills [NAME...] [--inventory NAME] [--drift-at-end]

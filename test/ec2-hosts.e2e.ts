@@ -1,3 +1,7 @@
+/**
+ * The provider `ec2` with local hosts in place of instances: created, stopped, terminated and removed. Needs root.
+ * npm run e2e -- ec2-hosts
+ */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,3 +1,7 @@
+/**
+ * The host key and the expiry of an instance, on a local host with cloud-init. Needs root.
+ * npm run e2e -- ec2-trust
+ */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,3 +1,7 @@
+/**
+ * The provider `ec2` against moto, behind a proxy that adds the faults of AWS. Boots no host.
+ * npm run e2e -- ec2 [SEEDS [FIRST]]
+ */
 import { badInput } from './e2e/ec2/bad-input.ts'
 import { bastion } from './e2e/ec2/bastion.ts'
 import { endedEarly } from './e2e/ec2/ended-early.ts'

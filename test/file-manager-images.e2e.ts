@@ -23,8 +23,8 @@ import { type StoredImage, storedImage, unpack } from './e2e/outside/unpacked.ts
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'
 
 // Builds the file manager's images with the tools of this machine, and pushes them to a real registry outside the lab,
-// which requires tokens as Docker Hub does. Then runs them as user 10001 on a read-only root.   npm run
-// e2e:file-manager-images   (needs root)
+// which requires tokens as Docker Hub does. Then runs them as user 10001 on a read-only root. Needs root.
+// npm run e2e -- file-manager-images
 const account = 'somebody'
 const signal = new AbortController().signal
 const contexts = ['broker', 'server'].map(name => imageContext(`file-manager/${name}`, 'linux/amd64'))

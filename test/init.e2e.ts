@@ -1,7 +1,7 @@
 /**
  * Kills kubeadm init: after the certificates, when etcd runs, before the control plane is marked, and with an
- * incomplete key; then makes the API of a healthy control plane unavailable, whose data must survive. Needs root; `npm
- * run e2e:init`.
+ * incomplete key; then makes the API of a healthy control plane unavailable, whose data must survive. Needs root.
+ * npm run e2e -- init
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

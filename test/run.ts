@@ -14,13 +14,11 @@ const names = readdirSync(import.meta.dirname)
   .map(file => file.slice(0, -suffix.length))
   .sort()
 
-/** The first clause of a proof's first comment. */
+/** The first clause of a proof's first comment; a colon between backticks does not end it. */
 function summarize(name: string): string {
-  const comment = /\/\*\*(.*?)\*\//s.exec(readFileSync(pathOf(name), 'utf8'))?.[1] ?? ''
-  return comment
-    .replace(/\s*\n \*/g, '')
-    .replace(/[.:;]\s.*/s, '')
-    .trim()
+  const comment = /^\/\*\*[\s\S]*?\*\/|^(\/\/.*\n)+/m.exec(readFileSync(pathOf(name), 'utf8'))?.[0] ?? ''
+  const text = comment.replace(/\s*(^\/\*\*|^ \*\/|^ \*|^\/\/|\*\/$)/gm, '').trim()
+  return /^(`[^`]*`|.)*?(?=[.:;](\s|$))/.exec(text)?.[0] ?? text
 }
 
 const [name, ...args] = process.argv.slice(2)

@@ -1,5 +1,5 @@
 /**
- * From the installed package, outside the checkout: roles for nginx, Docker, PostgreSQL, a node exporter and SSH
+ * The server roles from the installed package, outside the checkout: roles for nginx, Docker, PostgreSQL, a node exporter and SSH
  * hardening (bench/roles/project) work on a fresh native host, as `--check` listed; and a download and an archive of
  * 1 GiB and a folder of 10,000 files need little memory. Needs root and 4 GiB of disk. `--folder` runs only the last.
  */
