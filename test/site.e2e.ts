@@ -1,7 +1,8 @@
 /**
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
- * down. Needs root; `npm run e2e -- site`. The time of `up` meets its goal once the images are in the cache.
+ * faults that checks must notice, down. Needs root; `npm run e2e -- site`. The time of `up` meets its goal once the images are in the cache.
  */
+import { expectChecksToFail, faultsOf } from './e2e/broken-checks.ts'
 import { equal, figure, proof, prove } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
@@ -29,6 +30,8 @@ async function steps(): Promise<void> {
     await lab.describe({})
     equal((await lab.run('up', '--yes')).exit, 0, 'exit status of the up that removes it')
   })
+
+  await prove('checks fail when their subject is broken', () => expectChecksToFail(lab, faultsOf('site')))
 }
 
 await proof('the reference platform', steps, lab.remove)

@@ -3,6 +3,7 @@
  * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; each takes 10 to 20 minutes.
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
+import { expectChecksToFail, faultsOf } from './e2e/broken-checks.ts'
 import { figure, holds, proof, prove } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
@@ -38,6 +39,7 @@ async function steps(): Promise<void> {
       if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
       await lab.verify(name, '--disturb')
       figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
+      await expectChecksToFail(lab, faultsOf(name))
     })
 }
 

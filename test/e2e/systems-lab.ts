@@ -8,6 +8,8 @@ import { leftovers } from './local-lab.ts'
 import { equal, figure, say } from './proof.ts'
 import { changedIds, type PlaybookResult, project, runPlaybook, secondsOfPlay } from './run-playbook.ts'
 
+export type SystemsLab = Awaited<ReturnType<typeof systemsLab>>
+
 /**
  * A lab of a built-in inventory, under another name and with its own state folder, for proofs of what runs on it. With
  * KEEP_LAB=1 it stays at the end, for a look at what has failed.
