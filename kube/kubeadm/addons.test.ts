@@ -51,6 +51,6 @@ describe('waits for enough pods', () => {
 test('reports the effect of a missing addon', () => {
   expect(addonTrouble('CoreDNS', { missing: [], off: false })).toBeUndefined()
   expect(addonTrouble('kube-proxy', { missing: ['DaemonSet kube-system/kube-proxy'], off: false })).toBe(
-    'kube-proxy lacks DaemonSet kube-system/kube-proxy: Services do not lead to their pods',
+    'kube-proxy lacks DaemonSet kube-system/kube-proxy: Services do not route to their pods',
   )
 })

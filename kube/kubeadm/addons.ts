@@ -61,7 +61,7 @@ export const addons: Readonly<Record<AddonName, Addon>> = {
       configuration('kube-proxy'),
       proxy,
     ],
-    without: 'Services do not lead to their pods',
+    without: 'Services do not route to their pods',
   },
 }
 

@@ -166,7 +166,7 @@ export class RegistryClient {
     const own =
       'socket' in this.#place ? true : ['registry', this.#place.name, this.#place.address].includes(hostOf(url))
     if (own) return url.pathname + url.search
-    if (url.protocol !== 'https:') throw new Error(`the registry leads to ${url.origin}, which has no TLS`)
+    if (url.protocol !== 'https:') throw new Error(`the registry redirects to ${url.origin}, which has no TLS`)
     return url
   }
 

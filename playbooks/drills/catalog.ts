@@ -175,7 +175,7 @@ export const drills: readonly Drill[] = [
     summary: 'the leading scheduler stops, and another takes over',
     ...runbook(
       'redundancy',
-      `Another one leads now: kubectl -n kube-system get leases. ${staticPodHint}`,
+      `Another one is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
       `On the control plane without a scheduler: ${moveBack('kube-scheduler')}`,
     ),
     lacks: run => unless(controlPlanes(run).length > 1, '2 control planes'),
@@ -264,7 +264,7 @@ export const drills: readonly Drill[] = [
   },
   {
     name: 'service-port',
-    summary: 'a Service leads to a closed port',
+    summary: 'a Service targets a closed port',
     ...runbook(
       'service',
       'Every Service has endpoints. Compare their ports with the containerPort of the pods, or call a pod directly.',

@@ -28,7 +28,7 @@ WantedBy=multi-user.target
 
 export const apiProxy = defineRole({
   name,
-  summary: 'With several control planes, runs HAProxy on each node, which leads it to those that are ready.',
+  summary: 'With several control planes, runs HAProxy on each node, which routes to those that are ready.',
   vars: {},
   resources: (_, { lab }) => {
     if (!isHighlyAvailable(lab)) return []

@@ -79,7 +79,7 @@ async function portTrouble(
   const numbers = [...new Set(declared.map(({ containerPort }) => containerPort))].join(', ')
   for (const { port, targetPort = port, protocol } of service.spec.ports ?? []) {
     if (declared.some(({ name, containerPort }) => targetPort === name || targetPort === containerPort)) continue
-    const leads = `leads port ${port} to targetPort ${targetPort}`
+    const leads = `forwards port ${port} to targetPort ${targetPort}`
     if (typeof targetPort === 'string') return `${leads}, but no port of its pods has that name`
     if (protocol === 'TCP' && (await refuses(run, pod, targetPort)))
       return `${leads}, which its pods refuse; they declare ${numbers}`

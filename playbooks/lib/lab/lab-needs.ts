@@ -148,7 +148,7 @@ function refuseNoWayIn(lab: LabHosts, used: readonly UsedSystem[], refuse: Refus
     const at = { role: name, variable: 'installed' }
     if (storage === '') refuse(undefined, `no host is in the group storage`, `${name} runs there`, at)
     else if (!used.some(({ system }) => system.name === 'ingress'))
-      refuse(storage, `${name} leads to no ingress controller`, 'add ingress: { installed: true }', at)
+      refuse(storage, `${name} has no ingress controller to route to`, 'add ingress: { installed: true }', at)
   }
 }
 

@@ -44,7 +44,10 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
         const third = await read(run, text)
         const sources = [first, second, third].map(({ from }) => from).join(', ')
         const alike = new Set([first, second, third].map(({ entries }) => JSON.stringify(entries))).size === 1
-        expect(alike && sources === 'database, cache, database', `read from ${sources}, ${alike ? '' : 'not '}alike`)
+        expect(
+          alike && sources === 'database, cache, database',
+          `read from ${sources}, ${alike ? 'same' : 'different'} entries`,
+        )
         return `read from ${sources}; three times the same entry`
       }),
   },

@@ -182,7 +182,7 @@ export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
     for (const [node, rules] of await rulesOf(trial.run)) {
       const targets = new Set(rules.flatMap(rule => target.exec(rule)?.[1] ?? []))
       if (targets.size !== replicas || !wanted.every(address => targets.has(address)))
-        return `${node} leads to ${[...targets].join(', ') || 'no pod'}, not to ${wanted.join(', ')}`
+        return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${wanted.join(', ')}`
     }
     return undefined
   })

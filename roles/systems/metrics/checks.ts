@@ -21,12 +21,12 @@ export const usage: Check = {
     const nodes = run.lab.groups.get('cluster') ?? []
     let figures: readonly Usage[] = []
     let pods: readonly KubeObject[] = []
-    await until(run, 'figures of all nodes', figuresSeconds, async () => {
+    await until(run, 'metrics of all nodes', figuresSeconds, async () => {
       figures = await reader.list<Usage>({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'NodeMetrics' })
       const silent = nodes.filter(node => !figures.some(({ metadata }) => metadata.name === node))
-      if (silent.length > 0) return `no figures of ${silent.join(', ')}`
+      if (silent.length > 0) return `no metrics of ${silent.join(', ')}`
       pods = await reader.list({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'PodMetrics' })
-      return pods.length > 0 ? undefined : 'no figures of any pod'
+      return pods.length > 0 ? undefined : 'no metrics of any pod'
     })
     return `${figures.map(({ metadata, usage }) => `${metadata.name} ${shown(usage)}`).join(', ')}; ${pods.length} pods`
   },

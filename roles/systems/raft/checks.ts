@@ -232,22 +232,22 @@ const statusOf = async (run: Run): Promise<readonly ReplicaStatus[]> =>
 
 async function leaderOf(run: Run): Promise<string> {
   const leader = (await statusOf(run)).find(({ answers, status }) => answers && status.state === 'leader')
-  expect(leader !== undefined, 'no replica leads')
+  expect(leader !== undefined, 'there is no leader')
   return leader.status.name
 }
 
 /** Waits until each replica answers under its own name, and all have the same data. */
 async function untilAlike(run: Run, replicas: number): Promise<string> {
   let saw = ''
-  await until(run, 'the replicas to be alike', limitSeconds, async () => {
+  await until(run, 'the replicas to be consistent', limitSeconds, async () => {
     const all = await statusOf(run)
     const silent = all.filter(({ server, answers, status }) => !answers || !server.startsWith(`${status.name}.`))
     if (silent.length > 0) return `${silent.map(({ server }) => server).join(', ')} does not answer`
     const leaders = all.filter(({ status }) => status.state === 'leader')
-    if (leaders.length !== 1) return `${leaders.length} replicas lead`
+    if (leaders.length !== 1) return `there are ${leaders.length} leaders`
     const digests = new Set(all.map(({ status }) => status.digest))
     if (all.length !== replicas || digests.size > 1) return `${digests.size} different states of ${all.length} replicas`
-    saw = `${leaders[0]?.status.name} leads, ${replicas} replicas have the same ${all[0]?.status.keys} keys`
+    saw = `${leaders[0]?.status.name} is the leader, ${replicas} replicas have the same ${all[0]?.status.keys} keys`
     return undefined
   })
   return saw

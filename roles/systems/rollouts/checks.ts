@@ -33,7 +33,7 @@ export const checks = (): readonly Check[] => [
       const seen = Object.entries(texts).map(async ([service, text]) => {
         const { url, ...way } = await wayTo(run, service as Service)
         const answer = await wordsOf(await ask('GET', url, { ...way, limitMs: 20_000, run }))
-        expect(answer.includes(text), `${url} does not lead to ${service}: ${answer}`)
+        expect(answer.includes(text), `${url} is not routed to ${service}: ${answer}`)
         return `${url} to ${service}`
       })
       return (await Promise.all(seen)).join(', ')

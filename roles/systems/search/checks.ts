@@ -122,7 +122,7 @@ async function untilGreen(run: Run, size: number): Promise<string> {
 
 async function leaderOf(run: Run): Promise<string> {
   const [leader] = await answerOf<readonly { readonly node: string }[]>(run, '_cat/cluster_manager?format=json')
-  expect(leader !== undefined, 'no master leads')
+  expect(leader !== undefined, 'no master is elected')
   return leader.node
 }
 

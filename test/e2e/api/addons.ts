@@ -118,7 +118,7 @@ export async function addonsOf(): Promise<void> {
       await Promise.all(names.map(async name => addonTrouble(name, await readAddon(session.reader, name)))),
       [
         'CoreDNS is scaled to 0 replicas: names do not resolve in pods',
-        'kube-proxy is set to run on no node: Services do not lead to their pods',
+        'kube-proxy is set to run on no node: Services do not route to their pods',
       ],
       'reported problems',
     )

@@ -35,7 +35,7 @@ const proxyModeOf = (run: Run): string => run.view(sharedTarget).varsOf(addons).
 
 export const proxyRules = (run: Run): Lesson => ({
   id: 'S4-15-rules',
-  title: "Every node has iptables rules that lead to a Service's pods",
+  title: "Every node has iptables rules that route to a Service's pods",
   ...(proxyModeOf(run) !== 'iptables' && { skip: `kube-proxy is in mode ${proxyModeOf(run)}` }),
   async look(trial) {
     const { pods } = await web(trial)
