@@ -44,6 +44,14 @@ describe('text', () => {
     expect(duration(seconds)).toBe(words)
   })
 
+  it.each([
+    ['NEXT   npx andamio kubectl get pods', ['NEXT   npx andamio kubectl get pods']],
+    ['Inject one: npx andamio drill random', ['Inject one:', 'npx andamio drill random']],
+    ['Run: npx andamio up, then look again', ['Run: npx andamio', 'up, then look', 'again']],
+  ])('keeps a command whole if it ends the line: %s', (line, lines) => {
+    expect(wrap(line, 16)).toEqual(lines)
+  })
+
   it('wraps at spaces, and never inside a path', () => {
     expect(wrap('look into /var/log/a/rather/long/path now', 12)).toEqual([
       'look into',

@@ -50,16 +50,25 @@ export function clipMiddle(text: string, width: number): string {
   return `${text.slice(0, width - 1 - end)}…${text.slice(text.length - end)}`
 }
 
+/** A command that ends a line: alone, after a colon, or with its label in a table. */
+const finalCommand = /(^|\S+ {2,}|(?<=: ))npx (?!.*[.,;]( |$)).*$/
+
+function splitWords(line: string): readonly string[] {
+  const command = finalCommand.exec(line)
+  if (!command) return line.split(' ')
+  return [...line.slice(0, command.index).split(' ').slice(0, -1), command[0]]
+}
+
 /**
- * Breaks at spaces and keeps the indentation; a word longer than `width` stays whole, so that paths and commands can be
- * copied.
+ * Breaks at spaces and keeps the indentation. A word longer than `width` stays whole, and so does a command at the end
+ * of a line, so that both can be copied.
  */
 export function wrap(text: string, width: number): string[] {
   return text.split('\n').flatMap(line => {
     const [indent = ''] = /^ */.exec(line) ?? []
     const lines: string[] = []
     let current = ''
-    for (const word of line.slice(indent.length).split(' ')) {
+    for (const word of splitWords(line.slice(indent.length))) {
       if (current !== '' && indent.length + current.length + 1 + word.length > width) {
         lines.push(current)
         current = word
