@@ -118,7 +118,8 @@ function systemRow(namespace, pods, figures, end, isOpen) {
   const counted = pods.filter(({ state }) => state.words !== 'finished')
   const ready = counted.filter(({ state }) => state.good).length
   const of = name => figures[name].get(namespace)
-  const logs = pod => `logs/select/vmui/#/?query=${encodeURIComponent(`{kubernetes.pod_name="${pod}"}`)}`
+  // Without a range, the log search shows only the last five minutes.
+  const logs = pod => `logs/select/vmui/#/?g0.relative_time=last_7_days&query=${encodeURIComponent(`{kubernetes.pod_name="${pod}"}`)}`
   const lines = pods.map(({ pod, node, state, restarts, memory }) => `<tr>
     <td><a href="${safe(logs(pod))}" title="Logs of ${safe(pod)}">${safe(pod)}</a></td>
     <td class="${state.good ? 'soft' : 'bad'}">${safe(state.words)}</td><td class="wide">${safe(node ?? '–')}</td>
