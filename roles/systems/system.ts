@@ -40,8 +40,8 @@ export interface Use {
   readonly disturbs?: string
   /** Effect of `demo` on users, printed before the question. Without it the system has no demo. */
   readonly shows?: string
-  /** How to start using the system, by the address of a node: printed at the end of `up`. */
-  next?(node: string): string
+  /** How to start using the system, from a node's address or with a command for this lab: printed at the end of `up`. */
+  next?(node: string, commandFor: (playbook: string, ...args: string[]) => string): string
 }
 
 export interface CredentialsWish {

@@ -1,3 +1,4 @@
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
@@ -43,4 +44,4 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
 
 /** How to start using each system at this address. */
 export const usageHints = (run: Run, address: string): readonly string[] =>
-  systemsIn(run).flatMap(({ use }) => use.next?.(address) ?? [])
+  systemsIn(run).flatMap(({ use }) => use.next?.(address, (...words) => commandFor(run.lab, ...words)) ?? [])

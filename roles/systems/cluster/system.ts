@@ -16,7 +16,7 @@ export default defineSystem({
       needs: { workers: 1 },
       disturbs: `This runs drills, deletes a pod of CoreDNS, stops a kubelet, and may end all pods of a worker.${outage}`,
       shows: `The demo of the cluster creates a Deployment in a namespace of its own.${outage}`,
-      next: () => '`npx andamio demo cluster` to follow a Deployment through the cluster',
+      next: (_, commandFor) => `\`${commandFor('demo', 'cluster')}\` to follow a Deployment through the cluster`,
     }
   },
   checks: async lab => (await import('./checks.ts')).checks(lab),

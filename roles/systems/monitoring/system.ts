@@ -27,6 +27,7 @@ export default defineSystem({
         alertmanager: file('alertmanager.yml'),
       },
       needs: { workers: 1 },
+      next: (_, commandFor) => `\`${commandFor('dashboard')}\` for the dashboard's address and token`,
     }
   },
   checks,
