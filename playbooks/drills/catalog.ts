@@ -141,7 +141,7 @@ export const drills: readonly Drill[] = [
       staticPodHint,
       `On the control plane without an API server: ${moveBack('kube-apiserver')}`,
     ),
-    lacks: run => unless(controlPlanes(run).length > 1, '2 control planes'),
+    lacks: run => unless(controlPlanes(run).length > 1, '3 control planes'),
     plan: run => stop('kube-apiserver', controlPlanes(run).slice(-1)),
   },
   {
@@ -178,7 +178,7 @@ export const drills: readonly Drill[] = [
       `Another one is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
       `On the control plane without a scheduler: ${moveBack('kube-scheduler')}`,
     ),
-    lacks: run => unless(controlPlanes(run).length > 1, '2 control planes'),
+    lacks: run => unless(controlPlanes(run).length > 1, '3 control planes'),
     async plan(run) {
       const leader = await leaderOf(run, 'kube-scheduler')
       return stop('kube-scheduler', [controlPlanes(run).find(host => host === leader) ?? controlPlanes(run)[0] ?? ''])

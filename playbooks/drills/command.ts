@@ -132,7 +132,7 @@ async function hint(run: Run): Promise<void> {
   for (const [index, text] of hints.slice(0, hintsShown).entries())
     say(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
   if (hintsShown === hints.length - 1) say(run, 'The next hint is the repair.')
-  if (hintsShown === hints.length) say(run, `For the exact place and command: ${commandFor(run.lab, 'status')}`)
+  if (hintsShown === hints.length) say(run, `For the exact place: ${commandFor(run.lab, 'status')}`)
 }
 
 const judgeLimitSeconds = 180

@@ -69,6 +69,7 @@ export const availability: readonly Requirement[] = [
     title: 'Three control planes',
     judge: state => judgeThree(staticPodsOf(state, 'kube-apiserver'), countControlPlanes(state)),
     fix: addControlPlanes,
+    caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
   },
   {
     id: 'S4-30-etcd',

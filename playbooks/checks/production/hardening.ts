@@ -163,7 +163,9 @@ export const hardening: readonly Requirement[] = [
         { vars: { hardening: { exemptNamespaces } } },
       ])
     },
-    caution: 'Namespaces that are not exempt then refuse unrestricted pods, also those of checks of verify.',
+    caution:
+      'Namespaces that are not exempt then refuse unrestricted pods, also those of checks of verify. ' +
+      'Its admission file includes that of CIS-admission.',
   },
   {
     id: 'CIS-kubelet-tls',

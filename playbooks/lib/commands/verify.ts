@@ -114,7 +114,8 @@ export function withIds<T extends Check>(list: readonly T[], ids: readonly strin
     code: 'check-unknown',
     message: `This run has no check ${JSON.stringify(unknown)}`,
     place: '--id',
-    cause: 'A check needs its system on the lab, and a disruptive one needs --disturb.',
+    cause:
+      'A check needs its system on the lab, a disruptive one --disturb, and a line of the production report --production.',
     next: didYouMean(unknown, known, 'there are'),
   })
 }
