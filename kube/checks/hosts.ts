@@ -8,8 +8,8 @@ import { clusterOf, until } from './cluster-reader.ts'
 import { unsettled } from './nodes.ts'
 
 const stopSeconds = 120
-/** Seconds until restarted nodes report and their pods run. */
-const settleSeconds = 600
+/** Seconds until restarted nodes report and their pods run. A startup probe alone may allow its container ten minutes. */
+const settleSeconds = 1200
 
 /** Whether a host that powers off can be started again from here. With `hours`, EC2 terminates it. */
 export const canStart = (run: Run): boolean => !run.provider.hostsStay && run.lab.settings.hours === undefined
