@@ -1,4 +1,4 @@
-import { expectChecksToFail, faultsOf } from './e2e/broken-checks.ts'
+import { expectChecksToFail, faults } from './e2e/broken-checks.ts'
 import { equal, holds, proof, prove } from './e2e/proof.ts'
 import { changedIds } from './e2e/run-playbook.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
@@ -20,7 +20,7 @@ async function steps(): Promise<void> {
     holds(ids.includes('S2-node'), 'S2-node passes')
   })
 
-  await prove('checks fail when their subject is broken', () => expectChecksToFail({ run, ssh }, faultsOf('raft')))
+  await prove('checks fail when their subject is broken', () => expectChecksToFail({ run, ssh }, faults.raft))
 
   await prove('pods run again although a power failure has emptied the records of their networks', async () => {
     const workers = ['worker1', 'worker2', 'worker3', 'worker4']

@@ -1,37 +1,44 @@
 /**
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
- * faults that checks must notice, down. Needs root; `npm run e2e -- site`. The time of `up` meets its goal once the images are in the cache.
+ * faults that checks must notice, down. Needs root; the goal for the time of `up` assumes cached images.
+ * npm run e2e -- site [checks] [worker] [faults]
  */
-import { expectChecksToFail, faultsOf } from './e2e/broken-checks.ts'
-import { equal, figure, proof, prove } from './e2e/proof.ts'
+import { expectChecksToFail, faults } from './e2e/broken-checks.ts'
+import { equal, figure, proof, prove, proveSteps } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
 const lab = await systemsLab('site')
+
+async function verifyCapabilities(): Promise<void> {
+  const passed = await lab.verify('--disturb')
+  const ids = (prefix: string, length: number) =>
+    Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, '0')}`)
+  // S3-06 is the next step. The others belong to the system rollouts: `npm run e2e -- stacks`.
+  const elsewhere = ['S3-06', 'S5-07', 'S5-09', 'S5-10', 'S5-12']
+  const missing = [...ids('S3', 34), ...ids('S5', 20)].filter(id => !passed.includes(id) && !elsewhere.includes(id))
+  figure(`capabilities without a passed check ${missing.join(' ')}`.trim(), missing.length, { atMost: 0 }, '')
+}
+
+async function addAndRemoveWorker(): Promise<void> {
+  await lab.describe({ hosts: { worker4: { groups: ['workers'], memory: '2G', cpus: 1 } } })
+  equal((await lab.run('up')).exit, 0, 'exit status of the up that adds it')
+  await lab.verify('--id', 'S3-05,S3-20')
+  await lab.describe({})
+  equal((await lab.run('up', '--yes')).exit, 0, 'exit status of the up that removes it')
+}
 
 async function steps(): Promise<void> {
   await prove('up builds the platform', async () => {
     figure('up', await lab.converge('site'), { atMost: 15 }, 'min')
   })
-
-  await prove('verify checks its capabilities', async () => {
-    const passed = await lab.verify('--disturb')
-    const ids = (prefix: string, length: number) =>
-      Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, '0')}`)
-    // S3-06 is the next step. The others belong to the system rollouts: `npm run e2e -- stacks`.
-    const elsewhere = ['S3-06', 'S5-07', 'S5-09', 'S5-10', 'S5-12']
-    const missing = [...ids('S3', 34), ...ids('S5', 20)].filter(id => !passed.includes(id) && !elsewhere.includes(id))
-    figure(`capabilities without a passed check ${missing.join(' ')}`.trim(), missing.length, { atMost: 0 }, '')
-  })
-
-  await prove('S3-06: a new worker gets storage clients and DaemonSets, and is removed again', async () => {
-    await lab.describe({ hosts: { worker4: { groups: ['workers'], memory: '2G', cpus: 1 } } })
-    equal((await lab.run('up')).exit, 0, 'exit status of the up that adds it')
-    await lab.verify('--id', 'S3-05,S3-20')
-    await lab.describe({})
-    equal((await lab.run('up', '--yes')).exit, 0, 'exit status of the up that removes it')
-  })
-
-  await prove('checks fail when their subject is broken', () => expectChecksToFail(lab, faultsOf('site')))
+  await proveSteps(
+    {
+      checks: ['verify checks its capabilities', verifyCapabilities],
+      worker: ['S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker],
+      faults: ['checks fail when their subject is broken', () => expectChecksToFail(lab, faults.site)],
+    },
+    process.argv.slice(2),
+  )
 }
 
 await proof('the reference platform', steps, lab.remove)

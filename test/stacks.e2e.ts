@@ -3,22 +3,23 @@
  * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; each takes 10 to 20 minutes.
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
-import { expectChecksToFail, faultsOf } from './e2e/broken-checks.ts'
+import { expectChecksToFail, faults, type Round } from './e2e/broken-checks.ts'
 import { figure, holds, proof, prove } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
 const installed = { installed: true }
-const stacks: Readonly<Record<string, object>> = {
-  fullstack: { fullstack: { replicas: 2 }, helm: installed },
-  microservicios: { microservicios: { replicas: 2 } },
-  'ml-serving': { 'ml-serving': { replicas: 2 } },
-  rollouts: { rollouts: installed },
+const stacks: Readonly<Record<string, { readonly vars: object; readonly faults: readonly Round[] }>> = {
+  fullstack: { vars: { fullstack: { replicas: 2 }, helm: installed }, faults: faults.fullstack },
+  microservicios: { vars: { microservicios: { replicas: 2 } }, faults: faults.microservicios },
+  'ml-serving': { vars: { 'ml-serving': { replicas: 2 } }, faults: [] },
+  rollouts: { vars: { rollouts: installed }, faults: [] },
 }
 /** Stays from one stack to the next. */
 const platform = { volumes: installed, ingress: installed, metrics: installed, policies: installed }
 
 const given = process.argv.slice(2)
 for (const name of given) holds(name in stacks, `${name} is one of ${Object.keys(stacks).join(', ')}`)
+const chosen = Object.entries(stacks).filter(([name]) => given.length === 0 || given.includes(name))
 const lab = await systemsLab('local')
 
 /** MiB that the pods of a namespace use. */
@@ -32,14 +33,14 @@ async function steps(): Promise<void> {
     await lab.describe({ vars: platform })
     figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
   })
-  for (const name of given.length > 0 ? given : Object.keys(stacks))
+  for (const [name, stack] of chosen)
     await prove(`up installs ${name}, and verify checks it`, async () => {
-      await lab.describe({ vars: { ...platform, ...stacks[name] } })
+      await lab.describe({ vars: { ...platform, ...stack.vars } })
       figure(`${name}: up`, await lab.converge(name), { atMost: 15 }, 'min')
       if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
       await lab.verify(name, '--disturb')
       figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
-      await expectChecksToFail(lab, faultsOf(name))
+      await expectChecksToFail(lab, stack.faults)
     })
 }
 

@@ -23,7 +23,7 @@ interface Fault {
 }
 
 /** Faults of one round are injected together, because most checks wait five minutes before they give up. */
-type Round = readonly Fault[]
+export type Round = readonly Fault[]
 
 function scaleToZero(namespace: string, workload: string, app: string): Pick<Fault, 'before' | 'undo'> {
   const kubectl = `kubectl -n ${namespace}`
@@ -122,18 +122,15 @@ const fullstack: readonly Round[] = [
 const microservicios: readonly Round[] = [
   [
     {
-      title: 'the order of a killed worker is placed again',
+      title: 'the shop gets the order twice',
       fails: ['S5-M3'],
       saw: /the shop counts 2/,
       disturb: true,
       during: `
-        restarts() {
-          kubectl -n microservicios get pods -l app=worker -o jsonpath='{.items[*].status.containerStatuses[*].restartCount}' |
-            awk '{ for (i = 1; i <= NF; i++) sum += $i } END { print sum + 0 }'
-        }
-        before=$(restarts)
-        until [ "$(restarts)" -gt "$before" ]; do :; done
-        curl --fail --silent --insecure --connect-to ::worker1: --data '{"item": "cake"}' https://orders.lab.test/orders`,
+        worker=$(kubectl get node worker1 -o jsonpath='{.status.addresses[0].address}')
+        shop() { curl --fail --silent --insecure --connect-to "::$worker:" "$@" https://orders.lab.test/orders; }
+        until shop | grep -q '"baking":{"count":1'; do :; done
+        shop --data '{"item": "cake"}'`,
       undo: ':',
     },
   ],
@@ -171,13 +168,12 @@ const raft: readonly Round[] = [
   ],
 ]
 
-const rounds: Readonly<Record<string, readonly Round[]>> = { site, fullstack, microservicios, raft }
-export const faultsOf = (name: string): readonly Round[] => rounds[name] ?? []
+export const faults = { site, fullstack, microservicios, raft }
 
 /** Injects each round, expects its checks to fail for the right reason, and repairs the lab. */
 export async function expectChecksToFail(
   lab: Pick<SystemsLab, 'run' | 'ssh'>,
-  faults: readonly Round[],
+  rounds: readonly Round[],
 ): Promise<void> {
   const asRoot = (script?: string) =>
     script && lab.ssh('cp', `sudo KUBECONFIG=${adminConfPath} timeout 600 sh -ec ${quote(script)}`)
@@ -196,7 +192,7 @@ export async function expectChecksToFail(
     equal(exit, 70, 'exit status of verify')
   }
 
-  for (const round of faults) {
+  for (const round of rounds) {
     for (const { before } of round) await asRoot(before)
     const results = await Promise.allSettled(round.map(verify))
     for (const { undo } of round) await asRoot(undo)
