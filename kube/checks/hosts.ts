@@ -8,6 +8,7 @@ import { clusterOf, until } from './cluster-reader.ts'
 import { unsettled } from './nodes.ts'
 
 const stopSeconds = 120
+const rebootSeconds = 600
 /** Seconds until restarted nodes report and their pods run. A startup probe alone may allow its container ten minutes. */
 const settleSeconds = 1200
 
@@ -66,7 +67,7 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
   const inContainers = run.provider.name === 'docker'
   await Promise.all(names.map(host => (inContainers ? stopHost : lastWords)(run, host, 'systemctl reboot --force')))
   if (inContainers) await startHosts(run)
-  await until(run, `${names.join(', ')} to reboot`, settleSeconds, async () => {
+  await until(run, `${names.join(', ')} to reboot`, rebootSeconds, async () => {
     const now = await bootsOf(run, names)
     const waiting = names.filter(host => (now.get(host)?.id ?? before.get(host)?.id) === before.get(host)?.id)
     return waiting.length === 0 ? undefined : `${waiting.join(', ')} did not reboot yet`
