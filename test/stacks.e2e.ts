@@ -4,11 +4,16 @@
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { expectChecksToFail, faults, type Round } from './e2e/broken-checks.ts'
-import { figure, holds, proof, prove } from './e2e/proof.ts'
+import { figure, holds, proof, prove, proveSteps } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
+interface Stack {
+  readonly vars: object
+  readonly faults: readonly Round[]
+}
+
 const installed = { installed: true }
-const stacks: Readonly<Record<string, { readonly vars: object; readonly faults: readonly Round[] }>> = {
+const stacks: Readonly<Record<string, Stack>> = {
   fullstack: { vars: { fullstack: { replicas: 2 }, helm: installed }, faults: faults.fullstack },
   microservicios: { vars: { microservicios: { replicas: 2 } }, faults: faults.microservicios },
   'ml-serving': { vars: { 'ml-serving': { replicas: 2 } }, faults: [] },
@@ -19,7 +24,6 @@ const platform = { volumes: installed, ingress: installed, metrics: installed, p
 
 const given = process.argv.slice(2)
 for (const name of given) holds(name in stacks, `${name} is one of ${Object.keys(stacks).join(', ')}`)
-const chosen = Object.entries(stacks).filter(([name]) => given.length === 0 || given.includes(name))
 const lab = await systemsLab('local')
 
 /** MiB that the pods of a namespace use. */
@@ -28,20 +32,25 @@ async function memoryOf(namespace: string): Promise<number> {
   return [...top.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
 }
 
+async function installAndVerify(name: string, stack: Stack): Promise<void> {
+  await lab.describe({ vars: { ...platform, ...stack.vars } })
+  figure(`${name}: up`, await lab.converge(name), { atMost: 15 }, 'min')
+  if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
+  await lab.verify(name, '--disturb')
+  figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
+  await expectChecksToFail(lab, stack.faults)
+}
+
 async function steps(): Promise<void> {
   await prove('up builds the default lab with what all stacks need', async () => {
     await lab.describe({ vars: platform })
     figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
   })
-  for (const [name, stack] of chosen)
-    await prove(`up installs ${name}, and verify checks it`, async () => {
-      await lab.describe({ vars: { ...platform, ...stack.vars } })
-      figure(`${name}: up`, await lab.converge(name), { atMost: 15 }, 'min')
-      if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
-      await lab.verify(name, '--disturb')
-      figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
-      await expectChecksToFail(lab, stack.faults)
-    })
+  const stackSteps = Object.entries(stacks).map(
+    ([name, stack]) =>
+      [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
+  )
+  await proveSteps(Object.fromEntries(stackSteps), given)
 }
 
 await proof('application stacks', steps, lab.remove)
