@@ -8,7 +8,9 @@ import { respond } from './routes.ts'
 const { PORT = '3000', CACHE_HOST = '127.0.0.1', CACHE_PORT = '6379', DRAIN_SECONDS = '0' } = process.env
 
 // Address and credentials are in the variables PGHOST, PGDATABASE, PGUSER and PGPASSWORD, as for psql.
-const database = new pg.Pool({ max: 5, connectionTimeoutMillis: 3000, query_timeout: 5000 })
+// PostgreSQL forks a process for each connection, which takes seconds on a busy node. With short timeouts, replicas drop
+// connections that are almost open and ask for new ones, and the database never catches up.
+const database = new pg.Pool({ min: 1, max: 5, connectionTimeoutMillis: 30_000, query_timeout: 15_000 })
 // An unused connection has ended. The pool opens another one when it needs it.
 database.on('error', ({ message }) => console.error(`database: ${message}`))
 
