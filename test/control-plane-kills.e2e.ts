@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util'
 import { etcdctlScript } from '../kube/control-plane/etcd.ts'
 import { ends, killAt, type Moment, starts, waitsFor } from './e2e/control-plane/kills.ts'
 import { proveUninstall } from './e2e/control-plane/uninstall.ts'
-import { equal, figure, proof, proveSteps } from './e2e/proof.ts'
+import { equal, figure, proof, selectSteps } from './e2e/proof.ts'
 import { changedIds } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
 
@@ -94,8 +94,4 @@ const steps = {
   uninstall: ['down --uninstall leaves only the data', () => proveUninstall(lab, hosts, file)],
 } as const
 
-await proof(
-  'killed changes of the control plane',
-  () => proveSteps(steps, positionals),
-  () => lab.end(),
-)
+await proof('killed changes of the control plane', selectSteps(steps, positionals), () => lab.end())

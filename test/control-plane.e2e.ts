@@ -13,7 +13,7 @@ import { etcdctlScript } from '../kube/control-plane/etcd.ts'
 import { attributes, converge, failures } from './e2e/control-plane/converge.ts'
 import { type ManualChange, ofControlPlane, ofObjectsAndWorkers } from './e2e/control-plane/manual-changes.ts'
 import { killHost } from './e2e/local-lab.ts'
-import { equal, figure, holds, proof, proveSteps } from './e2e/proof.ts'
+import { equal, figure, holds, proof, selectSteps } from './e2e/proof.ts'
 import { checkOut, runPlaybookOf } from './e2e/release.ts'
 import { changedIds } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
@@ -262,8 +262,4 @@ const steps: Readonly<Record<string, readonly [string, () => Promise<void>]>> = 
   shrink: ['three control planes become one', shrink],
 }
 
-await proof(
-  'the control plane is state',
-  () => proveSteps(steps, positionals),
-  () => lab.end(),
-)
+await proof('the control plane is state', selectSteps(steps, positionals), () => lab.end())

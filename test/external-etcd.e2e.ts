@@ -13,7 +13,7 @@ import { etcdctlScript } from '../kube/control-plane/etcd.ts'
 import { attributes, converge, failures } from './e2e/control-plane/converge.ts'
 import { proveUninstall } from './e2e/control-plane/uninstall.ts'
 import { killHost } from './e2e/local-lab.ts'
-import { equal, holds, proof, proveSteps } from './e2e/proof.ts'
+import { equal, holds, proof, selectSteps } from './e2e/proof.ts'
 import { changedIds } from './e2e/run-playbook.ts'
 import { SmallLab, smallHosts } from './e2e/small-lab.ts'
 
@@ -146,8 +146,4 @@ const steps = {
   uninstall: ['down --uninstall leaves only the data', uninstall],
 } as const
 
-await proof(
-  'external etcd',
-  () => proveSteps(steps, positionals),
-  () => lab.end(),
-)
+await proof('external etcd', selectSteps(steps, positionals), () => lab.end())

@@ -4,7 +4,7 @@
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { expectChecksToFail, faults, type Round } from './e2e/broken-checks.ts'
-import { figure, holds, proof, prove, proveSteps } from './e2e/proof.ts'
+import { figure, proof, prove, selectSteps } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
 interface Stack {
@@ -22,8 +22,11 @@ const stacks: Readonly<Record<string, Stack>> = {
 /** Stays from one stack to the next. */
 const platform = { volumes: installed, ingress: installed, metrics: installed, policies: installed }
 
-const given = process.argv.slice(2)
-for (const name of given) holds(name in stacks, `${name} is one of ${Object.keys(stacks).join(', ')}`)
+const stackSteps = Object.entries(stacks).map(
+  ([name, stack]) =>
+    [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
+)
+const proveSelected = selectSteps(Object.fromEntries(stackSteps), process.argv.slice(2))
 const lab = await systemsLab('local')
 
 /** MiB that the pods of a namespace use. */
@@ -46,11 +49,7 @@ async function steps(): Promise<void> {
     await lab.describe({ vars: platform })
     figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
   })
-  const stackSteps = Object.entries(stacks).map(
-    ([name, stack]) =>
-      [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
-  )
-  await proveSteps(Object.fromEntries(stackSteps), given)
+  await proveSelected()
 }
 
 await proof('application stacks', steps, lab.remove)

@@ -12,7 +12,7 @@ import { versions } from '../kube/versions.ts'
 import { failures } from './e2e/control-plane/converge.ts'
 import { killAt, type Moment, starts, waitsFor } from './e2e/control-plane/kills.ts'
 import { compile, minor, patch, UpgradeLab } from './e2e/control-plane/upgrade-lab.ts'
-import { equal, holds, proof, proveSteps } from './e2e/proof.ts'
+import { equal, holds, proof, selectSteps } from './e2e/proof.ts'
 import { changedIds } from './e2e/run-playbook.ts'
 
 const { values, positionals } = parseArgs({
@@ -91,8 +91,4 @@ const steps = {
   keep: ['the lab needs its pin, and a new worker gets its version', keepVersion],
 } as const
 
-await proof(
-  'upgrades of Kubernetes',
-  () => proveSteps(steps, positionals),
-  () => lab.end(),
-)
+await proof('upgrades of Kubernetes', selectSteps(steps, positionals), () => lab.end())

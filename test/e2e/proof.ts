@@ -38,15 +38,18 @@ export async function prove(title: string, step: () => Promise<void>): Promise<v
   }
 }
 
-/** Runs the steps with these names, or all if there are none. */
-export async function proveSteps(
+/** Returns a function that proves the steps with these names, or all if there are none. An unknown name fails at once. */
+export function selectSteps(
   steps: Readonly<Record<string, readonly [title: string, step: () => Promise<void>]>>,
   names: readonly string[],
-): Promise<void> {
-  for (const name of names.length > 0 ? names : Object.keys(steps)) {
+): () => Promise<void> {
+  const selected = (names.length > 0 ? names : Object.keys(steps)).map(name => {
     const step = steps[name]
     holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
-    await prove(...step)
+    return step
+  })
+  return async () => {
+    for (const step of selected) await prove(...step)
   }
 }
 
