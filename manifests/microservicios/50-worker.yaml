@@ -28,8 +28,9 @@ spec:
                 secretKeyRef:
                   name: broker
                   key: password
+            # Pika's default gives a busy broker 15 s for the handshake.
             - name: AMQP_URL
-              value: amqp://bakery:$(PASSWORD)@rabbitmq
+              value: amqp://bakery:$(PASSWORD)@rabbitmq/%2F?stack_timeout=60
           readinessProbe:
             httpGet:
               path: /ready

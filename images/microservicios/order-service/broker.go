@@ -19,11 +19,19 @@ const (
 	history  = "book"    // a stream: whatever happens to an order, in sequence; nothing is deleted by reading it
 )
 
+const (
+	// heartbeat is long enough for a broker that lacks CPU: after a lost connection it has to send the whole book again.
+	heartbeat = 30 * time.Second
+	// prefetch is how many notes may be under way; a stream requires a limit. They are acknowledged in batches.
+	prefetch = 500
+	batch    = 100
+)
+
 // Broker connects to RabbitMQ, and again whenever the connection is lost.
 type Broker struct {
 	url     string
-	channel atomic.Pointer[amqp.Channel]
-	book    atomic.Pointer[Book] // what the stream says; nil until it was read to its end once
+	channel atomic.Pointer[amqp.Channel] // for publishing
+	book    atomic.Pointer[Book]         // what the stream says; nil until it was read to its end once
 }
 
 // Place returns when the order is on the broker's disk. Until then it tries again: an order that arrives twice has the
@@ -34,7 +42,11 @@ func (b *Broker) Place(ctx context.Context, order Order) error {
 		return err
 	}
 	message := amqp.Publishing{ContentType: "application/json", DeliveryMode: amqp.Persistent, Body: body}
-	for !b.confirmed(ctx, exchange, "", message) {
+	return b.publish(ctx, exchange, "", message)
+}
+
+func (b *Broker) publish(ctx context.Context, exchange, key string, message amqp.Publishing) error {
+	for !b.confirmed(ctx, exchange, key, message) {
 		select {
 		case <-ctx.Done():
 			return errors.New("the broker does not answer")
@@ -67,7 +79,7 @@ func (b *Broker) Follow() {
 }
 
 func (b *Broker) session() error {
-	connection, err := amqp.DialConfig(b.url, amqp.Config{Heartbeat: 5 * time.Second})
+	connection, err := amqp.DialConfig(b.url, amqp.Config{Heartbeat: heartbeat})
 	if err != nil {
 		return err
 	}
@@ -79,17 +91,25 @@ func (b *Broker) session() error {
 	if err := declare(channel); err != nil {
 		return err
 	}
-	notes, err := channel.Consume(history, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+	notes, err := consume(connection)
 	if err != nil {
 		return err
 	}
+	// The broker may close one channel alone. Closing the connection then ends the notes, and this session.
+	closed := channel.NotifyClose(make(chan *amqp.Error, 1))
+	go func() {
+		<-closed
+		connection.Close()
+	}()
 	b.channel.Store(channel)
 	log.Print("connection to the broker: open")
 
 	// Each connection begins a new book, so that it is the broker's truth, whatever happened meanwhile. The old one stays
 	// in use until the new one is complete: when a mark arrives that we write at the end of the stream.
 	book, mark := NewBook(), rand.Text()
-	go b.confirmed(context.Background(), "", history, amqp.Publishing{MessageId: mark})
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go b.publish(ctx, "", history, amqp.Publishing{MessageId: mark})
 	for note := range notes {
 		var order Order
 		if note.MessageId == mark {
@@ -97,19 +117,32 @@ func (b *Broker) session() error {
 		} else if json.Unmarshal(note.Body, &order) == nil {
 			book.Enter(order)
 		}
-		if err := note.Ack(false); err != nil {
-			return err
+		if note.DeliveryTag%batch == 0 {
+			if err := note.Ack(true); err != nil {
+				return err
+			}
 		}
 	}
 	return errors.New("lost")
+}
+
+// consume reads the stream from its beginning, on a channel of its own. The broker serves a channel in one process, so
+// new orders would otherwise wait until the book has been sent.
+func consume(connection *amqp.Connection) (<-chan amqp.Delivery, error) {
+	channel, err := connection.Channel()
+	if err != nil {
+		return nil, err
+	}
+	if err := channel.Qos(prefetch, 0, false); err != nil {
+		return nil, err
+	}
+	return channel.Consume(history, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
 }
 
 // declare creates what does not exist yet. The arguments of a queue stay as they were when it was created.
 func declare(channel *amqp.Channel) error {
 	return errors.Join(
 		channel.Confirm(false),
-		// Streams need a limit for notes that are under way.
-		channel.Qos(500, 0, false),
 		channel.ExchangeDeclare(exchange, amqp.ExchangeFanout, true, false, false, false, nil),
 		queue(channel, kitchen, amqp.Table{
 			"x-queue-type": "quorum",
