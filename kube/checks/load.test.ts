@@ -54,6 +54,20 @@ it('reaches a host by its name without name resolution, and trusts the given aut
   expect(distrusted.requests).toBeGreaterThan(0)
 })
 
+it('keeps to its concurrency when the server is slower than the rate', async () => {
+  let [open, most] = [0, 0]
+  const { listener, got } = counting(async (_, answer) => {
+    most = Math.max(most, ++open)
+    await setTimeout(100)
+    open--
+    answer.end()
+  })
+  const url = `http://127.0.0.1:${await portOf(serveHttp(listener))}/`
+  const load = await underLoad(run, { url, rate: 200, concurrency: 2 }, () => got(7))
+  expect(load.failed).toBe(0)
+  expect(most).toBe(2)
+})
+
 it('counts failures by kind and measures the longest time without a good answer', async () => {
   let broken = false
   const { listener } = counting((_, answer) => answer.writeHead(broken ? 503 : 200).end('version 1'))

@@ -9,8 +9,10 @@ interface Request extends Way {
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
-  /** Requests a second, sent at this rate however long the answers take. Default: 10. */
+  /** Requests a second. Default: 10. */
   readonly rate?: number
+  /** No request is sent while this many are in flight. By default the rate holds however long the answers take. */
+  readonly concurrency?: number
   /** Milliseconds after which a request has failed. Default: 10,000. */
   readonly limitMs?: number
   /** Gets the beginning of each answer with a status below 300. An error that it throws counts as a failure. */
@@ -32,7 +34,7 @@ export interface Load {
  * `https://name.lab.test` needs `address`, that of a worker, and `ca`.
  */
 export async function underLoad(run: Run, request: Request, act: () => Promise<unknown>): Promise<Load> {
-  const { rate = 10 } = request
+  const { rate = 10, concurrency = Infinity } = request
   const failures = new Map<string, number>()
   const sent: Promise<void>[] = []
   let lastGood = performance.now()
@@ -42,15 +44,20 @@ export async function underLoad(run: Run, request: Request, act: () => Promise<u
     pause = Math.max(pause, now - lastGood)
     lastGood = now
   }
+  let inFlight = 0
   const send = async () => {
+    inFlight++
     const trouble = await failureOf(run, request)
+    inFlight--
     if (trouble === undefined) endPause()
     else failures.set(trouble, (failures.get(trouble) ?? 0) + 1)
   }
 
   const over = new AbortController()
   const sending = (async () => {
-    for await (const _ of setInterval(1000 / rate, undefined, { signal: over.signal })) sent.push(send())
+    for await (const _ of setInterval(1000 / rate, undefined, { signal: over.signal })) {
+      if (inFlight < concurrency) sent.push(send())
+    }
   })().catch(() => undefined)
   try {
     await act()

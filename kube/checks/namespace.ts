@@ -115,7 +115,8 @@ export class Namespace {
       before = status.desiredReplicas
       return before > 0 && before < spec.maxReplicas ? undefined : `it wants ${before} of at most ${spec.maxReplicas}`
     })
-    const load = await underLoad(run, request, async () => {
+    // An autoscaler needs busy pods. A fixed rate beyond what the hosts can serve would only pile up timeouts.
+    const load = await underLoad(run, { concurrency: 4, ...request }, async () => {
       seconds = await until(run, 'more replicas', mostSeconds, async () => {
         after = (await this.pods(run, app)).filter(pod => podReadiness(pod).ready).length
         return after > before ? undefined : `${after} replicas`
