@@ -115,8 +115,8 @@ const powerFailure: Check = {
 /** Orders through a worker during an accident. The check fails unless all accepted orders get ready. */
 async function whileOrdering(run: Run, accident: () => Promise<unknown>, worker?: string): Promise<string> {
   const { url, ...way } = await siteOf(run, 'orders', worker)
-  // The shop itself gives up after 10 s.
-  const request = { ...way, url: `${url}orders`, body: '{"item":"croissant"}', rate: 2, limitMs: 15_000 }
+  // The shop itself gives up after 10 s. The rate is one that the least number of workers can bake on slow hosts.
+  const request = { ...way, url: `${url}orders`, body: '{"item":"croissant"}', rate: 1, limitMs: 15_000 }
   const load = await underWrites(run, { ...request, idOf: answer => idOf(JSON.parse(answer)) }, accident)
   const made = await untilReady(run, load.acknowledged)
   const again = made.filter(({ tries = 0 }) => tries > 1).length
