@@ -1,7 +1,7 @@
 /**
  * Takes over a lab of an earlier release, with data in every system that stores any: data and credentials stay the same,
  * a plan of that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a
- * clone with its history; about half an hour. With KEEP_LAB=1 the lab stays at the end.
+ * clone with its history; 30 to 50 minutes. With KEEP_LAB=1 the lab stays at the end.
  * npm run e2e -- previous-release [COMMIT]
  */
 import { execFile } from 'node:child_process'
@@ -161,8 +161,9 @@ async function steps(): Promise<void> {
       for (const [file, content] of Object.entries(files))
         equal(await readFile(join(place, file), 'utf8'), content, `${file}, read by the client of ${name}`)
     }
-    for (const { name, read } of stores) holds((await read()).includes(marker), `${name} has kept its data`)
+    // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
     equal((await now('verify')).exit, 0, 'exit status of verify')
+    for (const { name, read } of stores) holds((await read()).includes(marker), `${name} has kept its data`)
     equal((await playbook(old, 'status')).exit, 0, "exit status of that release's status")
   })
 
