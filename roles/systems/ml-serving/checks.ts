@@ -137,6 +137,8 @@ async function predictions(run: Run, answeredBy: (server: string) => void = () =
     method: 'POST' as const,
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({ image: seven }),
+    // Slow hosts serve fewer than ten a second, and a backlog would time out whether or not a pod is lost.
+    concurrency: 4,
     answered(text: string) {
       const { digit, server } = JSON.parse(text) as { digit: number; server: string }
       expect(digit === 7, `a seven was read as ${digit}`)
