@@ -162,8 +162,11 @@ async function withoutWorkers(run: Run, workers: number, act: () => Promise<void
     await scaleWorkers(run, 0)
     for (let count = 0; count < 10; count++) orders.push(await order(run, 'croissant'))
     await act()
-    const { waiting } = await shop<Shelves>(run, 'GET', 'orders')
-    expect(waiting.count >= orders.length, `${waiting.count} of ${orders.length} orders wait`)
+    // The replica that answers may not have read the last order from the stream yet.
+    await until(run, 'the orders to be listed', 60, async () => {
+      const { waiting } = await shop<Shelves>(run, 'GET', 'orders')
+      return waiting.count >= orders.length ? undefined : `${waiting.count} of ${orders.length} orders wait`
+    })
   } finally {
     await scaleWorkers(run, workers)
   }
