@@ -1,6 +1,6 @@
 /**
  * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
- * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; each takes 10 to 20 minutes.
+ * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; about 50 minutes for all.
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { expectChecksToFail, faults, type Round } from './e2e/broken-checks.ts'
