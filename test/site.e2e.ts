@@ -4,18 +4,14 @@
  * npm run e2e -- site [checks] [worker] [faults]
  */
 import { expectChecksToFail, faults } from './e2e/broken-checks.ts'
-import { equal, figure, proof, prove, selectSteps } from './e2e/proof.ts'
+import { equal, figure, proof, selectSteps } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
-const proveSelected = selectSteps(
-  {
-    checks: ['verify checks its capabilities', verifyCapabilities],
-    worker: ['S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker],
-    faults: ['checks fail when their subject is broken', injectFaults],
-  },
-  process.argv.slice(2),
-)
 const lab = await systemsLab('site')
+
+async function build(): Promise<void> {
+  figure('up', await lab.converge('site'), { atMost: 15 }, 'min')
+}
 
 async function verifyCapabilities(): Promise<void> {
   const passed = await lab.verify('--disturb')
@@ -35,15 +31,11 @@ async function addAndRemoveWorker(): Promise<void> {
   equal((await lab.run('up', '--yes')).exit, 0, 'exit status of the up that removes it')
 }
 
-function injectFaults(): Promise<void> {
-  return expectChecksToFail(lab, faults.site)
-}
+const steps = {
+  checks: ['verify checks its capabilities', verifyCapabilities],
+  worker: ['S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker],
+  faults: ['checks fail when their subject is broken', () => expectChecksToFail(lab, faults.site)],
+} as const
 
-async function steps(): Promise<void> {
-  await prove('up builds the platform', async () => {
-    figure('up', await lab.converge('site'), { atMost: 15 }, 'min')
-  })
-  await proveSelected()
-}
-
-await proof('the reference platform', steps, lab.remove)
+const selected = selectSteps(steps, process.argv.slice(2), ['up builds the platform', build])
+await proof('the reference platform', selected, lab.remove)

@@ -4,7 +4,7 @@
  */
 import { adminConfPath } from '../kube/api/cluster.ts'
 import { expectChecksToFail, faults, type Round } from './e2e/broken-checks.ts'
-import { figure, proof, prove, selectSteps } from './e2e/proof.ts'
+import { figure, proof, selectSteps } from './e2e/proof.ts'
 import { systemsLab } from './e2e/systems-lab.ts'
 
 interface Stack {
@@ -22,11 +22,6 @@ const stacks: Readonly<Record<string, Stack>> = {
 /** Stays from one stack to the next. */
 const platform = { volumes: installed, ingress: installed, metrics: installed, policies: installed }
 
-const stackSteps = Object.entries(stacks).map(
-  ([name, stack]) =>
-    [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
-)
-const proveSelected = selectSteps(Object.fromEntries(stackSteps), process.argv.slice(2))
 const lab = await systemsLab('local')
 
 /** MiB that the pods of a namespace use. */
@@ -44,12 +39,16 @@ async function installAndVerify(name: string, stack: Stack): Promise<void> {
   await expectChecksToFail(lab, stack.faults)
 }
 
-async function steps(): Promise<void> {
-  await prove('up builds the default lab with what all stacks need', async () => {
-    await lab.describe({ vars: platform })
-    figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
-  })
-  await proveSelected()
+async function build(): Promise<void> {
+  await lab.describe({ vars: platform })
+  figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
 }
 
-await proof('application stacks', steps, lab.remove)
+const steps = Object.fromEntries(
+  Object.entries(stacks).map(
+    ([name, stack]) =>
+      [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
+  ),
+)
+const setUp = ['up builds the default lab with what all stacks need', build] as const
+await proof('application stacks', selectSteps(steps, process.argv.slice(2), setUp), lab.remove)

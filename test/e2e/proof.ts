@@ -38,17 +38,24 @@ export async function prove(title: string, step: () => Promise<void>): Promise<v
   }
 }
 
-/** Returns a function that proves the steps with these names, or all if there are none. An unknown name fails at once. */
+type Step = readonly [title: string, run: () => Promise<void>]
+
+/**
+ * Returns a function that proves `setUp` and then the steps with these names, or all if there are none. An unknown name
+ * fails before any step runs.
+ */
 export function selectSteps(
-  steps: Readonly<Record<string, readonly [title: string, step: () => Promise<void>]>>,
+  steps: Readonly<Record<string, Step>>,
   names: readonly string[],
+  setUp?: Step,
 ): () => Promise<void> {
-  const selected = (names.length > 0 ? names : Object.keys(steps)).map(name => {
-    const step = steps[name]
-    holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
-    return step
-  })
   return async () => {
+    const selected = (names.length > 0 ? names : Object.keys(steps)).map(name => {
+      const step = steps[name]
+      holds(step !== undefined, `${name} is one of ${Object.keys(steps).join(', ')}`)
+      return step
+    })
+    if (setUp) await prove(...setUp)
     for (const step of selected) await prove(...step)
   }
 }
