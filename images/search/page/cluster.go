@@ -37,8 +37,8 @@ func (c cluster) keep(manual []section) error {
 		_ = encoder.Encode(one)
 	}
 	version := fmt.Sprintf("%x", sha256.Sum256(lines.Bytes()))
-	if c.version() == version {
-		return nil
+	if current, err := c.version(); err != nil || current == version {
+		return err
 	}
 	if err := c.ask("DELETE", index+"?ignore_unavailable=true", nil, nil); err != nil {
 		return err
@@ -67,16 +67,14 @@ func (c cluster) keep(manual []section) error {
 }
 
 // version of the stored manual; empty if there is none.
-func (c cluster) version() string {
+func (c cluster) version() (string, error) {
 	var indices map[string]struct {
 		Mappings struct {
 			Meta struct{ Version string } `json:"_meta"`
 		}
 	}
-	if err := c.ask("GET", index+"/_mapping", nil, &indices); err != nil {
-		return ""
-	}
-	return indices[index].Mappings.Meta.Version
+	err := c.ask("GET", index+"/_mapping?ignore_unavailable=true", nil, &indices)
+	return indices[index].Mappings.Meta.Version, err
 }
 
 type found struct {
@@ -180,6 +178,8 @@ func (c cluster) ask(method, path string, body, answer any) error {
 		return err
 	}
 	if response.StatusCode >= 300 {
+		// A Service picks its backend once per connection, so a retry needs a new one.
+		c.client.CloseIdleConnections()
 		return fmt.Errorf("%s %s: %s %.300s", method, path, response.Status, text)
 	}
 	if answer == nil {
