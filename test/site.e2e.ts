@@ -1,6 +1,6 @@
 /**
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
- * faults that checks must notice, down. Needs root and about 100 minutes; the goal for `up` assumes cached images.
+ * faults that checks must notice, down. Needs root and about 80 minutes; the goal for `up` assumes cached images.
  * npm run e2e -- site [checks] [worker] [faults]
  */
 import { expectChecksToFail, faults } from './e2e/broken-checks.ts'
