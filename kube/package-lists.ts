@@ -1,6 +1,7 @@
 import { promisify } from 'node:util'
 import { gunzip } from 'node:zlib'
 import pRetry, { AbortError } from 'p-retry'
+import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { compareVersions } from '../engine/resources/dpkg-probe.ts'
 import { minorOf } from './versions.ts'
@@ -40,7 +41,7 @@ const unzip = promisify<Buffer, Buffer>(gunzip)
 const fetchFile = (url: string, signal: AbortSignal): Promise<Buffer | undefined> =>
   pRetry(
     async () => {
-      const answer = await httpGet(url, AbortSignal.any([signal, AbortSignal.timeout(30_000)]))
+      const answer = await httpGet(url, withTimeout(signal, 30_000))
       if (answer.status === 404) return undefined
       if (answer.status >= 500) throw new Error(`${url} answered ${answer.status}`)
       if (!answer.ok) throw new AbortError(`${url} answered ${answer.status}`)

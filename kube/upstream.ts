@@ -1,4 +1,5 @@
 import pRetry, { AbortError } from 'p-retry'
+import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { AndamioError } from '../engine/errors.ts'
 import type { Json } from '../engine/report/events.ts'
@@ -134,7 +135,7 @@ function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioEr
 }
 
 async function read(url: string, signal: AbortSignal): Promise<string> {
-  const answer = await httpGet(url, AbortSignal.any([signal, AbortSignal.timeout(15_000)]))
+  const answer = await httpGet(url, withTimeout(signal, 15_000))
   const text = answer.body.toString()
   if (answer.status >= 500) throw new Error(`it answered ${answer.status}`)
   if (!answer.ok) throw new AbortError(`it answered ${answer.status}`)

@@ -1,5 +1,6 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { withTimeout } from '../engine/connection/failures.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import type { StepWork } from './step.ts'
@@ -34,7 +35,7 @@ export async function findMicromamba(work: Work, { url, digest } = release): Pro
 }
 
 async function download(url: string, signal: AbortSignal): Promise<Buffer> {
-  const response = await fetch(url, { signal: AbortSignal.any([signal, AbortSignal.timeout(300_000)]) })
+  const response = await fetch(url, { signal: withTimeout(signal, 300_000) })
   if (!response.ok) throw new Error(`HTTP status ${response.status}`)
   return Buffer.from(await response.arrayBuffer())
 }

@@ -58,6 +58,14 @@ export function firstLine(text: string, length = 120): string {
   return line.length > length ? `${line.slice(0, length - 3)}...` : line
 }
 
+/** A signal that aborts with `signal`, or with a TimeoutError after this time. */
+export function withTimeout(signal: AbortSignal | undefined, milliseconds: number): AbortSignal {
+  const timeout = AbortSignal.timeout(milliseconds)
+  // AbortSignal.any refers to its sources weakly: Node 20 garbage-collects a timeout signal without a listener.
+  timeout.addEventListener('abort', () => undefined)
+  return signal ? AbortSignal.any([signal, timeout]) : timeout
+}
+
 /** Rejects with the signal's reason as soon as it is aborted. A later result of `work` is passed to `discard`. */
 export async function unlessAborted<T>(
   signal: AbortSignal | undefined,

@@ -1,5 +1,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { afterEach, expect, it } from 'vitest'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
@@ -47,4 +49,11 @@ it('a wait continues after a request without an answer', async () => {
     return undefined
   })
   expect(waits).toEqual([['cluster', 'the page', 60, expect.stringContaining(`GET ${url}: `)]])
+})
+
+it('a request times out after a garbage collection, too', async () => {
+  setFlagsFromString('--expose-gc')
+  const url = await startServer(200)
+  server.removeAllListeners('request').on('request', () => runInNewContext('gc')())
+  await expect(ask('GET', url, { limitMs: 1000, run: runWith([]) })).rejects.toThrow('aborted due to timeout')
 })

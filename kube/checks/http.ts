@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { connect as connectTls } from 'node:tls'
-import { unlessAborted } from '../../engine/connection/failures.ts'
+import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { NoAnswer, until } from './cluster-reader.ts'
 
@@ -35,7 +35,7 @@ export async function ask(
   url: string,
   { headers = {}, body, limitMs, run, ca, address }: Question,
 ): Promise<IncomingMessage> {
-  const limit = AbortSignal.any([AbortSignal.timeout(limitMs), run.signal])
+  const limit = withTimeout(run.signal, limitMs)
   const { protocol, hostname, port } = new URL(url)
   const host = hostname.replace(/^\[|\]$/g, '')
   const secure = protocol === 'https:'

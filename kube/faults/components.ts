@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:tls'
-import { unlessAborted } from '../../engine/connection/failures.ts'
+import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -101,7 +101,7 @@ export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds 
     const answer = await run.reach().readOn(host, 'systemctl is-active --quiet containerd')
     return answer.is === 'present' ? undefined : 'it is not active'
   }
-  const limit = AbortSignal.any([AbortSignal.timeout(limitSeconds * 1000), run.signal])
+  const limit = withTimeout(run.signal, limitSeconds * 1000)
   const { protocol, port, pathname: path } = new URL(healthUrls[name])
   try {
     const { connection } = await run.session(host)

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { withTimeout } from '../../connection/failures.ts'
 import { httpGet } from '../../connection/http-get.ts'
 import { AndamioError } from '../../errors.ts'
 import { commandFor } from '../../inventory/command-for.ts'
@@ -278,8 +279,7 @@ const limitMilliseconds = 10_000
 /** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
 async function operatorNetwork(signal?: AbortSignal): Promise<string> {
   try {
-    const timeout = AbortSignal.timeout(limitMilliseconds)
-    const response = await httpGet(where, signal ? AbortSignal.any([signal, timeout]) : timeout)
+    const response = await httpGet(where, withTimeout(signal, limitMilliseconds))
     const text = response.body.toString().trim()
     if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) throw new Error(`${where} answered ${response.status}`)
     return `${text}/32`

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
+import { withTimeout } from '../../../../engine/connection/failures.ts'
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import { brokerPort, serverPort } from '../../../../images/file-manager/protocol/limits.ts'
 import type { Visit } from './visit.ts'
@@ -57,7 +58,7 @@ export async function startClient(
     // The identity belongs to the visit; the credentials are the user's own.
     env: { ...process.env, XDG_STATE_HOME: join(visit.folder, 'state') },
     stdio: 'pipe',
-    signal: AbortSignal.any([run.signal, AbortSignal.timeout(limitMs)]),
+    signal: withTimeout(run.signal, limitMs),
   })
   const failed = new Promise<never>((_, reject) => child.once('error', reject))
   child.stdin.on('error', () => undefined) // one that has ended reads nothing more, and says why
