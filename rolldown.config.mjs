@@ -11,11 +11,11 @@ export type { Options } from './engine/play/options.ts'
 export type { Role, RoleView } from './engine/play/role.ts'
 export type { Step } from './engine/play/step.ts'
 export type { Late } from './engine/resource/late.ts'
-export type { About } from './playbooks/lib/program/about.ts'
+export type { About } from './lab/program/about.ts'
 export { labPlays } from './playbooks/lib/lab-plays.mjs'
-export { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './playbooks/lib/program/library.ts'
+export { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './lab/program/library.ts'
 export { playbook } from './playbooks/lib/playbook.mjs'
-export type { Steps } from './playbooks/lib/program/steps.ts'
+export type { Steps } from './lab/program/steps.ts'
 `
 
 /** Types with which only andamio itself works: the file names them without their parts, so that these may change. */

@@ -9,7 +9,8 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** Allowed imports between top folders. A folder may always import itself. */
 const folders: Readonly<Record<string, readonly string[]>> = {
-  playbooks: ['roles', 'mirror', 'kube', 'engine', 'images'],
+  playbooks: ['lab', 'roles', 'mirror', 'kube', 'engine', 'images'],
+  lab: ['roles', 'mirror', 'kube', 'engine', 'images'],
   roles: ['kube', 'engine', 'images'],
   mirror: ['kube', 'engine'],
   kube: ['engine'],
@@ -123,9 +124,7 @@ describe('the source tree', () => {
         .map(({ path }) => path)
     const systems = defining('export default defineSystem(')
     expect(systems.filter(path => !/^roles\/systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
-    expect(sources.find(({ path }) => path === 'playbooks/lib/lab/systems.ts')?.imports.toSorted()).toEqual(
-      systems.sort(),
-    )
+    expect(sources.find(({ path }) => path === 'lab/inventory/systems.ts')?.imports.toSorted()).toEqual(systems.sort())
     expect(defining('defineRole(').filter(path => path.startsWith('roles/systems/'))).toEqual([])
   })
 

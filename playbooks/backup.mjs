@@ -2,7 +2,7 @@
 // Writes the lab's data into one encrypted file on this machine.   npx zx playbooks/backup.mjs
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: "Writes etcd, the cluster's keys, the lab's state and its volumes into one file, encrypted with age.",
   uses: ['inventory', 'check', 'verbose', 'json', 'execLog'],

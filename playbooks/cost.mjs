@@ -2,7 +2,7 @@
 // Shows what labs cost at providers that charge for hosts.   npx zx playbooks/cost.mjs --inventory ec2
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary:
     'Shows what this lab would cost, then each lab in the account: cost per hour, cost so far, and when it expires.',

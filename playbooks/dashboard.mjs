@@ -2,7 +2,7 @@
 // Prints the address of the dashboard and a token for it.   npx zx playbooks/dashboard.mjs
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Prints the address of the dashboard, and a read-only token for it. Needs the system monitoring.',
   uses: ['inventory', 'json', 'verbose'],

@@ -2,7 +2,7 @@
 // Demonstrates the systems of the lab, scene by scene: each command with its output.
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shows the systems of the lab at work, scene by scene.',
   uses: ['inventory', 'yes', 'verbose', 'json', 'html'],

@@ -2,7 +2,7 @@
 // Collects states and logs of the lab in one archive; secrets are masked.
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Gathers states and logs of hosts, nodes and pods into one archive, secrets masked.',
   uses: ['inventory', 'json', 'verbose'],

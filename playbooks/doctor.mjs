@@ -4,7 +4,7 @@
 import { labPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary:
     'Looks for problems that would stop `up`: on this machine, in the inventory, on the hosts and between them. Changes nothing.',

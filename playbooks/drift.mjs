@@ -3,7 +3,7 @@
 import { labPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shows what differs from the inventory. Changes nothing; exits 0 if nothing differs, else 2.',
   uses: ['inventory', 'limit', 'source', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],

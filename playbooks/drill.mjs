@@ -2,7 +2,7 @@
 // Breaks the lab on purpose, for practice.   npx zx playbooks/drill.mjs random
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Injects a fault for you to find and repair; gives hints, judges the repair, or undoes the fault.',
   uses: ['inventory', 'check', 'yes', 'verbose', 'json', 'execLog'],

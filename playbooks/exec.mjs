@@ -2,7 +2,7 @@
 // Runs a command on many hosts.   npx zx playbooks/exec.mjs workers -- uptime
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Runs a command as root on hosts of the lab, and prints equal outputs once.',
   uses: ['inventory', 'forks', 'acceptNewHostKeys', 'json', 'execLog'],

@@ -2,7 +2,7 @@
 // Finds labs that have expired and still exist.   npx zx playbooks/expired.mjs --inventory ec2
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Lists labs in the account that have expired and still exist; exits 0 only if there are none.',
   uses: ['inventory', 'json', 'verbose'],

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { lackOfNetwork } from '../engine/provider/local/network.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { type Ended, inProcess } from './lib/testing/in-process.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 
 suiteNeeds('linux')
 

@@ -2,7 +2,7 @@
 // Forwards ports of this machine to the lab, through SSH if need be.   npx zx playbooks/forward.mjs [PORT...]
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Forwards ports of 127.0.0.1 to the lab until Ctrl-C, for clients and browsers. Needs only SSH.',
   uses: ['inventory', 'json', 'verbose'],

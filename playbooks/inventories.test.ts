@@ -6,8 +6,8 @@ import { afterAll, expect, it, vi } from 'vitest'
 import { pristineAnswer } from '../engine/provider/local/pristine.ts'
 import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { inProcess } from './lib/testing/in-process.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { inProcess } from '../lab/testing/in-process.ts'
 
 suiteNeeds('linux')
 
@@ -22,7 +22,7 @@ const blankHosts = ({ lab }: ProviderContext): Provider => ({
   pristine: (host, kind, id) => pristineAnswer(host, kind, id),
 })
 
-vi.mock('./lib/lab/providers.ts', async original => ({
+vi.mock('../lab/inventory/providers.ts', async original => ({
   ...(await original<object>()),
   providerFor: async (context: ProviderContext) => blankHosts(context),
 }))

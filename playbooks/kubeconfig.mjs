@@ -2,7 +2,7 @@
 // Fetches the cluster's kubeconfig, 0600, with the address at which this machine reaches the API server.
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: "Fetches the cluster's kubeconfig into the lab's folder, or to a file of yours.",
   uses: ['inventory', 'json', 'verbose'],

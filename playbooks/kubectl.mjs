@@ -2,7 +2,7 @@
 // Runs kubectl on the lab's cluster, also if this machine has none.   npx zx playbooks/kubectl.mjs get pods -A
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: "Runs kubectl on the lab's cluster: this machine's if it has one, or else the control plane's.",
   uses: ['inventory'],

@@ -2,7 +2,7 @@
 // Follows the logs of an app's pods.   npx zx playbooks/logs.mjs shop
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Follows the logs of all containers of an app or a system, also of pods that start later.',
   uses: ['inventory'],

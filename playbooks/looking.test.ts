@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { stringify } from 'yaml'
 import { runHere } from '../engine/provider/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { inProcess } from './lib/testing/in-process.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { inProcess } from '../lab/testing/in-process.ts'
 
 let folder: string
 let keys: Server

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { lockLab } from '../engine/play/lab-lock.ts'
 import type { RunEnd } from '../engine/report/events.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { type Ended, inProcess } from './lib/testing/in-process.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 
 const text = `lab: seen
 provider: local

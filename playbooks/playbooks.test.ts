@@ -4,9 +4,9 @@ import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { type Ended, inProcess } from './lib/testing/in-process.ts'
-import { ownInventory } from './lib/testing/own-inventory.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { type Ended, inProcess } from '../lab/testing/in-process.ts'
+import { ownInventory } from '../lab/testing/own-inventory.ts'
 
 suiteNeeds('linux')
 

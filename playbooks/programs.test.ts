@@ -6,8 +6,8 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { RunEnd, RunStart } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
-import { eventsOf } from './lib/testing/events-of.ts'
-import { ownInventory } from './lib/testing/own-inventory.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { ownInventory } from '../lab/testing/own-inventory.ts'
 
 suiteNeeds('linux')
 

@@ -2,7 +2,7 @@
 // Replaces all pods of a system.   npx zx playbooks/restart.mjs raft
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Replaces all pods of a system at once, on the same cluster and with the same images; their volumes stay.',
   uses: ['inventory', 'verbose', 'json', 'html'],

@@ -3,7 +3,7 @@
 import { clusterPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: "Replaces the cluster and its volumes by a backup's, and builds what is missing as up does.",
   uses: [

@@ -2,7 +2,7 @@
 // Opens a shell on a host of the lab.   npx zx playbooks/ssh.mjs worker1 [-- COMMAND]
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary:
     "Opens a shell on a host, with the lab's own key and the host's known key, as the user who logs in; sudo is root.",

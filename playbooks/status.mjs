@@ -2,7 +2,7 @@
 // Shows the state of the lab's hosts, nodes and pods; changes nothing.
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shows the state of hosts, nodes and pods, and the causes of trouble; exits 0 only if all are healthy.',
   uses: ['inventory', 'json', 'verbose'],

@@ -2,7 +2,7 @@
 // Shuts the hosts down and keeps their disks; up starts them again.   npx zx playbooks/stop.mjs
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shuts the hosts down and keeps their disks with all data. up starts them again.',
   uses: ['inventory', 'limit', 'check', 'forks', 'verbose', 'json', 'junit', 'html'],

@@ -5,12 +5,12 @@ import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import type { Event } from '../engine/report/events.ts'
 import { upstreamVars } from '../kube/upstream.ts'
+import * as systems from '../lab/inventory/systems.ts'
+import * as vocabulary from '../lab/program/vocabulary.ts'
 import type { System, Use } from '../roles/systems/system.ts'
 import type * as second from './fixtures/releases/c265968/types.ts'
 import type { Event as RecordedEvent } from './fixtures/releases/f7dc5fe/events.ts'
 import type { Resources } from './fixtures/releases/f7dc5fe/resources.ts'
-import * as systems from './lib/lab/systems.ts'
-import * as vocabulary from './lib/program/vocabulary.ts'
 
 /*
  * What users' programs rely on, as each release had it. More may be added; what is recorded here must keep working.

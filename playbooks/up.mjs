@@ -3,7 +3,7 @@
 import { labPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Builds the lab: creates hosts, makes them a Kubernetes cluster, pushes images, applies manifests.',
   extraOptions: [
@@ -21,7 +21,7 @@ const about = {
   ],
 }
 
-/** @type {import('./lib/program/steps.ts').Steps} */
+/** @type {import('../lab/program/steps.ts').Steps} */
 const appPlays = ({
   needRunningHosts,
   imageBuilder,

@@ -2,7 +2,7 @@
 // Runs the acceptance checks against the running lab.
 import { playbook } from './lib/playbook.mjs'
 
-/** @type {import('./lib/program/about.ts').About} */
+/** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Verifies the lab: nodes, pods, NodePorts, shared storage, files sent through every node, and the systems.',
   uses: ['inventory', 'yes', 'verbose', 'json', 'junit', 'html'],

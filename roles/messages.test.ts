@@ -12,7 +12,7 @@ const textOf = (...folders: readonly string[]): string =>
     .map(file => readFileSync(join(root, file), 'utf8'))
     .join('\n')
 const all = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found]) => found as string)
-const product = textOf('engine', 'kube', 'playbooks', 'roles')
+const product = textOf('engine', 'kube', 'lab', 'playbooks', 'roles')
 
 test('every systemd unit in a message is one that a role runs', () => {
   const units = new Set(all(textOf('roles'), /systemdUnit\(\{\s*name: '([^']+)'/g))

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { inProcess } from '../playbooks/lib/testing/in-process.ts'
+import { inProcess } from '../lab/testing/in-process.ts'
 import { emptyImage, pod, writeProject } from '../roles/apps/testing/project.ts'
 import { initProgram } from './init-program.ts'
 

@@ -73,8 +73,8 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
 /** Runs as a playbook, because the inventory and its systems decide which images belong to a lab. */
 async function transfer(step: 'exportMirror' | 'importMirror', file: string, inventory = 'local'): Promise<number> {
   const [{ statusOf }, steps] = await Promise.all([
-    import('../playbooks/lib/program/playbook.ts'),
-    import('../playbooks/lib/commands/mirror-archive.ts'),
+    import('../lab/program/playbook.ts'),
+    import('../lab/commands/mirror/archive.ts'),
   ])
   const read = { values: { inventory }, args: [] }
   return statusOf('mirror', { summary: step, readOnly: true }, read, () => [steps[step](resolve(file))], process)

@@ -4,7 +4,7 @@ import { Argument, Command } from 'commander'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { quietly } from '../engine/play/read-arguments.mjs'
-import { builtInNames } from '../playbooks/lib/lab/own-roles.ts'
+import { builtInNames } from '../lab/inventory/own-roles.ts'
 import { asProgram } from './program.ts'
 
 const about = { examples: ['role web    write roles/web/role.mjs'], exits: [0, 64], uses: [] } as const

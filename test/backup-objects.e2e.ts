@@ -1,7 +1,7 @@
 /** What a restore does to objects, against a real API server and its controllers on loopback. */
 import type { AnyObject, Node, ObjectRef } from '../kube/api/objects.ts'
+import { readiness, restored } from '../kube/api/readiness.ts'
 import { editedSince, moveNfsVolumes, releaseNodes, volumesOutside } from '../kube/backup/objects.ts'
-import { readiness, restored } from '../kube/nodes/readiness.ts'
 import { begin, controlPlane, end, session } from './e2e/api/stage.ts'
 import { equal, holds, proof, prove } from './e2e/proof.ts'
 

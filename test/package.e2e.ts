@@ -8,7 +8,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Change, Event, ResourceEnd } from '../engine/report/events.ts'
-import { writeGuideProject } from '../playbooks/lib/testing/guide-project.ts'
+import { writeGuideProject } from '../lab/testing/guide-project.ts'
 import { nameOfThisRun } from './e2e/lab-name.ts'
 import { leftovers } from './e2e/local-lab.ts'
 import { equal, figure, holds, proof, prove, say } from './e2e/proof.ts'

@@ -4,8 +4,8 @@ import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { builtIn } from '../api/kinds.ts'
 import { type AnyObject, type Node, type PersistentVolume, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { restored } from '../nodes/readiness.ts'
 
 const listVolumes = (api: ClusterReader) => api.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
 

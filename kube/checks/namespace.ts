@@ -13,7 +13,7 @@ import {
   type Pod,
   showRef,
 } from '../api/objects.ts'
-import { podReadiness } from '../nodes/readiness.ts'
+import { podReadiness } from '../api/readiness.ts'
 import { clusterOf, until, untilGone, writerOf } from './cluster-reader.ts'
 import { describeLoad, underLoad } from './load.ts'
 import { kubectlOf } from './scene.ts'

@@ -4,8 +4,8 @@ import type { Run } from '../../engine/play/run.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
+import { podReadiness } from '../api/readiness.ts'
 import { type Boot, bootOf, staleIn } from '../nodes/node-reported.ts'
-import { podReadiness } from '../nodes/readiness.ts'
 import { clusterOf } from './cluster-reader.ts'
 
 /** Seconds for a lab to settle, e.g. after a stopped host was started. */

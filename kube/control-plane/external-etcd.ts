@@ -15,8 +15,8 @@ import {
   resolveSettings,
   type WantedSettings,
 } from '../kubeadm/config.ts'
+import { clearNodeScript } from '../kubeadm/wipe.ts'
 import { filesScript, type NodesWriter, nodes as nodesTarget, onNodes, parseFiles } from '../nodes/target.ts'
-import { clearNodeScript } from '../nodes/wipe.ts'
 import { credentialsOf, etcdClient, issueScript } from './certificates.ts'
 import { addLearner, findHealthyMember, promoteLearner, saveSnapshot } from './etcd.ts'
 import { restartComponents } from './restart.ts'

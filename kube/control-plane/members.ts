@@ -7,7 +7,7 @@ import type { ClusterWriter } from '../api/writer.ts'
 import { addons } from '../kubeadm/addons.ts'
 import { configScript, nodePaths, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
 import { type KubeadmJoin, kubeadmJoin, type Worker } from '../kubeadm/join.ts'
-import { drainNode } from '../nodes/only-nodes.ts'
+import { drainNode } from '../kubeadm/only-nodes.ts'
 import { expectPresent, type NodesWriter, nodes, onNodes } from '../nodes/target.ts'
 import {
   copyEtcdData,

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { createGunzip } from 'node:zlib'
 import { AndamioError } from '../../engine/errors.ts'
 import { sha256 } from '../../engine/resources/content.ts'
-import { blobFile } from './oci-layout.ts'
+import { blobFile } from '../registry/oci-layout.ts'
 
 /** Names a part of an OCI image layout, which is what buildah writes. */
 interface Descriptor {

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import type { Image } from '../registry/oci-layout.ts'
 import { compressed } from './compress.ts'
-import type { Image } from './oci-layout.ts'
 
 const plain = 'application/vnd.oci.image.layer.v1.tar'
 const digestOf = (content: string | Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`

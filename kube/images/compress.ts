@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { sha256 } from '../../engine/resources/content.ts'
-import type { Blob, Image } from './oci-layout.ts'
+import type { Blob, Image } from '../registry/oci-layout.ts'
 
 /** Media types of uncompressed layers, with those of their compressed form. */
 const compressedAs: Readonly<Record<string, string>> = {

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { sha256 } from '../../engine/resources/content.ts'
+import { blobFile, type Image } from '../registry/oci-layout.ts'
 import { ImageCache } from './image-cache.ts'
-import { blobFile, type Image } from './oci-layout.ts'
 
 let folder: string
 let cache: ImageCache

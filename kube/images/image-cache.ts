@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { copyFile, mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { blobFile, type Descriptor, type Image, imageOf } from '../registry/oci-layout.ts'
 import type { ImageContext } from './context.ts'
-import { blobFile, type Descriptor, type Image, imageOf } from './oci-layout.ts'
 
 type Named = Pick<ImageContext, 'name' | 'tag'>
 

@@ -3,11 +3,11 @@ import type { Late } from '../../engine/resource/late.ts'
 import type { ApiTarget } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { labRegistry } from '../registry/identity.ts'
+import type { Image } from '../registry/oci-layout.ts'
 import { checkAccount, type OutsideRegistry, outsideRegistry } from '../registry/outside.ts'
 import { type RegistryReader, type RegistryWriter, registry } from '../registry/target.ts'
 import { type Workshop, withBuiltImage } from './build.ts'
 import type { ImageContext } from './context.ts'
-import type { Image } from './oci-layout.ts'
 
 /** Digest of the image with the wanted tag. */
 interface ImageState {

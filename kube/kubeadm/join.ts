@@ -10,12 +10,11 @@ import { sha256 } from '../../engine/resources/content.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
+import { controlPlaneTrouble } from '../api/control-plane-trouble.ts'
 import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { readiness, restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { controlPlaneTrouble } from '../nodes/control-plane.ts'
-import { drainNode } from '../nodes/only-nodes.ts'
-import { readiness, restored } from '../nodes/readiness.ts'
 import {
   ignoreKernelCheckScript,
   joinConfig,
@@ -26,6 +25,7 @@ import {
   strangeAddress,
 } from './config.ts'
 import { resetNode } from './init-scripts.ts'
+import { drainNode } from './only-nodes.ts'
 import { toldRun } from './told-run.ts'
 
 export interface KubeadmJoin {

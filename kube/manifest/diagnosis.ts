@@ -2,7 +2,7 @@
 import { kindOf } from '../api/kinds.ts'
 import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podStanding } from '../nodes/readiness.ts'
+import { podStanding } from '../api/readiness.ts'
 import { fieldAt } from './read/reading.ts'
 import { podTemplatePath, referencesOf, stringsAt } from './references.ts'
 import { isObserved } from './status.ts'

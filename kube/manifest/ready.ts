@@ -3,9 +3,9 @@ import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { podReadiness, podStanding } from '../api/readiness.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
-import { podReadiness, podStanding } from '../nodes/readiness.ts'
 import type { Declared } from './catalog.ts'
 import {
   type Fault,

@@ -1,7 +1,7 @@
 /** Whether an object is ready, by the rules of kstatus (sigs.k8s.io/cli-utils), with one table of exceptions. */
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, type Condition, conditionOf } from '../api/objects.ts'
-import type { Readiness } from '../nodes/readiness.ts'
+import type { Readiness } from '../api/readiness.ts'
 import { fieldAt, type Mapping } from './read/reading.ts'
 
 /** `failed`: it will not become ready unless it is changed. */

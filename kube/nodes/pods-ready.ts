@@ -2,8 +2,8 @@ import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import type { Event, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { podReadiness, podStanding } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { podReadiness, podStanding } from './readiness.ts'
 
 interface PodsWanted {
   /** Description and id of the resource: `flannel on worker1`. */

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
-import type { Image } from '../images/oci-layout.ts'
 import { RegistryClient } from './client.ts'
+import type { Image } from './oci-layout.ts'
 
 let folder: string
 let server: Server

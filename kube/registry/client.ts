@@ -5,8 +5,8 @@ import type { Duplex, Writable } from 'node:stream'
 import { type ConnectionOptions, connect, rootCertificates } from 'node:tls'
 import { piecesOfFile } from '../../engine/archive/hash-of-file.ts'
 import { sha256 } from '../../engine/resources/content.ts'
-import type { Blob, Image } from '../images/oci-layout.ts'
 import { Authorization, type Login } from './authorization.ts'
+import type { Blob, Image } from './oci-layout.ts'
 
 interface RegistryEndpoint {
   /** Address to connect to; the certificate is verified against `name`, because there may be several addresses. */

@@ -4,10 +4,10 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
-import type { Image } from '../images/oci-layout.ts'
 import { LoginRefused } from './authorization.ts'
 import { RegistryClient, RegistryError } from './client.ts'
 import { labRegistry, registryAccess } from './identity.ts'
+import type { Image } from './oci-layout.ts'
 
 /**
  * The lab's registry. Reads use the read-only listener; the password is only used for pushes. If the registry cannot be

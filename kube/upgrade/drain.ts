@@ -8,9 +8,9 @@ import {
   showRef,
 } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { podStanding } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { drainNode, isMovable } from '../nodes/only-nodes.ts'
-import { podStanding } from '../nodes/readiness.ts'
+import { drainNode, isMovable } from '../kubeadm/only-nodes.ts'
 
 export interface DrainObstacles {
   /** Each with its reason. */

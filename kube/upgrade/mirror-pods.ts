@@ -1,7 +1,7 @@
 import { ApiRefusal } from '../api/errors.ts'
 import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podStanding } from '../nodes/readiness.ts'
+import { podStanding } from '../api/readiness.ts'
 
 const annotationOf = ({ metadata }: Pod, name: string) => metadata.annotations?.[`kubernetes.io/config.${name}`]
 

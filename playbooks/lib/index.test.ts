@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import * as library from '../../lab/program/library.ts'
+import * as vocabulary from '../../lab/program/vocabulary.ts'
 import { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './index.mjs'
-import * as library from './program/library.ts'
-import * as vocabulary from './program/vocabulary.ts'
 
 test('the package exports the same as the sources', () => {
   expect({ ageSecrets, askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })

@@ -1,11 +1,11 @@
 // @ts-check
 // The plays that build the lab, in order: `up` applies them, `drift` checks them.
 
-/** @type {import('./program/steps.ts').Steps} */
+/** @type {import('../../lab/program/steps.ts').Steps} */
 export const labPlays = (words, options) =>
   words.ownRoles.hasCluster ? [words.needNoRestore(), ...clusterPlays(words)] : hostPlays(words, options)
 
-/** @type {import('./program/steps.ts').Steps} */
+/** @type {import('../../lab/program/steps.ts').Steps} */
 const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire }) => [
   askToRetire(),
   askToSpend(),
@@ -16,8 +16,8 @@ const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire })
 ]
 
 /**
- * @param {Parameters<import('./program/steps.ts').Steps>[0]} words
- * @param {import('./commands/restore.ts').RestoreSteps} [restore] Puts a backup's data on the hosts before the cluster starts.
+ * @param {Parameters<import('../../lab/program/steps.ts').Steps>[0]} words
+ * @param {import('../../lab/commands/backup/restore.ts').RestoreSteps} [restore] Puts a backup's data on the hosts before the cluster starts.
  */
 export function clusterPlays(words, restore) {
   const { play, parallel, inOrder, ownRoles, roles, cluster, registry, thisMachine } = words

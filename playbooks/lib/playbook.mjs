@@ -10,8 +10,8 @@ import { loadProgram } from './program.mjs'
 /**
  * Runs a playbook as a program.
  * @param {string} name
- * @param {import('./program/about.ts').About} about
- * @param {import('./program/steps.ts').Steps} steps
+ * @param {import('../../lab/program/about.ts').About} about
+ * @param {import('../../lab/program/steps.ts').Steps} steps
  */
 export async function playbook(name, about, steps) {
   watchOutput()

@@ -8,8 +8,8 @@ import { bundleOf, endStart, load } from '../../engine/process/bundle.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
-  playbook: 'playbooks/lib/program/playbook.ts',
-  library: 'playbooks/lib/program/library.ts',
+  playbook: 'lab/program/playbook.ts',
+  library: 'lab/program/library.ts',
   importAnsible: 'scripts/import-ansible-program.ts',
   init: 'scripts/init-program.ts',
   mirror: 'scripts/mirror-program.ts',
@@ -18,8 +18,8 @@ const entries = {
 }
 /**
  * @typedef {{
- *   playbook: typeof import('./program/playbook.ts'),
- *   library: typeof import('./program/library.ts'),
+ *   playbook: typeof import('../../lab/program/playbook.ts'),
+ *   library: typeof import('../../lab/program/library.ts'),
  *   importAnsible: typeof import('../../scripts/import-ansible-program.ts'),
  *   init: typeof import('../../scripts/init-program.ts'),
  *   mirror: typeof import('../../scripts/mirror-program.ts'),

@@ -74,7 +74,7 @@ describe('the program', () => {
     const first = await run(status)
     const made = cache().manifest
     expect(readdirSync(made.folder)).toEqual(['bundle.js', expect.stringMatching(/^status\.mjs\.\d+\.cache$/)])
-    expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, 'lib/program/playbook.ts'))
+    expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, '../lab/program/playbook.ts'))
     expect(await run(status)).toEqual(first)
     expect(cache().manifest.folder).toBe(made.folder)
     // With an import that makes it load from its sources.

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import type { ExecEntry } from '../../engine/connection/exec-log.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
-import { udpKnock } from '../../playbooks/checks/doctor/network.ts'
+import { udpKnock } from '../../lab/commands/doctor/network.ts'
 
 /** This command only sends packets. */
 const isKnock = (text: string): boolean => text.startsWith(`bash -c ${quote(udpKnock)} `)

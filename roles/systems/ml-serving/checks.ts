@@ -1,10 +1,10 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { AnyObject, Deployment, EndpointSlice, Pod } from '../../../kube/api/objects.ts'
+import { podReadiness } from '../../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { describeLoad, type Load, underLoad } from '../../../kube/checks/load.ts'
 import { Namespace } from '../../../kube/checks/namespace.ts'
-import { podReadiness } from '../../../kube/nodes/readiness.ts'
 import { siteOf } from '../site-address.ts'
 
 const namespace = 'ml-serving'

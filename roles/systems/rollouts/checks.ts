@@ -1,11 +1,11 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
+import { podReadiness } from '../../../kube/api/readiness.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { ask, wordsOf } from '../../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
 import { kubectlScript, masterOf, printed, typed } from '../../../kube/checks/scene.ts'
-import { podReadiness } from '../../../kube/nodes/readiness.ts'
 import { siteOf } from '../site-address.ts'
 
 const timeoutSeconds = 300

@@ -1,6 +1,6 @@
+import { controlPlaneTrouble } from '../../../kube/api/control-plane-trouble.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { joinTrouble } from '../../../kube/kubeadm/join.ts'
-import { controlPlaneTrouble } from '../../../kube/nodes/control-plane.ts'
 import { equal, prove } from '../proof.ts'
 import { refusal, session, setStatus, waits } from './stage.ts'
 

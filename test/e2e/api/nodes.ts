@@ -2,7 +2,7 @@ import type { Secret } from '../../../engine/shell/secret.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { labLabel } from '../../../kube/kubeadm/config.ts'
 import { withJoinToken } from '../../../kube/kubeadm/join.ts'
-import { onlyNodes, removeNode, strayNodes } from '../../../kube/nodes/only-nodes.ts'
+import { onlyNodes, removeNode, strayNodes } from '../../../kube/kubeadm/only-nodes.ts'
 import { equal, holds, prove } from '../proof.ts'
 import { play, refusal, session, setStatus } from './stage.ts'
 

@@ -1,4 +1,4 @@
-import { labPorts } from '../../../playbooks/lib/lab/lab-ports.ts'
+import { labPorts } from '../../../lab/inventory/lab-ports.ts'
 import { figure, holds, say } from '../proof.ts'
 import { randomFrom } from '../random.ts'
 import { region } from './client.ts'

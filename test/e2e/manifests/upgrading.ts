@@ -16,7 +16,7 @@ import {
   service,
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
-import { systems } from '../../../playbooks/lib/lab/lab-systems.ts'
+import { systems } from '../../../lab/inventory/lab-systems.ts'
 import { credentialsFact } from '../../../roles/credentials.ts'
 import { equal, say } from '../proof.ts'
 import { project } from '../run-playbook.ts'

@@ -1,6 +1,6 @@
 import type { AnyObject, ContainerStatus, Deployment, ObjectRef, Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
-import { podReadiness } from '../../../../kube/nodes/readiness.ts'
+import { podReadiness } from '../../../../kube/api/readiness.ts'
 
 export type App = 'broker' | 'server'
 

@@ -1,7 +1,7 @@
 import { expect } from '../../../../engine/play/checks.ts'
 import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../../kube/api/objects.ts'
+import { podStanding } from '../../../../kube/api/readiness.ts'
 import { podTroubles } from '../../../../kube/nodes/pods-ready.ts'
-import { podStanding } from '../../../../kube/nodes/readiness.ts'
 import type { Trial } from '../../trial.ts'
 import { kinds, type Lesson, namespace, podLike, shared, shortly } from './lesson.ts'
 

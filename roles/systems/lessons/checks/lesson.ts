@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import type { Json } from '../../../../engine/report/events.ts'
 import { type KindRef, type Pod, showRef } from '../../../../kube/api/objects.ts'
-import { podReadiness } from '../../../../kube/nodes/readiness.ts'
+import { podReadiness } from '../../../../kube/api/readiness.ts'
 import type { CheckedLab } from '../../system.ts'
 import type { Trial } from '../../trial.ts'
 

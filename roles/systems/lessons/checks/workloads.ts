@@ -1,6 +1,6 @@
 import { expect } from '../../../../engine/play/checks.ts'
 import { type Pod, refOf } from '../../../../kube/api/objects.ts'
-import { podReadiness } from '../../../../kube/nodes/readiness.ts'
+import { podReadiness } from '../../../../kube/api/readiness.ts'
 import { kinds, type Lesson, namespace, nodesOf, shared, shortly, specOf, untilPods } from './lesson.ts'
 
 const most = 4

@@ -1,0 +1,123 @@
+import { present, type Resource } from '../../engine/resource/resource.ts'
+import { cluster } from '../api/cluster.ts'
+import { type Node, type ObjectRef, type Pod, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import { readiness } from '../api/readiness.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+import { labLabel } from './config.ts'
+
+/** Nodes that the lab has created and that its inventory no longer lists. Excludes nodes that others have joined. */
+export async function strayNodes(
+  reader: ClusterReader,
+  lab: string,
+  hosts: readonly string[],
+): Promise<readonly string[]> {
+  const ours = await reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }, { labelSelector: `${labLabel}=${lab}` })
+  return ours.map(({ metadata }) => metadata.name).filter(name => !hosts.includes(name))
+}
+
+/**
+ * Removes nodes that are not in the inventory: cordons, drains and deletes one after the other. Not used with
+ * `--limit`, and only after the operator has confirmed it.
+ */
+export function onlyNodes(
+  lab: string,
+  hosts: readonly string[],
+  drainLimitSeconds = 300,
+): Resource<readonly string[], ClusterWriter> {
+  return {
+    kind: 'only-nodes',
+    id: lab,
+    probe: {
+      of: 'api',
+      target: cluster,
+      read: async (reader: ClusterReader) => present(await strayNodes(reader, lab, hosts)),
+    },
+    diff: is => (is.is === 'present' ? is.state : []).map(node => ({ attribute: node, before: 'node', after: null })),
+    async apply(on, is) {
+      for (const node of is.is === 'present' ? is.state : []) await removeNode(on, node, drainLimitSeconds)
+    },
+  }
+}
+
+const mirrorAnnotation = 'kubernetes.io/config.mirror'
+
+/** Drains a node and deletes it. */
+export async function removeNode(api: ClusterWriter, name: string, limitSeconds: number): Promise<void> {
+  const node = await drainNode(api, name, limitSeconds)
+  if (node) await api.delete(refOf(node), node.metadata.uid)
+}
+
+/**
+ * Cordons a node and evicts its pods as their PodDisruptionBudgets allow. A node that is not ready cannot terminate its
+ * pods; the cluster removes them with the node. Returns the node, if there is one.
+ */
+export async function drainNode(api: ClusterWriter, name: string, limitSeconds = 300): Promise<Node | undefined> {
+  const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name }
+  const node = await api.get<Node>(ref)
+  if (!node) return undefined
+  await api.patch(ref, { spec: { unschedulable: true } })
+  await api.until(`pods to leave ${name}`, limitSeconds, async () => leave(api, (await api.get<Node>(ref)) ?? node))
+  return node
+}
+
+/** One round: evicts each pod that is still there. */
+async function leave(api: ClusterWriter, node: Node): Promise<true | string> {
+  const name = node.metadata.name
+  const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${name}` })
+  const staying = pods.filter(isMovable)
+  const alive = readiness(node).ready
+  const answers = await Promise.all(
+    staying.map(async ({ metadata: { namespace = '', name: pod, deletionTimestamp } }) => {
+      if (deletionTimestamp !== undefined) return alive ? `${pod} is terminating` : undefined
+      const goes = await api.evict(namespace, pod)
+      if (!goes) return `${pod} is held by its PodDisruptionBudget`
+      return alive ? `${pod} is terminating` : undefined
+    }),
+  )
+  const missing = answers.filter(answer => answer !== undefined)
+  return missing.length === 0 || missing.join('; ')
+}
+
+/** DaemonSets recreate their pods at once, and static pods belong to the node. */
+export function isMovable({ metadata, status }: Pod): boolean {
+  if (metadata.annotations?.[mirrorAnnotation] !== undefined) return false
+  if (status.phase === 'Succeeded' || status.phase === 'Failed') return false
+  return !metadata.ownerReferences?.some(owner => owner.controller && owner.kind === 'DaemonSet')
+}
+
+/** Nodes that are not ready, with the reason; empty if all are. */
+type Trouble = { readonly [node: string]: string }
+
+/** Waits until these nodes are Ready, and reports what each one lacks. */
+export function nodesReady(names: readonly string[], limitSeconds = 600): Resource<Trouble, ClusterWriter> {
+  async function look(reader: ClusterReader): Promise<Trouble> {
+    const nodes = new Map(
+      (await reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })).map(node => [node.metadata.name, node]),
+    )
+    const trouble = names.flatMap(name => {
+      const node = nodes.get(name)
+      const { ready, why } = node ? readiness(node) : { ready: false, why: 'the cluster has no node of this name' }
+      return ready ? [] : [[name, why] as const]
+    })
+    return Object.fromEntries(trouble)
+  }
+  return {
+    kind: 'nodes-ready',
+    id: names.join(', '),
+    waits: true,
+    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await look(reader)) },
+    diff: is =>
+      (is.is === 'present' ? Object.keys(is.state) : names).map(node => ({
+        attribute: node,
+        before: 'not ready',
+        after: 'ready',
+      })),
+    async apply(on) {
+      await on.until(`nodes to be ready`, limitSeconds, async () => {
+        const trouble = Object.entries(await look(on))
+        return trouble.length === 0 || trouble.map(([name, why]) => `${name}: ${why}`).join('; ')
+      })
+    },
+  }
+}

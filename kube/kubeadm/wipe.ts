@@ -1,0 +1,52 @@
+import { AndamioError } from '../../engine/errors.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { podNetworkGone } from '../nodes/pod-network.ts'
+import { criSocket, labLabel, nodePaths } from './config.ts'
+
+const { adminConf, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()
+
+/**
+ * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is given up as a
+ * whole. etcd's data stays. Without an admin.conf, kubeadm does not wait for the API; it only warns about containers
+ * that it cannot remove. Its output is held back, because a write to the connection of a killed run would end it.
+ */
+export const wipeNodeScript = sh`
+if command -v kubeadm >/dev/null; then
+  rm -f ${adminConf} ${kubeletConf}
+  output=$(kubeadm reset --force --skip-phases remove-etcd-member --cri-socket ${criSocket} 2>&1) || { echo "$output" >&2; exit 1; }
+fi
+tasks() { ctr --namespace k8s.io tasks list --quiet 2>/dev/null; }
+for task in $(tasks); do
+  ctr --namespace k8s.io tasks delete --force "$task" >/dev/null 2>&1 || ! tasks | grep -xF "$task" >&2 || exit 1
+done
+rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
+${raw(podNetworkGone)}`
+
+/** Wipes a node. If it has data of etcd, that is moved aside, with the keys that belong to it. */
+export const clearNodeScript = sh`
+aside=/var/backups/andamio/before-restore-$(date -u +%Y%m%dT%H%M%SZ)
+if [ -e ${etcdMember} ]; then
+  mkdir -p -m 0700 "$aside"
+  if [ -e ${kubernetes} ]; then cp -a ${kubernetes} "$aside"; fi
+fi
+${raw(wipeNodeScript)}
+if [ -e ${etcdMember} ]; then mv ${etcdMember} "$aside"; fi`
+
+/** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
+const foreignScript = (lab: string): string => sh`
+if [ -e ${kubeletConf} ] && ! grep -qxF ${`  name: ${lab}`} ${kubeletConf} &&
+  ! grep -qsE ${`${labLabel}=${lab}([ ,"]|$)`} /var/lib/kubelet/kubeadm-flags.env; then echo foreign; fi`
+
+/** Throws `foreign-cluster` if a running host is, or may be, a node of another cluster. */
+export async function refuseForeign({ lab, readOn }: Reach, host: string, next: string): Promise<void> {
+  const answer = await readOn(host, foreignScript(lab))
+  if (answer.is === 'absent' || (answer.is === 'present' && answer.state === '')) return
+  throw new AndamioError({
+    code: 'foreign-cluster',
+    message: `${host} ${answer.is === 'unknown' ? 'may be' : 'is'} a node of another cluster`,
+    place: host,
+    cause: answer.is === 'unknown' ? answer.why : `its kubelet was not set up for the lab ${lab}`,
+    next,
+  })
+}

@@ -1,0 +1,188 @@
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, stat, statfs } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { foldersIn } from '../../../engine/provider/lab/layout.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { unknown } from '../../../engine/resource/resource.ts'
+import { quote } from '../../../engine/shell/quote.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { type Contents, type State, writeBackup } from '../../../kube/backup/archive.ts'
+import { packFolder } from '../../../kube/backup/folders.ts'
+import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
+import { volumesOutside } from '../../../kube/backup/objects.ts'
+import { controlPlaneSection, identityScript, packControlPlane, quorumScript } from '../../../kube/backup/snapshot.ts'
+import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
+import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import { systemsIn } from '../../inventory/lab-systems.ts'
+import { refuseDuringDrill } from '../../steps/drill-record.ts'
+import { refuseDuringRestore } from '../../steps/restore-marker.ts'
+import { measure, megabytes, needSpace, playTasks, sectionOf, storageAddress, volumeFolders } from './parts.ts'
+
+export interface BackupOptions {
+  /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
+  readonly out?: string | undefined
+  /** File of an age key. Default: one that the first backup creates. */
+  readonly key?: string | undefined
+  /** Whether the NFS export and the nodes' volumes are included. Default true. */
+  readonly volumes?: boolean
+  /** Stands in the output for the file's name and size, which a plan cannot predict. */
+  readonly occasion?: string
+}
+
+const title = 'Back up the lab'
+
+/** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
+export const backup = (options: BackupOptions = {}): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  plays: [title],
+  async perform(run: Run): Promise<void> {
+    refuseDuringRestore(run)
+    refuseDuringDrill(run, 'A backup would keep its fault.')
+    const time = new Date().toISOString()
+    const file = resolve(options.out ?? defaultFile(run.lab.name, time))
+    const keyFile = resolve(options.key ?? defaultKeyFile())
+    const isNewKey = options.key === undefined && !existsSync(keyFile)
+    if (!isNewKey) await readKey(keyFile)
+    if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
+
+    const { sources, etcdBytes, ...identity } = await findSources(run)
+    const volumes = options.volumes === false ? [] : await findVolumes(run)
+    const sizes = new Map([[controlPlaneSection, etcdBytes]])
+    for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
+    const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
+    needSpace('this machine', file, bytes, await freeBytesAt(file))
+    if (options.volumes !== false) await warnOfOtherVolumes(run, volumes)
+
+    async function perform(): Promise<void> {
+      if (isNewKey) await createDefaultKey(run)
+      const about = { lab: run.lab.name, time, ...identity, storageAddress: storageAddress(run), volumes }
+      const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
+      await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+      await writeBackup(file, await readKey(keyFile), contents)
+    }
+    const { occasion } = options
+    const changes = [...sizes].map(([attribute, size]) => ({
+      attribute,
+      before: null,
+      after: occasion ? 'saved' : megabytes(size),
+    }))
+    await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
+    if (run.options.check) return
+    const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
+    const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}). To restore it:\n${restore}`
+    run.emit({ type: 'notice', level: 'info', text, path: file })
+  },
+})
+
+function defaultFile(lab: string, time: string): string {
+  const data = process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share')
+  return join(data, 'andamio', 'backups', `${lab}-${time.replace(/[-:]|\.\d+/g, '')}.tar.age`)
+}
+
+async function createDefaultKey(run: Run): Promise<void> {
+  await createKey(defaultKeyFile())
+  run.remind(`Created the key ${defaultKeyFile()}. Keep a copy elsewhere: no backup can be restored without it.`)
+}
+
+interface Sources {
+  /** Has the cluster's keys. */
+  readonly controlPlane: string
+  /** Its etcd has a quorum. */
+  readonly member: string
+}
+
+/** Throws `backup-impossible`. */
+async function findSources(run: Run) {
+  const controlPlanes = run.hostsIn(controlPlaneGroup)
+  const external = externalEtcdHostsOf(run.reach())
+  const { host: member } = await readOnFirst(run, [...external, ...controlPlanes], quorumScript, 'has a healthy etcd')
+  const candidates = external.includes(member) ? controlPlanes : [member]
+  const { host: controlPlane, output } = await readOnFirst(run, candidates, identityScript, 'has a control plane')
+  const [kubernetesVersion = '', ...ca] = output.split('\n')
+  const path = `${nodePaths().etcdMember}/snap`
+  const { diskBytes = 0, freeBytes } = await measure(run, { host: member, path })
+  needSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
+  return { sources: { controlPlane, member }, kubernetesVersion, ca: ca.join('\n'), etcdBytes: diskBytes }
+}
+
+async function readOnFirst(run: Run, hosts: readonly string[], script: string, what: string) {
+  const reasons: string[] = []
+  for (const host of hosts) {
+    const reading = run.reach().readOn(host, script, 60)
+    const answer = await reading.catch((error: Error) => unknown(error.message))
+    if (answer.is === 'present') return { host, output: answer.state }
+    reasons.push(answer.is === 'unknown' ? answer.why : `${host} does not exist`)
+  }
+  throw impossible(`No host ${what}`, reasons.join('; '), `Run ${commandFor(run.lab, 'up')} first.`)
+}
+
+/** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
+async function findVolumes(run: Run): Promise<Contents['volumes']> {
+  const folders = volumeFolders(run)
+  const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
+  if (down) throw impossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
+  const measured = folders.map(async volume => {
+    const { diskBytes } = await measure(run, volume)
+    return diskBytes === undefined ? [] : [{ ...volume, diskBytes }]
+  })
+  return (await Promise.all(measured)).flat()
+}
+
+const impossible = (message: string, cause: string, next: string): AndamioError =>
+  new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
+
+async function warnOfOtherVolumes(run: Run, volumes: Contents['volumes']): Promise<void> {
+  const api = await run.api(cluster)
+  if (api.is !== 'present') return
+  const folders = volumes.map(({ path }) => path)
+  const others = await volumesOutside(api.state.reader, folders, storageAddress(run)).catch(() => [])
+  if (others.length > 0)
+    run.remind(`The files of these PersistentVolumes are not in the backup: ${shortened(others, 10).join(', ')}.`)
+}
+
+async function freeBytesAt(path: string): Promise<number> {
+  if (!existsSync(path)) return freeBytesAt(dirname(path))
+  const { bavail, bsize } = await statfs(path)
+  return bavail * bsize
+}
+
+/** The lab's CA, certificates and tokens. Without SSH keys and the provider's records, which belong to the hosts. */
+async function readState(run: Run): Promise<State> {
+  const pki = foldersIn(join(run.stateFolder, 'pki')).filter(name => /\.(crt|key)$/.test(name))
+  const tokens = systemsIn(run).flatMap(({ system, use }) => (use.credentials ? [`${system.name}.json`] : []))
+  const paths = [...pki.map(name => `pki/${name}`), 'registry.json', ...tokens]
+  const files = paths
+    .filter(path => existsSync(join(run.stateFolder, path)))
+    .map(async path => [path, await readFile(join(run.stateFolder, path))] as const)
+  return new Map(await Promise.all(files))
+}
+
+async function sectionsOf(run: Run, sources: Sources, volumes: Contents['volumes']): Promise<Contents['sections']> {
+  const [controlPlane, member] = await Promise.all([
+    run.hostWriter(sources.controlPlane),
+    run.hostWriter(sources.member),
+  ])
+  const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
+  for (const volume of volumes) {
+    const { host, path } = volume
+    const on = await run.hostWriter(host)
+    sections.set(sectionOf(volume), async function* () {
+      const changed: string[] = []
+      yield* packFolder(on, sh`cd ${path}`, sectionOf(volume), file => changed.push(path + file))
+      if (changed.length > 0)
+        run.remind(
+          `Changed on ${host} while being copied, and may be inconsistent: ${shortened(changed, 5).join(', ')}.`,
+        )
+    })
+  }
+  return sections
+}

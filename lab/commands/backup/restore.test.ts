@@ -1,0 +1,95 @@
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, rm, truncate, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { type Contents, writeBackup } from '../../../kube/backup/archive.ts'
+import { createKey, readKey } from '../../../kube/backup/key.ts'
+import { versions } from '../../../kube/versions.ts'
+import { inProcess } from '../../testing/in-process.ts'
+import { ownInventory } from '../../testing/own-inventory.ts'
+
+let folder: string
+let lab: { readonly lab: string; readonly file: string }
+const at = (path: string): string => join(folder, path)
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'andamio-restore-'))
+  lab = await ownInventory()
+  await createKey(at('config/andamio/backup.key'))
+})
+afterEach(() => rm(folder, { recursive: true }))
+
+async function write(differing: Partial<Contents> = {}): Promise<void> {
+  await writeBackup(at('backup'), await readKey(at('config/andamio/backup.key')), {
+    ...{ lab: lab.lab, time: '2026-01-02T03:04:05.000Z', kubernetesVersion: versions.kubernetes.version, ca: '' },
+    volumes: [{ host: 'nfs', path: '/mnt/nfs-share', diskBytes: 5e6 }],
+    state: new Map([['registry.json', Buffer.from('{}')]]),
+    sections: new Map(),
+    ...differing,
+  })
+}
+
+const run = (playbook: string, ...args: string[]) =>
+  inProcess(playbook, ['--inventory', lab.file, ...args], {
+    ...{ XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config'), XDG_DATA_HOME: at('data') },
+  })
+
+/** With --check, so that a missing refusal builds no lab; both take the same first step. */
+async function expectRefusal(words: string, ...args: string[]): Promise<void> {
+  const { exit, stdout } = await run('restore', at('backup'), '--check', ...args)
+  expect(stdout).toContain(words)
+  expect(stdout).not.toContain('would change  ')
+  expect(exit).toBe(64)
+}
+
+it('--check lists the hosts to create and the data to restore, and writes nothing', async () => {
+  await write()
+  const { exit, stdout } = await run('restore', at('backup'), '--check')
+  expect(stdout).toMatch(/would change +cp +backup: restore etcd/)
+  expect(stdout).toMatch(/would change +nfs +backup: restore \/mnt\/nfs-share/)
+  expect(exit).toBe(2)
+  expect(existsSync(at(`state/andamio/${lab.lab}`))).toBe(false)
+})
+
+it('refuses a missing and a truncated file', async () => {
+  await expectRefusal('ENOENT')
+  await write()
+  await truncate(at('backup'), 1000)
+  await expectRefusal('backup-damaged')
+})
+
+it('refuses a wrong key', async () => {
+  await write()
+  await createKey(at('other.key'))
+  await expectRefusal('backup-key-wrong', '--key', at('other.key'))
+})
+
+it.each<[string, Partial<Contents>]>([
+  ['of the lab shop', { lab: 'shop' }],
+  ['of Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
+  ['no /srv/volumes on worker9', { volumes: [{ host: 'worker9', path: '/srv/volumes', diskBytes: 1 }] }],
+  ['no /etc on nfs', { volumes: [{ host: 'nfs', path: '/etc', diskBytes: 1 }] }],
+])('refuses a backup that does not fit: %s', async (words, differing) => {
+  await write(differing)
+  await expectRefusal(words)
+})
+
+it('--no-volumes restores a backup with volumes of hosts that have left', async () => {
+  await write({ volumes: [{ host: 'worker9', path: '/srv/volumes', diskBytes: 1 }] })
+  expect((await run('restore', at('backup'), '--check', '--no-volumes')).exit).toBe(2)
+})
+
+it.each(['up', 'backup'])('%s refuses a lab whose restore has not finished', async playbook => {
+  await mkdir(at(`state/andamio/${lab.lab}`), { recursive: true })
+  await writeFile(at(`state/andamio/${lab.lab}/unfinished-restore`), 'andamio restore monday.tar.age')
+  const { exit, stdout } = await run(playbook, '--check')
+  expect(stdout).toContain('Complete it: andamio restore monday.tar.age')
+  expect(exit).toBe(70)
+})
+
+it('backup refuses a lab without a cluster, and a file that exists', async () => {
+  expect((await run('backup')).stdout).toContain('backup-impossible')
+  await write()
+  expect((await run('backup', '--out', at('backup'))).stdout).toContain('file-unwritable')
+})

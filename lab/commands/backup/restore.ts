@@ -1,0 +1,177 @@
+// The steps that a restore adds to the plays of `up`. It has no progress to resume: a second run does all of them again.
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { writePrivateFile } from '../../../engine/pki/authority.ts'
+import { askName } from '../../../engine/play/confirm.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import type { Change } from '../../../engine/report/events.ts'
+import type { HostShell } from '../../../engine/resource/host-shell.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { readSection } from '../../../kube/backup/archive.ts'
+import { unpackFolder } from '../../../kube/backup/folders.ts'
+import { moveNfsVolumes, releaseNodes } from '../../../kube/backup/objects.ts'
+import {
+  clearNode,
+  installEtcd,
+  installExternalEtcd,
+  installKeys,
+  stageEtcd,
+} from '../../../kube/backup/restore-etcd.ts'
+import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
+import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import { restoreMarker } from '../../steps/restore-marker.ts'
+import { megabytes, playTasks, sectionOf, storageAddress, type Task } from './parts.ts'
+import { checkHosts, describeLoss, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
+
+const titles = {
+  state: "Restore the lab's state",
+  stage: 'Unpack the snapshot',
+  stop: 'Stop the cluster',
+  etcd: 'Restore etcd',
+  volumes: 'Restore the volumes',
+  adapt: 'Adapt the cluster to its hosts',
+}
+
+const notInPlan = 'Not in this plan: the restore also starts the cluster and applies the inventory, as up does.'
+
+export interface RestoreSteps {
+  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  readonly begin: Step
+  readonly beforeControlPlane: Step
+  readonly afterControlPlane: Step
+}
+
+export function restore(options: RestoreOptions): RestoreSteps {
+  let plan: Restore
+  let founder: string
+  const step = (plays: readonly string[], perform: Step['perform']): Step => {
+    return { title: plays.join(' | '), roles: [], groups: [], plays, perform }
+  }
+  return {
+    begin: step([titles.state], async run => {
+      plan = await openRestore(run, options)
+      await checkHosts(run, plan)
+      await confirm(run, plan)
+      await restoreState(run, plan)
+    }),
+    beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.volumes], async run => {
+      // Again, for the hosts that were started or created since.
+      if (!run.options.check) await checkHosts(run, plan)
+      const member = await chooseMember(run)
+      const controlPlanes = run.hostsIn(controlPlaneGroup)
+      founder = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
+      await stage(run, plan, member)
+      await replaceCluster(run, plan, founder, member)
+      await restoreVolumes(run, plan)
+    }),
+    afterControlPlane: step([titles.adapt], async run => {
+      await adaptCluster(run, plan, founder)
+      if (run.options.check) run.emit({ type: 'notice', level: 'info', text: notInPlan })
+      else await rm(restoreMarker(run))
+    }),
+  }
+}
+
+async function confirm(run: Run, plan: Restore): Promise<void> {
+  const { file, time, kubernetesVersion } = plan.backup
+  const loss = await describeLoss(run, plan)
+  const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
+  const asks = !run.options.check && !run.options.yes && loss.length > 0
+  if (asks) return askName(run, [intact, ...loss].join('\n'), 'nothing was restored')
+  run.emit({ type: 'notice', level: 'info', text: intact })
+  if (loss.length > 0) run.emit({ type: 'notice', level: 'warning', text: loss.join('\n') })
+}
+
+function restoreState(run: Run, { backup, volumes, snapshot }: Restore): Promise<void> {
+  const flags = [
+    ...['--key', backup.key.file],
+    ...(snapshot ? ['--snapshot', snapshot.name] : volumes.length < backup.volumes.length ? ['--no-volumes'] : []),
+  ]
+  async function perform(): Promise<void> {
+    await writePrivateFile(restoreMarker(run), commandFor(run.lab, 'restore', backup.file, ...flags))
+    for (const [path, content] of backup.state) await writePrivateFile(join(run.stateFolder, path), content)
+  }
+  const changes = [{ attribute: 'CA, certificates and tokens', before: null, after: `of ${backup.time}` }]
+  return playTasks(run, titles.state, [
+    { target: sharedTarget, kind: 'restore', id: run.stateFolder, changes, perform },
+  ])
+}
+
+/** One that has data of etcd, if any has. It is replaced last, so that the lab never looks as if it had no cluster. */
+async function chooseMember(run: Run): Promise<string> {
+  const hosts = etcdHostsOf(run.reach())
+  for (const host of hosts) {
+    const answer = await run.reach().readOn(host, sh`[ ! -e ${nodePaths().etcdMember} ] || echo data`)
+    if (answer.is === 'present' && answer.state === 'data') return host
+  }
+  return hosts[0] as string
+}
+
+async function stage(run: Run, { backup, snapshot, time }: Restore, member: string): Promise<void> {
+  async function perform(): Promise<void> {
+    const file = snapshot && { on: await run.hostWriter(snapshot.host), path: snapshot.path }
+    await stageEtcd(await run.hostWriter(member), run.view(member).lab.addressOf(member).now(), backup, file)
+  }
+  const changes = [{ attribute: 'snapshot', before: null, after: `of ${time.toISOString()}` }]
+  await playTasks(run, titles.stage, [{ target: member, kind: 'restore', id: 'snapshot', changes, perform }])
+}
+
+/**
+ * Every node is reset and joins again, so a restore in place is the same as one onto new hosts. The `founder` of the
+ * control plane gets the keys and the `member` of etcd the data; with stacked etcd they are one host.
+ */
+async function replaceCluster(run: Run, { backup, time }: Restore, founder: string, member: string): Promise<void> {
+  const taskOn = (target: string, id: string, change: Change, work: (on: HostShell) => Promise<void>): Task => ({
+    ...{ target, kind: 'restore', id, changes: [change] },
+    perform: async () => work(await run.hostWriter(target)),
+  })
+  const restored = (attribute: string): Change => ({ attribute, before: null, after: `of ${time.toISOString()}` })
+  const reset = { attribute: 'node', before: null, after: 'reset, to join again' }
+  const others = [...run.hostsIn('cluster'), ...externalEtcdHostsOf(run.reach())].filter(host => host !== member)
+  await playTasks(
+    run,
+    titles.stop,
+    others.map(host => taskOn(host, 'node', reset, clearNode)),
+  )
+  const stacked = [taskOn(member, 'etcd', restored('objects and keys'), installEtcd)]
+  const external = [
+    taskOn(member, 'etcd', restored('objects'), on => installExternalEtcd(on, run.lab.name)),
+    taskOn(founder, 'keys', restored('keys'), on => installKeys(on, backup)),
+  ]
+  await playTasks(run, titles.etcd, founder === member ? stacked : external)
+  await run.closeApi(cluster)
+}
+
+function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
+  const tasks = volumes.map((volume): Task => {
+    const { host, path, diskBytes } = volume
+    const name = sectionOf(volume)
+    return {
+      ...{ target: host, kind: 'restore', id: path },
+      changes: [{ attribute: 'files', before: null, after: `${megabytes(diskBytes)} of ${backup.time}` }],
+      perform: async () => unpackFolder(await run.hostWriter(host), path, name, () => readSection(backup, name)),
+    }
+  })
+  return playTasks(run, titles.volumes, tasks)
+}
+
+function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<void> {
+  const api = () => run.apiWriter(cluster, cluster.name)
+  const nodes: Task = {
+    ...{ target: cluster.name, kind: 'restore', id: 'nodes' },
+    changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
+    perform: async () => releaseNodes(await api(), founder),
+  }
+  const [before, after] = [backup.storageAddress, storageAddress(run)]
+  if (!before || !after || before === after) return playTasks(run, titles.adapt, [nodes])
+  const volumes: Task = {
+    ...{ target: cluster.name, kind: 'restore', id: 'NFS volumes' },
+    changes: [{ attribute: 'server', before, after }],
+    perform: async () => moveNfsVolumes(await api(), before, after),
+  }
+  return playTasks(run, titles.adapt, [nodes, volumes])
+}

@@ -1,0 +1,51 @@
+import { usageError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { unprivileged } from '../../../engine/play/ports.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
+import { domainOf } from '../../../roles/systems/ingress/browser.ts'
+import { minTokenMinutes, viewer } from '../../../roles/systems/monitoring/viewer.ts'
+import { clientPorts } from '../../inventory/client-ports.ts'
+
+const maxTokenMinutes = 24 * 60
+const httpsPort = 443
+
+/** Prints the address of the dashboard, and a new token of its viewer. */
+export function dashboard(minutes = '60'): Step {
+  if (!/^\d+$/.test(minutes) || Number(minutes) < minTokenMinutes || Number(minutes) > maxTokenMinutes)
+    throw usageError({
+      message: `A token cannot be valid for ${JSON.stringify(minutes)} minutes`,
+      place: '--minutes',
+      next: `Give a whole number from ${minTokenMinutes} to ${maxTokenMinutes}.`,
+    })
+  return {
+    title: 'Create a token for the dashboard',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const cluster = await clusterOf(run)
+      const ingress = clientPorts(run, []).find(({ port }) => port === httpsPort)
+      if (!ingress || !(await cluster.get(viewer)))
+        throw usageError({
+          code: 'system-unknown',
+          message: 'This lab has no dashboard, which is a part of the system monitoring',
+          place: run.lab.file,
+          next: `Set vars: { monitoring: { installed: true } }, then run ${commandFor(run.lab, 'up')}`,
+        })
+      const { token, expirationTimestamp: expires } = await cluster.createToken(viewer, Number(minutes) * 60)
+      const isDirect = await run.ports.isDirect(ingress.target, httpsPort)
+      const host = `monitoring.${domainOf(run.view(sharedTarget))}`
+      const url = `https://${host}${isDirect ? '' : `:${unprivileged(httpsPort)}`}/#workloads`
+      const forwarding = `Only SSH reaches the lab: let ${host} resolve to 127.0.0.1, and keep this running: ${commandFor(run.lab, 'forward')}`
+      const lines = [
+        ...(isDirect ? [] : [forwarding]),
+        `Open ${url} and paste this token. It is read-only, and expires at ${expires}.`,
+        '',
+        token,
+      ]
+      run.emit({ type: 'notice', level: 'info', shown: true, text: lines.join('\n'), data: { url, token, expires } })
+    },
+  }
+}

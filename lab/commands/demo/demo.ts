@@ -1,0 +1,74 @@
+import { type AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
+import { type Check, lookAt } from '../../../engine/play/checks.ts'
+import { agrees, ask } from '../../../engine/play/confirm.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { RunStopped } from '../../../engine/play/stop.ts'
+import { chosenSystems, numbered, withLab } from '../../inventory/lab-systems.ts'
+
+interface Show {
+  /** Waits for Enter before each scene but the first. */
+  readonly pause: boolean
+  /** Name of the only system to show; all of them without it. */
+  readonly system?: string | undefined
+}
+
+/** Refuses if there is nothing to show, and asks for confirmation. */
+export const confirmDemo = ({ pause, system }: Show): Step => ({
+  title: 'Ask before the demo begins',
+  roles: [],
+  groups: [],
+  asks: true,
+  async perform(run: Run): Promise<void> {
+    const warnings = chosenSystems(run, system).flatMap(({ use: { shows } }) => shows ?? [])
+    if (warnings.length === 0) throw nothingToShow(run, system)
+    if (pause && !process.stdin.isTTY) throw noTerminal()
+    if (run.options.yes) return
+    if (await agrees(`${warnings.join('\n')} Continue? [yes/no] `, run.signal)) return
+    throw usageError({ code: 'not-confirmed', message: 'Nothing was done', next: 'Run again, or give --yes.' })
+  },
+})
+
+const nothingToShow = ({ lab: { name, file } }: Run, system: string | undefined): AndamioError =>
+  usageError({
+    code: 'nothing-to-show',
+    message: `${system ?? name} has no demo`,
+    place: file,
+    next: 'Switch one on in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
+  })
+
+const noTerminal = (): AndamioError =>
+  usageError({
+    code: 'cannot-ask',
+    message: '--pause needs a terminal',
+    next: 'Run it without --pause.',
+  })
+
+/** Demonstrates the lab's systems: each command with its output. `keep` leaves the demo's files in place. */
+export function demo({ keep, pause, system: name }: Show & { readonly keep: boolean }): Step {
+  return {
+    title: 'Show the systems of the lab',
+    roles: [],
+    groups: [],
+    perform: run =>
+      withLab(run, keep, async labFor => {
+        for (const { system, use } of chosenSystems(run, name))
+          if (use.shows !== undefined && system.demo)
+            await present(run, numbered(system, await system.demo(labFor(system))), pause)
+      }),
+  }
+}
+
+/** Runs every scene under its own heading, also after a failure; the run fails if any of them did. */
+export async function present(run: Run, scenes: readonly Check[], pause: boolean): Promise<void> {
+  let failed = 0
+  for (const [number, scene] of scenes.filter(({ skip }) => skip === undefined).entries()) {
+    if (pause && number > 0) await ask('Press Enter for the next scene ', run.signal)
+    const play = { play: scene.title }
+    const began = performance.now()
+    run.emit({ type: 'play.start', hosts: [], ...play })
+    failed += await lookAt(run, [scene])
+    run.emit({ type: 'play.end', seconds: (performance.now() - began) / 1000, ...play })
+  }
+  if (failed > 0) throw new RunStopped(exitCode.failed)
+}

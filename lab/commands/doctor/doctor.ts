@@ -1,0 +1,72 @@
+import { AndamioError, exitCode } from '../../../engine/errors.ts'
+import { askHosts, type Check, lookAt } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { isUnreachable, RunStopped } from '../../../engine/play/stop.ts'
+import { hostChecks, notAsked } from './hosts.ts'
+import { answering, machineChecks } from './machine.ts'
+import { networkChecks, portsCheck } from './network.ts'
+
+/**
+ * Looks for what would stop an `up`: on this machine, in the plays' own refusals in check mode, on the hosts and
+ * between them. Reports everything that it finds; exits with 70 if there is anything.
+ */
+export function doctor(plays: readonly Step[]): Step {
+  return {
+    title: 'Look for what would stop an up',
+    roles: plays.flatMap(({ roles }) => roles),
+    groups: plays.flatMap(({ groups }) => groups),
+    async perform(run: Run): Promise<void> {
+      let failed = await lookAt(run, machineChecks)
+      for (const step of plays)
+        failed += await lookAt(
+          run,
+          (await stops(run, step)).map(error => asCheck(step, error)),
+        )
+      await askHosts(run)
+      if (failed === 0 && !hasFailed(run)) await lookAt(run, [nothingRefused])
+      if (answering(run).length > 0) failed += await lookAt(run, [...hostChecks, portsCheck, ...networkChecks])
+      const left = notAsked(run)
+      if (left) run.emit({ type: 'notice', level: 'info', ...left })
+      // A problem that a play found on a host was reported as that host's failure.
+      if (failed > 0 || hasFailed(run)) throw new RunStopped(exitCode.failed)
+    },
+  }
+}
+
+const hasFailed = ({ failures, counts }: Run): boolean =>
+  failures.size > 0 || [...counts.values()].some(({ failed }) => failed > 0)
+
+/** Reports an error that ends a step in check mode; failures of hosts are reported separately. */
+async function stops(run: Run, step: Step): Promise<readonly AndamioError[]> {
+  try {
+    await step.perform(run)
+    return []
+  } catch (error) {
+    if (error instanceof AndamioError) return (await isOfHosts(run, error)) ? [] : [error]
+    if (!(error instanceof RunStopped) || run.signal.aborted) throw error
+    return []
+  }
+}
+
+/**
+ * Whether a step ended because a host that it needs refuses the login, which is reported once, as the host's failure.
+ */
+async function isOfHosts(run: Run, { exit }: AndamioError): Promise<boolean> {
+  if (!isUnreachable(exit)) return false
+  await askHosts(run)
+  return [...run.failures.values()].some(isUnreachable)
+}
+
+const nothingRefused: Check = {
+  id: 'plays',
+  title: 'The plays of up find no problem',
+  look: async run =>
+    `${[...run.counts.values()].reduce((sum, { ok, changed }) => sum + ok + changed, 0)} things checked`,
+}
+
+const asCheck = ({ title }: Step, error: AndamioError): Check => ({
+  id: error.failure.code,
+  title,
+  look: () => Promise.reject(error),
+})

@@ -1,0 +1,157 @@
+import { access, constants, readdir, readFile, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { exitCode } from '../../../engine/errors.ts'
+import type { SizeOf } from '../../../engine/inventory/provider-fields.ts'
+import { daysLeft } from '../../../engine/pki/standing.ts'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { isUnreachable } from '../../../engine/play/stop.ts'
+import { currentValue, mappings, mappingsFor } from '../../../engine/provider/local/machine-setting.ts'
+import type { Failure } from '../../../engine/report/events.ts'
+import { counted } from '../../../engine/report/text.ts'
+import { endOfLifeWarnings } from '../../../kube/versions.ts'
+import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
+import { checkMachine } from '../../../mirror/debian.ts'
+import { seeImageBuilder } from '../../steps/image-builder.ts'
+import { mirrorStepsFor } from '../../steps/mirror.ts'
+
+const diskToBuild = 10 * 2 ** 30
+
+/** Checks of this machine: problems that would stop an `up`. */
+export const machineChecks: readonly Check[] = [
+  {
+    id: 'provider',
+    title: 'This machine can create the hosts',
+    async look(run) {
+      const against = (await run.provider.foresee?.()) ?? []
+      const fixes = new Set(against.flatMap(({ next }) => next ?? []))
+      expect(against.length === 0, against.map(words).join('; '), [...fixes].join(' ') || undefined)
+      return `provider ${run.provider.name} reports no problem`
+    },
+  },
+  {
+    id: 'limits',
+    title: 'The kernel limits of this machine are high enough',
+    async look({ lab, provider }) {
+      if (lab.provider === 'docker') return 'new hosts raise the inotify limits of their machine when they start'
+      if (lab.provider !== 'local') return `not needed for provider ${lab.provider}`
+      expect(process.platform === 'linux', 'local hosts need Linux')
+      const { name } = mappings
+      const [has, needs] = [
+        await currentValue(mappings),
+        mappingsFor(lab.hosts.map(({ size }) => size as SizeOf<'local'>)),
+      ]
+      if (has >= needs) return `${name} is ${has}`
+      const running = [...(await provider.find()).values()].some(({ is }) => is === 'running')
+      const next = `Run up: it raises the limit to ${needs}.`
+      expect(!running, `${name} is ${has}, so that programs of the hosts can hang`, next)
+      return `${name} is ${has}; up raises it to ${needs}, and down restores it with the last lab`
+    },
+  },
+  {
+    id: 'mirror',
+    title: 'The mirror is built, or can be built',
+    async look(run) {
+      if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
+      const steps = mirrorStepsFor(run)
+      const missing = await stepsToBuild(cacheFolder(), steps)
+      if (missing.length === 0) return `all ${steps.length} parts are built`
+      await checkMachine()
+      const free = await freeBytes(cacheFolder())
+      const [has, needs] = [gigabytes(free), gigabytes(diskToBuild)]
+      const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
+      expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
+      return `${missing.length} of ${steps.length} parts must still be built, which takes ${expectedTime(missing)}`
+    },
+  },
+  {
+    id: 'images',
+    title: "The lab's images can be built",
+    look: seeImageBuilder,
+  },
+  {
+    id: 'state',
+    title: 'The state folder is writable',
+    async look({ stateFolder }) {
+      const folder = await nearest(stateFolder)
+      const may = await access(folder, constants.W_OK | constants.X_OK).then(
+        () => true,
+        () => false,
+      )
+      expect(
+        may,
+        `${folder} is not writable`,
+        'Run as a user who may write there, or set XDG_STATE_HOME to another folder.',
+      )
+      return stateFolder
+    },
+  },
+  {
+    id: 'held',
+    title: 'No other run holds the lab',
+    async look({ heldBy }) {
+      const who = heldBy && `${heldBy.playbook}, by ${heldBy.who} since ${heldBy.since}`
+      expect(who === undefined, `locked by ${who}`, 'Wait until it ends; its process runs on this machine.')
+      return 'not locked'
+    },
+  },
+  {
+    id: 'certificates',
+    title: "The lab's own certificates are valid",
+    async look({ stateFolder }) {
+      const found = await certificatesIn(stateFolder)
+      const [soonest] = found
+      if (soonest === undefined) return 'there are none yet'
+      const next = 'up renews server certificates. If a certificate authority has expired: down, then up.'
+      expect(soonest.days > 0, `${soonest.path} has expired`, next)
+      return `${counted(found.length, 'certificate')}, the first expires in ${Math.floor(soonest.days)} days`
+    },
+  },
+  {
+    id: 'versions',
+    title: 'The versions are supported',
+    async look() {
+      const ending = endOfLifeWarnings(new Date())
+      const over = ending.filter(text => / ended on /.test(text))
+      // The end of support does not stop `up`, but is reported.
+      return [...over, ...ending.filter(text => !over.includes(text))].join(' ') || 'for at least 60 more days'
+    },
+  },
+]
+
+const words = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
+
+const gigabytes = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
+
+async function nearest(path: string): Promise<string> {
+  const there = await access(path).then(
+    () => true,
+    () => false,
+  )
+  return there || path === dirname(path) ? path : nearest(dirname(path))
+}
+
+async function freeBytes(path: string): Promise<number> {
+  const { bavail, bsize } = await statfs(await nearest(path))
+  return bavail * bsize
+}
+
+/** Soonest end first. */
+async function certificatesIn(folder: string): Promise<readonly { path: string; days: number }[]> {
+  const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => [])
+  const files = entries.filter(entry => entry.isFile() && /\.(crt|pem)$/.test(entry.name))
+  const found = files.map(async ({ parentPath, name }) => {
+    const path = join(parentPath, name)
+    const text = await readFile(path, 'utf8')
+    const certificates = text.match(/-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g) ?? []
+    return certificates.map(one => ({ path, days: daysLeft(one) }))
+  })
+  return (await Promise.all(found)).flat().sort((one, other) => one.days - other.days)
+}
+
+/** Hosts that we can log in to, whatever a play has found there. */
+export const answering = (run: Pick<Run, 'lab' | 'found' | 'failures'>): readonly string[] =>
+  run.lab.hosts
+    .map(({ name }) => name)
+    .filter(name => run.found.get(name)?.is === 'running' && !isUnreachable(run.failures.get(name) ?? exitCode.done))

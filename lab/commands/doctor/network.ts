@@ -1,0 +1,138 @@
+import { within } from '../../../engine/connection/failures.ts'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { quote } from '../../../engine/shell/quote.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { labPorts } from '../../inventory/lab-ports.ts'
+import { answering } from './machine.ts'
+
+const seconds = 5
+
+interface Way {
+  readonly from: string
+  readonly to: string
+  readonly address: string
+  readonly port: number
+  readonly what: string
+}
+
+/** Connections that the lab needs between hosts that answer, one for each port. */
+export function waysOf(
+  run: Pick<Run, 'lab' | 'found'>,
+  hosts: readonly string[],
+  protocol: 'tcp' | 'udp',
+): readonly Way[] {
+  const inGroup = (group: string) => hosts.filter(host => run.lab.groups.get(group)?.includes(host))
+  return labPorts(run.lab).flatMap(({ to, from, protocol: own, ports: [port], what }) => {
+    if (own !== protocol || typeof from === 'string') return []
+    return inGroup(to).flatMap(target => {
+      const found = run.found.get(target)
+      const address = found?.is === 'running' ? found.address : undefined
+      const starts = inGroup(from.group).filter(start => start !== target)
+      return address === undefined ? [] : starts.map(start => ({ from: start, to: target, address, port, what }))
+    })
+  })
+}
+
+type Seen = 'open' | 'closed' | 'not told'
+
+/** OpenSSH's reason when sshd is configured not to forward. */
+const prohibited = 1
+
+/** Tests a TCP port through sshd on the host. `refused` counts as open: before an `up`, no program listens there. */
+async function tcp(run: Run, { from, address, port }: Way): Promise<Seen> {
+  const { connection } = await run.session(from)
+  try {
+    const stream = await within(seconds, connection.forward(address, port))
+    stream.destroy()
+    return 'open'
+  } catch (error) {
+    const { message, reason } = error as Error & { reason?: unknown }
+    if (/refused/i.test(message)) return 'open'
+    return reason === prohibited ? 'not told' : 'closed'
+  }
+}
+
+/** Tests a UDP port. A program that listens already may not answer, so /proc/net/udp of the target is read first. */
+async function udp(run: Run, { from, to, address, port }: Way): Promise<Seen> {
+  const listening = await run.reach().readOn(to, 'cat /proc/net/udp')
+  const hex = port.toString(16).toUpperCase().padStart(4, '0')
+  if (listening.is === 'present' && new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} `, 'm').test(listening.state)) return 'open'
+  const { connection } = await run.session(from)
+  const command = `bash -c ${quote(udpKnock)} knock ${quote(address)} ${quote(String(port))}`
+  const { code } = await connection.exec(command, { reads: true, timeoutSeconds: seconds })
+  return code === 0 || code === 1 ? 'open' : 'closed'
+}
+
+const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: Way) => Promise<Seen>): Check => ({
+  id: protocol,
+  title,
+  async look(run) {
+    const ways = waysOf(run, answering(run), protocol)
+    if (ways.length === 0) return 'no connections to check'
+    const seen = await Promise.all(ways.map(async way => ({ way, is: await lookAt(run, way) })))
+    const closed = seen.filter(({ is }) => is === 'closed')
+    const said = closed.map(
+      ({ way: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,
+    )
+    const shown = shortened(said.sort(), 6)
+    expect(
+      closed.length === 0,
+      `blocked: ${shown.join('; ')}`,
+      'Open the port in the firewalls of both hosts, or of the network between them.',
+    )
+    const untold = new Set(seen.flatMap(({ way, is }) => (is === 'not told' ? [way.from] : [])))
+    const open = seen.filter(({ is }) => is === 'open').length
+    const rest =
+      untold.size === 0 ? '' : `; not checked from ${[...untold].join(', ')}, whose sshd does not allow forwarding`
+    return `${open} of ${ways.length} connections are open${rest}`
+  },
+})
+
+/** Checks that the hosts reach each other: pod network, NFS, API, registry. */
+export const networkChecks: readonly Check[] = [
+  check('tcp', 'The hosts reach each other: API, NFS, registry', tcp),
+  check('udp', 'The hosts reach each other: pod network', udp),
+]
+
+/**
+ * Script for `bash -c`, with a name, an address and a port as arguments: sends a UDP datagram and waits a second. Exits
+ * with 0 if it was answered and with 1 if the port was reported closed: the network lets it through in both cases.
+ */
+export const udpKnock = 'exec 3<>"/dev/udp/$1/$2" || exit 9; printf x >&3 || exit 9; read -r -t 1 -u 3 2>/dev/null'
+
+const ofNode = [10250]
+const ofControlPlane = [...ofNode, 6443, 2379, 2380, 10257, 10259]
+
+/** Listening local ports, in hexadecimal: state 0A in /proc/net/tcp and tcp6. */
+export const listening = (table: string): ReadonlySet<number> =>
+  new Set(
+    [...table.matchAll(/^\s*\d+: [\dA-F]+:([\dA-F]{4}) [\dA-F]+:0000 0A /gm)].map(([, hex = '']) =>
+      Number.parseInt(hex, 16),
+    ),
+  )
+
+const script = 'if [ -e /etc/kubernetes/kubelet.conf ]; then echo joined; fi; cat /proc/net/tcp /proc/net/tcp6'
+
+/** Checks the ports that kubeadm needs; on a node it is the cluster itself that listens. */
+async function taken(run: Run, host: string): Promise<readonly string[]> {
+  const answer = await run.reach().readOn(host, script)
+  if (answer.is !== 'present' || answer.state.startsWith('joined')) return []
+  const open = listening(answer.state)
+  const wanted = run.lab.groups.get(controlPlaneGroup)?.includes(host) ? ofControlPlane : ofNode
+  return wanted.filter(port => open.has(port)).map(port => `${port} on ${host}`)
+}
+
+export const portsCheck: Check = {
+  id: 'ports',
+  title: 'The ports that Kubernetes needs are free',
+  async look(run) {
+    const nodes = answering(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
+    if (nodes.length === 0) return 'no node is running'
+    const found = (await Promise.all(nodes.map(host => taken(run, host)))).flat()
+    const next = 'Find the program that listens there (ss -lntp) and stop it; kubeadm refuses ports in use.'
+    expect(found.length === 0, `in use: ${found.join(', ')}`, next)
+    return 'or used by the cluster itself'
+  },
+}

@@ -1,0 +1,192 @@
+import { randomInt } from 'node:crypto'
+import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { CheckFailed } from '../../../engine/play/checks.ts'
+import { askName } from '../../../engine/play/confirm.ts'
+import { playList } from '../../../engine/play/play-roles.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { stopIfFailed } from '../../../engine/play/stop.ts'
+import type { Change, Notice } from '../../../engine/report/events.ts'
+import { counted, duration } from '../../../engine/report/text.ts'
+import { operator } from '../../../engine/resource/resource.ts'
+import { task } from '../../../engine/resource/task.ts'
+import { didYouMean } from '../../../engine/suggest.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import { anyRemains, changeOf, partOf, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
+import { hasCluster } from '../../inventory/own-roles.ts'
+import {
+  type DrillRecord,
+  howToEnd,
+  isDrillActive,
+  readRecord,
+  removeRecord,
+  writeRecord,
+} from '../../steps/drill-record.ts'
+import { type Drill, drills } from './catalog.ts'
+import { begin, needHealthyLab, undo, untilLabHealthy } from './lifecycle.ts'
+
+const actions: Readonly<Record<string, (run: Run) => Promise<void> | void>> = {
+  list,
+  random: run => start(run, undefined),
+  hint,
+  judge,
+  undo: giveUp,
+}
+
+/** `what` is the name of a drill to start, or `list`, `random`, `hint`, `judge` or `undo`. */
+export function drill(what: string): Step {
+  const named = drills.find(({ name }) => name === what)
+  const action = Object.hasOwn(actions, what) ? actions[what] : named && ((run: Run) => start(run, named))
+  if (action) return { title: 'Fault drill', roles: [], groups: [], perform: async run => action(run) }
+  throw usageError({
+    code: 'drill-unknown',
+    message: `There is no drill ${JSON.stringify(what)}`,
+    next: didYouMean(what, [...drills.map(({ name }) => name), ...Object.keys(actions)], 'there are'),
+  })
+}
+
+const say = (run: Run, text: string, data?: Notice['data']): void =>
+  run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
+
+const lackOf = (run: Run, { lacks }: Drill): string | undefined => (hasCluster(run.lab) ? lacks?.(run) : 'a cluster')
+
+function list(run: Run): void {
+  const width = Math.max(...drills.map(({ name }) => name.length))
+  for (const each of drills) {
+    const [{ name, summary }, needs] = [each, lackOf(run, each)]
+    say(run, `${name.padEnd(width)}  ${summary}${needs ? ` (needs ${needs})` : ''}`, {
+      drill: name,
+      summary,
+      needs: needs ?? null,
+    })
+  }
+  const next = `Start one by its name, or without knowing which: ${commandFor(run.lab, 'drill', 'random')}`
+  say(run, `\n${isDrillActive(run) ? `A drill is active.\n${howToEnd(run)}` : next}`)
+}
+
+/** Throws `drill-impossible`. */
+function choose(run: Run, named: Drill | undefined): Drill {
+  const wanted = named ? [named] : drills
+  const possible = wanted.filter(each => lackOf(run, each) === undefined)
+  if (possible.length > 0) return possible[randomInt(possible.length)] as Drill
+  throw usageError({
+    code: 'drill-impossible',
+    message: `${named ? `The drill ${named.name}` : 'A drill'} needs ${lackOf(run, wanted.at(-1) as Drill)}; nothing was changed`,
+    place: run.lab.file,
+    next: `Choose another: ${commandFor(run.lab, 'drill')}\nThe lab of --inventory ha has the hosts for all.`,
+  })
+}
+
+const consequence =
+  'This breaks the lab until you repair it or undo the drill. Applications may be unavailable.\n' +
+  'Volumes and etcd keep their data; pods that are replaced lose their emptyDir volumes.'
+
+async function start(run: Run, named: Drill | undefined): Promise<void> {
+  const chosen = choose(run, named)
+  const faults = await chosen.plan(run, await needHealthyLab(run))
+  if (!run.options.check) await askName(run, consequence, 'no drill was started')
+  run.unlessDone.push(() =>
+    isDrillActive(run)
+      ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }
+      : undefined,
+  )
+  const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
+  await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => begin(run, chosen, faults))
+  if (run.options.check) return
+  say(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
+  say(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`)
+}
+
+/** As a resource, so that it is reported, and left out in check mode. */
+async function playTask(run: Run, play: string, id: string, changes: readonly Change[], work: () => Promise<unknown>) {
+  const began = performance.now()
+  const resource = task({ kind: 'drill', id }, operator, changes, () => work().catch(error => explainWait(run, error)))
+  run.emit({ type: 'play.start', play, hosts: [cluster.name] })
+  await playList(run, play, cluster.name, false, async () => [{ role: '', resource }])
+  run.emit({ type: 'play.end', play, seconds: (performance.now() - began) / 1000 })
+  stopIfFailed(run)
+}
+
+function explainWait(run: Run, error: unknown): never {
+  if (!(error instanceof CheckFailed)) throw error
+  throw new AndamioError({
+    code: 'wait-timeout',
+    message: 'Timed out waiting for the fault to take effect',
+    cause: error.message,
+    next: `Undo the drill: ${commandFor(run.lab, 'drill', 'undo')}`,
+  })
+}
+
+/** Throws `no-drill`. */
+async function needRecord(run: Run): Promise<DrillRecord> {
+  const record = await readRecord(run)
+  if (record) return record
+  throw usageError({
+    code: 'no-drill',
+    message: `No drill is active on the lab ${run.lab.name}`,
+    next: `Start one: ${commandFor(run.lab, 'drill', 'random')}`,
+  })
+}
+
+/** Repeats the symptom and the earlier hints, and adds one. */
+async function hint(run: Run): Promise<void> {
+  const record = await needRecord(run)
+  const { symptom = '', hints = [] } = drills.find(({ name }) => name === record.name) ?? {}
+  const hintsShown = Math.min(record.hintsShown + 1, hints.length)
+  if (!run.options.check) await writeRecord(run, { ...record, hintsShown })
+  say(run, symptom, { symptom })
+  for (const [index, text] of hints.slice(0, hintsShown).entries())
+    say(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
+  if (hintsShown === hints.length - 1) say(run, 'The next hint is the repair.')
+  if (hintsShown === hints.length) say(run, `For the exact place: ${commandFor(run.lab, 'status')}`)
+}
+
+const judgeLimitSeconds = 180
+
+/** Repairs nothing. Throws `drill-not-repaired`. */
+async function judge(run: Run): Promise<void> {
+  const record = await needRecord(run)
+  const { name, faults, hintsShown, startedAt } = record
+  const seconds = Math.round((Date.now() - Date.parse(startedAt)) / 1000)
+  const notRepaired = (cause: string): AndamioError =>
+    new AndamioError({
+      code: 'drill-not-repaired',
+      message: 'The lab is not repaired yet',
+      cause,
+      next: `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`,
+    })
+  if (await anyRemains(run, faults)) throw notRepaired('The fault is still there, or a part of it.')
+  try {
+    await untilRecovered(run, faults, judgeLimitSeconds)
+    await untilLabHealthy(run, faults, judgeLimitSeconds)
+  } catch (error) {
+    throw error instanceof CheckFailed ? notRepaired(`The fault is gone, but: ${error.message}`) : error
+  }
+  if (!run.options.check) {
+    // A repair by `up` leaves the old manifest beside the new one, and `status` might suggest it one day.
+    await undoFaults(
+      run,
+      faults.filter(({ kind }) => kind === 'stopped'),
+    )
+    await removeRecord(run)
+  }
+  const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
+  say(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
+}
+
+function reveal({ name, faults }: DrillRecord): string {
+  const summary = drills.find(each => each.name === name)?.summary
+  return `The drill was ${name}${summary ? `: ${summary}` : ''} (${faults.map(partOf).join(', ')}).`
+}
+
+async function giveUp(run: Run): Promise<void> {
+  const record = await readRecord(run)
+  if (!record) return say(run, `No drill is active on the lab ${run.lab.name}.`)
+  const changes = record.faults
+    .map(changeOf)
+    .map(({ attribute, before, after }) => ({ attribute, before: after, after: before }))
+  await playTask(run, 'Undo the fault', record.name, changes, () => undo(run, record))
+  if (!run.options.check)
+    say(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
+}

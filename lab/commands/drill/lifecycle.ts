@@ -1,0 +1,79 @@
+// The steps of a drill that the command and the acceptance check share.
+import { AndamioError, exitCode } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { askHosts, CheckFailed } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { until } from '../../../kube/checks/cluster-reader.ts'
+import { type Fault, injectFaults, partOf, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
+import { type DrillRecord, refuseDuringDrill, removeRecord, writeRecord } from '../../steps/drill-record.ts'
+import { refuseDuringRestore } from '../../steps/restore-marker.ts'
+import type { Cause } from '../status/causes.ts'
+import { type LabState, readState, type Seen, troublesOf } from '../status/state.ts'
+import type { Drill } from './catalog.ts'
+
+/** Returns the lab's objects. Throws `lab-not-ready`: a second fault could cost a quorum, and would confuse the judge. */
+export async function needHealthyLab(run: Run): Promise<Seen> {
+  refuseDuringDrill(run, 'One drill runs at a time.')
+  refuseDuringRestore(run)
+  const [state] = await Promise.all([readState(run), askHosts(run)])
+  stopIfFailed(run)
+  const { notThere, unready } = troublesOf(run, state)
+  if ('nodes' in state.seen && notThere.length + unready.length === 0) return state.seen
+  throw new AndamioError(
+    {
+      code: 'lab-not-ready',
+      message: `A drill needs a healthy lab, and ${run.lab.name} is not; nothing was changed`,
+      cause: [...notThere, ...unready].join('; '),
+      next: `Find the cause: ${commandFor(run.lab, 'status')}`,
+    },
+    notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
+  )
+}
+
+const causesOf = ({ causes }: LabState, faults: readonly Fault[]): readonly Cause[] =>
+  causes.filter(({ part }) => faults.some(fault => partOf(fault) === part))
+
+const effectLimitSeconds = 180
+
+/** Injects the faults, and returns what `status` says of them as soon as it names one. Its output gives nothing away. */
+export async function begin(run: Run, { name }: Drill, faults: readonly Fault[]): Promise<readonly Cause[]> {
+  await writeRecord(run, { name, startedAt: new Date().toISOString(), hintsShown: 0, faults })
+  await injectFaults(run, faults)
+  let causes: readonly Cause[] = []
+  await until(run, 'the fault to take effect', effectLimitSeconds, async () => {
+    causes = causesOf(await readState(run), faults)
+    return causes.length > 0 ? undefined : 'the fault has no effect yet'
+  })
+  return causes
+}
+
+/** Waits until the lab is healthy, and nothing is said of the parts that were broken. */
+export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
+  until(run, 'the lab to recover', limitSeconds, async () => {
+    const state = await readState(run)
+    const { notThere, unready } = troublesOf(run, state)
+    const troubles = [...notThere, ...unready, ...causesOf(state, faults).map(({ text }) => text)]
+    return [...new Set(troubles)].join('; ') || undefined
+  })
+
+const recoveryLimitSeconds = 600
+
+/** The record stays until the lab has recovered, so an interrupted undo can be repeated. */
+export async function undo(run: Run, { faults }: Pick<DrillRecord, 'faults'>): Promise<void> {
+  await undoFaults(run, faults)
+  try {
+    await untilRecovered(run, faults, recoveryLimitSeconds)
+    await untilLabHealthy(run, faults, recoveryLimitSeconds)
+  } catch (error) {
+    if (!(error instanceof CheckFailed) || run.signal.aborted) throw error
+    await removeRecord(run)
+    throw new AndamioError({
+      code: 'lab-not-ready',
+      message: `The drill is undone, but the lab ${run.lab.name} has not recovered`,
+      cause: error.message,
+      next: `Find the cause: ${commandFor(run.lab, 'status')}`,
+    })
+  }
+  await removeRecord(run)
+}

@@ -1,0 +1,91 @@
+import { stat } from 'node:fs/promises'
+import { basename } from 'node:path'
+import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
+import { usageError } from '../../../engine/errors.ts'
+import { calledAs } from '../../../engine/inventory/called-as.mjs'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { refuseUnwritable } from '../../../engine/report/file.ts'
+import { counted } from '../../../engine/report/text.ts'
+import { quote } from '../../../engine/shell/quote.ts'
+import { buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
+import type { ImageContext } from '../../../kube/images/context.ts'
+import type { ImageCache } from '../../../kube/images/image-cache.ts'
+import { writeArchive } from '../../../mirror/archive/export.ts'
+import { importArchive } from '../../../mirror/archive/import.ts'
+import { buildMirror, stepsToBuild } from '../../../mirror/build-mirror.ts'
+import type { BuildOptions } from '../../../mirror/build-step.ts'
+import { everyStep } from '../../../mirror/steps.ts'
+import { findPlatform } from '../../../roles/images/platform.ts'
+import { allImages } from '../../../roles/images/role.ts'
+import { mirrorStepsFor, workshopOf } from '../../steps/mirror.ts'
+
+/** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
+export const exportMirror = (file: string): Step =>
+  archiveStep('Export the mirror', async (run, options) => {
+    await refuseUnwritable(file, /^mirror\.json/)
+    const steps = mirrorStepsFor(run)
+    await buildMirror(options, steps)
+    const images = listImages(run)
+    const addImages = async (cache: ImageCache) => {
+      for (const context of images) await withBuiltImage(context, image => cache.keep(context, image), workshopOf(run))
+      return images.map(({ name, tag }) => ({ name, tag }))
+    }
+    await writeArchive(file, { steps, addImages }, options)
+    const megabytes = Math.round((await stat(file)).size / 1e6)
+    return [
+      `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes} MB.`,
+      `SHA-256: ${await hashOfFile(file, 'sha256', 'hex')}`,
+      `On the other machines: ${calledAs('mirror')} --import ${quote(basename(file))}`,
+    ]
+  })
+
+/** Adds an archive to the cache, and reports what the inventory's lab would still have to build. */
+export const importMirror = (file: string): Step =>
+  archiveStep('Import the mirror', async (run, options) => {
+    const images = workshopOf(run).cache as ImageCache
+    const added = await importArchive(file, { steps: everyStep, images }, options)
+    const missing = [
+      ...(await stepsToBuild(options.cacheFolder, mirrorStepsFor(run))).map(({ name }) => name),
+      ...listImages(run).flatMap(image => (images.has(image) ? [] : `image ${image.name}`)),
+    ]
+    return [
+      `Added ${counted(added.steps, 'part')} and ${counted(added.images, 'image')} to ${options.cacheFolder}.`,
+      missing.length === 0
+        ? `Nothing is left to build. Next: ${commandFor(run.lab, 'up')}`
+        : `The archive was made from another inventory or other sources, so up must still build: ${missing.join(', ')}.`,
+    ]
+  })
+
+/** The lab's images, and those that they are made from. */
+function listImages(run: Run): readonly ImageContext[] {
+  const all = allImages(run.view(sharedTarget)).flatMap(buildsFor)
+  return [...new Map(all.map(image => [`${image.name}:${image.tag}`, image])).values()]
+}
+
+const archiveStep = (title: string, work: (run: Run, options: BuildOptions) => Promise<readonly string[]>): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  offline: true,
+  async perform(run: Run): Promise<void> {
+    if (process.platform !== 'linux' || process.arch !== 'x64')
+      throw usageError({
+        code: 'mirror-needs-x86-64-linux',
+        message: `The mirror's programs run on x86-64 Linux, and this is ${process.platform}/${process.arch}`,
+        next: 'Use an inventory with `source: upstream`, such as docker or ec2: it needs no mirror.',
+      })
+    if (run.lab.source !== 'mirror')
+      throw usageError({
+        message: 'This lab takes its packages and images from upstream, not from a mirror',
+        place: run.lab.file,
+        next: 'Set `source: mirror` in it, or leave out --inventory.',
+      })
+    await findPlatform(run)
+    const lines = await work(run, { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal })
+    run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+  },
+})

@@ -1,0 +1,76 @@
+import { playList } from '../../../engine/play/play-roles.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { present, type Resource } from '../../../engine/resource/resource.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import { type AnyObject, type Pod, refOf } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
+import type { ClusterWriter } from '../../../kube/api/writer.ts'
+import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
+import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { chosenSystems } from '../../inventory/lab-systems.ts'
+
+const title = 'Delete the pods'
+const limitSeconds = 300
+
+/** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
+export const deletePods = (name: string): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  plays: [title],
+  async perform(run: Run): Promise<void> {
+    const folders = chosenSystems(run, name).flatMap(({ use }) => use.manifests ?? [name])
+    const owners = new Set(folders.map(folder => ownerOf(run.lab.name, folder)))
+    await playList(run, title, cluster.name, false, async () => [
+      { resource: podsDeleted(name, [...owners]), role: 'manifests' },
+    ])
+  },
+})
+
+/** The system's pods that were there before this run, by name with their uid. */
+type OldPods = Readonly<Record<string, string>>
+
+function podsDeleted(system: string, owners: readonly string[]): Resource<OldPods, ClusterWriter> {
+  let old: readonly Pod[] | undefined
+  async function leftOf(reader: ClusterReader): Promise<readonly Pod[]> {
+    const now = await podsOf(reader, owners)
+    old ??= now
+    const uids = new Set(old.map(({ metadata }) => metadata.uid))
+    return now.filter(({ metadata }) => uids.has(metadata.uid))
+  }
+  return {
+    kind: 'pods-deleted',
+    id: system,
+    probe: {
+      of: 'api',
+      target: cluster,
+      async read(reader: ClusterReader) {
+        const left = await leftOf(reader)
+        return present(Object.fromEntries(left.map(({ metadata }) => [metadata.name, metadata.uid ?? ''])))
+      },
+    },
+    diff: is =>
+      Object.keys(is.is === 'present' ? is.state : {}).map(pod => ({ attribute: pod, before: 'running', after: null })),
+    async apply(on) {
+      for (const pod of await leftOf(on)) await on.delete(refOf(pod), pod.metadata.uid)
+      await on.until('the old pods to end', limitSeconds, async () => {
+        const left = await leftOf(on)
+        return left.length === 0 || left.map(({ metadata }) => metadata.name).join(', ')
+      })
+    },
+  }
+}
+
+const workloads = ['Deployment', 'StatefulSet', 'DaemonSet']
+
+/** Pods that these owners' manifests name, and those of their workloads. */
+async function podsOf(reader: ClusterReader, owners: readonly string[]): Promise<readonly Pod[]> {
+  const labelSelector = `${ownerLabel} in (${owners.join(', ')})`
+  const [own, ...sets] = await Promise.all([
+    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { labelSelector }),
+    ...workloads.map(kind => reader.list<AnyObject>({ apiVersion: 'apps/v1', kind }, { labelSelector })),
+  ])
+  const made = await Promise.all(sets.flat().map(set => podsOfWorkload(reader, set)))
+  return [...own, ...made.flat()]
+}

@@ -1,0 +1,187 @@
+import { expect, test } from 'vitest'
+import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
+import { write } from '../../../kube/kubeadm/testing/node-root.ts'
+import { FakeLab } from '../../testing/fake-lab.ts'
+import { status } from './status.ts'
+
+/** The exit status, and each cause as `PART > NEXT`. */
+async function causesIn(lab: FakeLab) {
+  const exit = await status()
+    .perform(lab.run())
+    .then(
+      () => 0,
+      error => error.exit ?? Promise.reject(error),
+    )
+  const causes = lab.events.flatMap(event => (event.type === 'notice' && event.data?.cause) || [])
+  const lines = (causes as { part: string; next: string }[]).map(({ part, next }) => `${part} > ${next}`)
+  return [exit, ...lines.map(line => line.replace(/npx zx playbooks\/(\w+)\.mjs/, '$1'))]
+}
+
+const manifests = '/etc/kubernetes/manifests'
+
+function moveAside(lab: FakeLab, host: string, name: string): void {
+  lab.kill(host, name, `${manifests}/${name}.yaml`)
+  write(lab.path(host, `etc/kubernetes/${name}.yaml`))
+}
+
+const notReady = { status: { conditions: [{ type: 'Ready', status: 'Unknown', message: 'Kubelet stopped posting' }] } }
+const unschedulable = {
+  metadata: {
+    labels: { 'pod-template-hash': '5d9f' },
+    ownerReferences: [{ kind: 'ReplicaSet', name: 'web-5d9f', controller: true }],
+  },
+  status: { phase: 'Pending', conditions: [{ type: 'PodScheduled', status: 'False', message: 'Insufficient cpu' }] },
+}
+const creating = (seconds: number) => ({
+  metadata: { creationTimestamp: new Date(Date.now() - seconds * 1000).toISOString() },
+  status: {
+    conditions: [],
+    containerStatuses: [{ restartCount: 0, state: { waiting: { reason: 'ContainerCreating' } } }],
+  },
+})
+const toPort = (targetPort: number | string) => ({ spec: { ports: [{ port: 80, targetPort, protocol: 'TCP' }] } })
+
+test('a healthy lab has no cause, and no workload is listed for it', async () => {
+  const lab = new FakeLab()
+  expect(await causesIn(lab)).toEqual([0])
+  expect(lab.requests).not.toContain('list Deployment')
+})
+
+test('a stopped kubelet is named before its node turns NotReady, and alone afterwards', async () => {
+  for (const isNoticed of [false, true]) {
+    const lab = new FakeLab()
+    write(lab.path('worker1', 'units/kubelet'), 'inactive')
+    if (isNoticed) lab.edit('Node', 'worker1', notReady)
+    if (isNoticed) lab.edit('Pod', 'web-1', unschedulable)
+    expect(await causesIn(lab)).toEqual([70, 'kubelet on worker1 > exec worker1 -- systemctl start kubelet'])
+  }
+})
+
+test('a kubelet that keeps exiting is the cause only while its runtime runs', async () => {
+  const [alone, withRuntime] = [new FakeLab(), new FakeLab()]
+  for (const lab of [alone, withRuntime]) write(lab.path('worker1', 'units/kubelet'), 'activating')
+  write(withRuntime.path('worker1', 'units/containerd'), 'inactive')
+  expect(await causesIn(alone)).toEqual([70, 'kubelet on worker1 > exec worker1 -- journalctl -u kubelet -n 30'])
+  expect(await causesIn(withRuntime)).toEqual([
+    70,
+    'containerd on worker1 > exec worker1 -- systemctl start containerd',
+  ])
+})
+
+test('without a quorum, the stopped members are named at once, and not what has exited because of them', async () => {
+  const lab = new FakeLab()
+  for (const host of ['cp', 'cp2']) moveAside(lab, host, 'etcd')
+  lab.kill('cp3', 'kube-scheduler')
+  lab.etcd = recordedEtcd('no-quorum')
+  lab.isApiHanging = true
+  const moveBack = (host: string) => `etcd on ${host} > exec ${host} -- mv /etc/kubernetes/etcd.yaml ${manifests}`
+  expect(await causesIn(lab)).toEqual([69, moveBack('cp'), moveBack('cp2')])
+  expect(lab.text).toContain('The API is down: etcd has no quorum.')
+})
+
+test('an etcd without data is not to be started by hand', async () => {
+  const lab = new FakeLab()
+  lab.kill('cp', 'etcd', 'var/lib/etcd/member', `${manifests}/etcd.yaml`)
+  write(lab.path('cp', 'etc/kubernetes/etcd.yaml'))
+  lab.etcd = recordedEtcd('one-down')
+  expect(await causesIn(lab)).toEqual([70, 'etcd on cp > up'])
+})
+
+test('a member that runs without its peers is named with its log', async () => {
+  const lab = new FakeLab()
+  lab.etcd = recordedEtcd('one-down')
+  expect(await causesIn(lab)).toEqual([70, expect.stringMatching(/^etcd on cp > exec cp -- 'tail .*etcd\/\*\.log'$/)])
+})
+
+test('a component that crashes is named with the error in its log', async () => {
+  const lab = new FakeLab()
+  lab.kill('cp2', 'kube-scheduler')
+  const log = ['  --version  Print version', 'Error: unknown flag: --kubeconfg', ''].map(
+    line => `2026Z stderr F ${line}\n`,
+  )
+  write(lab.path('cp2', 'var/log/pods/kube-system_kube-scheduler-cp2_1f/kube-scheduler/3.log'), log.join(''))
+  expect(await causesIn(lab)).toEqual([70, `kube-scheduler on cp2 > exec cp2 -- cat ${manifests}/kube-scheduler.yaml`])
+  expect(lab.text).toContain('its log ends with: Error: unknown flag: --kubeconfg\n')
+})
+
+test('API servers that run but do not answer are asked themselves', async () => {
+  const lab = new FakeLab({ 'control-plane': ['cp'], cluster: ['cp'] })
+  const run = Object.assign(lab.run(), { api: async () => ({ is: 'unknown', why: 'no answer' }) })
+  await expect(status().perform(run)).rejects.toMatchObject({ exit: 69 })
+  expect(lab.text).toMatch(/CAUSE {2}kube-apiserver on cp is not ready: .*Connection refused/)
+})
+
+test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
+  ['a host that is off', lab => lab.found.set('worker2', { is: 'stopped' }), 69, 'host worker2 > up'],
+  [
+    'a node that does not forward',
+    lab => write(lab.path('worker1', 'proc/sys/net/ipv4/ip_forward'), '0\n'),
+    70,
+    'IP forwarding on worker1 > exec worker1 -- sysctl -w net.ipv4.ip_forward=1',
+  ],
+  ['a node that is silent', lab => lab.edit('Node', 'cp', notReady), 70, 'Node cp > kubectl describe node cp'],
+  ['one cordon', lab => lab.edit('Node', 'worker1', { spec: { unschedulable: true } }), 0],
+  [
+    'no worker that takes pods',
+    lab => {
+      lab.edit('Node', 'worker1', { spec: { unschedulable: true } })
+      lab.edit('Node', 'worker2', { spec: { taints: [{ key: 'repair', effect: 'NoSchedule' }] } })
+    },
+    70,
+    'Node worker1 > kubectl uncordon worker1',
+    'Node worker2 > kubectl taint node worker2 repair:NoSchedule-',
+  ],
+  [
+    'taints of the inventory',
+    lab => {
+      const metadata = { annotations: { 'andamio.dev/node-marks': 'taint gpu:NoSchedule' } }
+      for (const name of ['worker1', 'worker2'])
+        lab.edit('Node', name, { metadata, spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } })
+    },
+    0,
+  ],
+  [
+    'a pod without a node',
+    lab => lab.edit('Pod', 'web-1', unschedulable),
+    70,
+    'Deployment default/web > kubectl -n default describe pod web-1',
+  ],
+  [
+    'a wrong selector',
+    lab => lab.edit('Service', 'web', { spec: { selector: { app: 'wbe' } } }),
+    0,
+    'Service default/web > kubectl -n default get pods --show-labels',
+  ],
+  [
+    'a wrong selector of the DNS',
+    lab => lab.edit('Service', 'kube-dns', { spec: { selector: { tier: 'dns' } } }),
+    70,
+    'Service kube-system/kube-dns > kubectl -n kube-system get pods --show-labels',
+  ],
+  ['a pod that is starting', lab => lab.edit('Pod', 'web-1', creating(5)), 70],
+  [
+    'a pod that is stuck',
+    lab => lab.edit('Pod', 'web-1', creating(90)),
+    70,
+    'Pod default/web-1 > kubectl -n default describe pod web-1',
+  ],
+  ['a workload without pods', lab => lab.objects.delete('/Pod/default/web-1'), 0],
+  ...[81, 'htpp'].map((port): [string, (lab: FakeLab) => unknown, ...unknown[]] => [
+    `the targetPort ${port}`,
+    lab => lab.edit('Service', 'web', toPort(port)),
+    0,
+    'Service default/web > kubectl -n default edit service web',
+  ]),
+  [
+    'an open port that is not declared',
+    lab => {
+      lab.edit('Service', 'web', toPort(81))
+      lab.openPorts.push(81)
+    },
+    0,
+  ],
+])('%s', async (_, change, ...expected) => {
+  const lab = new FakeLab()
+  change(lab)
+  expect(await causesIn(lab)).toEqual(expected)
+})

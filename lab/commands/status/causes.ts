@@ -1,0 +1,240 @@
+// From what hosts and objects show to the part that is broken. A consequence of another cause is not listed.
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { clip } from '../../../engine/report/text.ts'
+import { conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
+import { podReadiness, podStanding, readiness } from '../../../kube/api/readiness.ts'
+import { type EtcdMember, hasQuorum, nameOf } from '../../../kube/control-plane/etcd.ts'
+import { asidePath, whyUnhealthy } from '../../../kube/faults/components.ts'
+import { type AddonName, type AddonState, addons, addonTrouble } from '../../../kube/kubeadm/addons.ts'
+import { type Component, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { stringsAt } from '../../../kube/manifest/references.ts'
+import { controlPlaneTaint, stateOf } from '../../../kube/nodes/labels.ts'
+import { type Evidence, expiryFindings, type HostEvidence, type StoppedComponent } from './control-plane.ts'
+
+export type Cause = {
+  /** `kubelet on worker1`, `Service default/web`. */
+  readonly part: string
+  /** A sentence about it. */
+  readonly text: string
+  /** The repair, or the command that shows more. */
+  readonly next: string
+  /** It may be intended, or harm nothing yet, so it does not make the lab unhealthy. */
+  readonly isWarning?: true
+}
+
+type Lab = Run['lab']
+
+const onHost = (lab: Lab, host: string, command: string): string => `${commandFor(lab, 'exec', host)} -- ${command}`
+
+const tailLog = (lab: Lab, host: string, name: Component): string =>
+  onHost(lab, host, `'tail -n 20 /var/log/pods/kube-system_${name}-*/${name}/*.log'`)
+
+/** The names that the API accepts need no quotes. */
+export const kubectl = (lab: Lab, words: string): string => `${commandFor(lab, 'kubectl')} ${words}`
+
+/** Causes that need no API. */
+export function hostCauses({ lab, found }: Pick<Run, 'lab' | 'found'>, evidence: Evidence): readonly Cause[] {
+  const up = commandFor(lab, 'up')
+  const stopped = lab.hosts.map(({ name }) => name).filter(name => found.get(name)?.is === 'stopped')
+  // A lab that is stopped as a whole is not broken.
+  if (stopped.length === lab.hosts.length) return []
+  const expired = expiryFindings(evidence.hosts).flatMap(({ trouble }) => trouble ?? [])
+  const causes = [
+    ...stopped.map(host => ({ part: `host ${host}`, text: `Host ${host} is powered off`, next: up })),
+    ...expired.map(trouble => ({ part: 'certificates', text: `The certificate ${trouble}`, next: up })),
+    ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
+  ]
+  return [...causes, ...memberCauses(lab, evidence.members ?? [], causes)]
+}
+
+const withoutUnit: Readonly<Record<string, string>> = {
+  containerd: 'the kubelet can neither start nor watch containers',
+  kubelet: 'no pod starts or ends there',
+  'api-proxy': 'the node cannot reach the API',
+}
+
+function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonly Cause[] {
+  const { host, inactive, stopped, forwards } = seen
+  const hasRuntime = !inactive.some(({ unit }) => unit === 'containerd')
+  const ofUnits = inactive
+    // A kubelet that starts without its runtime exits.
+    .filter(({ unit, state }) => hasRuntime || unit !== 'kubelet' || state === 'inactive')
+    .map(({ unit, state }) => ({
+      part: `${unit} on ${host}`,
+      text: `${unit} on ${host} ${state === 'inactive' ? 'is stopped' : `does not start (${state})`}: ${withoutUnit[unit]}`,
+      next:
+        state === 'inactive'
+          ? onHost(lab, host, `systemctl start ${unit}`)
+          : onHost(lab, host, `journalctl -u ${unit} -n 30`),
+    }))
+  const isStopped = (name: Component): boolean => stopped.some(other => other.name === name)
+  const lacksEtcd = isStopped('etcd') || whyNoApi?.startsWith('etcd') === true
+  // The API server exits without etcd, and the controllers without their host's API server.
+  const isConsequence = ({ name, manifest }: StoppedComponent): boolean =>
+    manifest === 'in place' &&
+    (inactive.some(({ unit }) => unit !== 'api-proxy') ||
+      (name !== 'etcd' && lacksEtcd) ||
+      (name !== 'etcd' && name !== 'kube-apiserver' && isStopped('kube-apiserver')))
+  const forwarding = {
+    part: `IP forwarding on ${host}`,
+    text: `IP forwarding is off on ${host}: its pods are cut off from other nodes`,
+    next: onHost(lab, host, 'sysctl -w net.ipv4.ip_forward=1'),
+  }
+  return [
+    ...ofUnits,
+    ...stopped.filter(component => !isConsequence(component)).map(component => componentCause(lab, seen, component)),
+    ...(forwards || !lab.groups.get('cluster')?.includes(host) ? [] : [forwarding]),
+  ]
+}
+
+function componentCause(lab: Lab, seen: HostEvidence, { name, manifest, error }: StoppedComponent): Cause {
+  const { host, hasEtcdData } = seen
+  const { manifests, etcdMember } = nodePaths()
+  const part = `${name} on ${host}`
+  const cause = (text: string, next: string): Cause => ({ part, text: `${part} ${text}`, next })
+  if (name === 'etcd' && !hasEtcdData)
+    return cause(
+      `has lost ${etcdMember}. Do not start it by hand: it may found an empty cluster`,
+      commandFor(lab, 'up'),
+    )
+  if (manifest === 'missing') return cause(`has no manifest in ${manifests}`, commandFor(lab, 'up'))
+  if (manifest === 'aside')
+    return cause(
+      `has no manifest in ${manifests}; one is beside that folder`,
+      onHost(lab, host, `mv ${asidePath(name)} ${manifests}`),
+    )
+  if (error === undefined)
+    return cause('has a manifest, but does not run', onHost(lab, host, 'journalctl -u kubelet -n 30'))
+  return cause(
+    `does not run; its log ends with: ${clip(error, 300)}`,
+    onHost(lab, host, `cat ${manifests}/${name}.yaml`),
+  )
+}
+
+/** Without a quorum no member is healthy, so a member that runs is only to blame if nothing else is. */
+function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly Cause[]): readonly Cause[] {
+  const isExplained = (name: string): boolean => known.some(({ part }) => part.endsWith(` ${name}`))
+  const sick = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
+  if (!hasQuorum(members) && sick.some(isExplained)) return []
+  return sick
+    .filter(name => !isExplained(name))
+    .map(name => ({
+      part: `etcd on ${name}`,
+      text: `etcd on ${name} takes no part in a quorum`,
+      next: lab.hosts.some(host => host.name === name) ? tailLog(lab, name, 'etcd') : commandFor(lab, 'up'),
+    }))
+}
+
+/** If the API does not answer and the hosts show no cause, its servers are asked what they lack. */
+export async function silentServers(run: Run, { hosts }: Evidence, known: readonly Cause[]): Promise<readonly Cause[]> {
+  const name = 'kube-apiserver'
+  const servers = known.length > 0 ? [] : hosts.filter(({ components }) => components.includes(name))
+  const causes = servers.map(async ({ host }) => {
+    const [part, why] = [`${name} on ${host}`, await whyUnhealthy(run, { host, name }, 5)]
+    return why === undefined ? [] : [{ part, text: `${part} is not ready: ${why}`, next: tailLog(run.lab, host, name) }]
+  })
+  return (await Promise.all(causes)).flat()
+}
+
+export interface ClusterObjects {
+  readonly nodes: readonly Node[]
+  readonly pods: readonly Pod[]
+  readonly addons: readonly (AddonState & { readonly name: AddonName })[]
+}
+
+/** Causes in the API's objects. `known` are those on the hosts, which explain nodes and pods that are not ready. */
+export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly Cause[]): readonly Cause[] {
+  // The kubelet of a control plane needs its own API server, and that needs etcd.
+  const lacksEtcd = known.some(({ part }) => part.startsWith('etcd on '))
+  const isExplained = ({ metadata: { name, labels } }: Node): boolean =>
+    known.some(({ part }) => part.endsWith(` ${name}`)) ||
+    (lacksEtcd && labels?.['node-role.kubernetes.io/control-plane'] !== undefined)
+  const ofNodes = objects.nodes.filter(node => !isExplained(node)).flatMap(node => nodeCauses(lab, node))
+  const closed = closedNodes(lab, objects.nodes)
+  const arePodsExplained = [...known, ...ofNodes, ...closed].some(({ isWarning }) => !isWarning)
+  return [
+    ...ofNodes,
+    ...closed,
+    ...objects.addons.flatMap(addon => addonCause(lab, addon) ?? []),
+    ...(arePodsExplained ? [] : podCauses(lab, objects.pods)),
+  ]
+}
+
+function nodeCauses(lab: Lab, node: Node): readonly Cause[] {
+  const { name } = node.metadata
+  const [part, next] = [`Node ${name}`, kubectl(lab, `describe node ${name}`)]
+  const { ready, why } = readiness(node)
+  if (!ready) return [{ part, text: `${part} is not Ready: ${why}`, next }]
+  return ['MemoryPressure', 'DiskPressure', 'PIDPressure']
+    .filter(type => conditionOf(node.status.conditions, type)?.status === 'True')
+    .map(type => ({ part, text: `${part} has ${type}: its kubelet evicts pods`, next, isWarning: true }))
+}
+
+/** One cordon or taint is routine. It is a cause once no worker is left for new pods. */
+function closedNodes(lab: Lab, nodes: readonly Node[]): readonly Cause[] {
+  const workers = nodes.filter(({ metadata }) => lab.groups.get('workers')?.includes(metadata.name))
+  const causes = workers.flatMap(node => {
+    const { name } = node.metadata
+    const cause = (text: string, words: string): Cause[] => [
+      { part: `Node ${name}`, text: `Node ${name} ${text}, and no other worker takes pods`, next: kubectl(lab, words) },
+    ]
+    if (node.spec.unschedulable) return cause('is cordoned', `uncordon ${name}`)
+    // Kubernetes sets its own taints for conditions, which are reported as such.
+    const taint = node.spec.taints
+      ?.filter(({ key, effect }) => effect !== 'PreferNoSchedule' && !key.startsWith('node.kubernetes.io/'))
+      .map(({ key, effect }) => `${key}:${effect}`)
+      .find(taint => ![controlPlaneTaint, ...stateOf(node).owned].includes(`taint ${taint}`))
+    return taint ? cause(`has the taint ${taint}`, `taint node ${name} ${taint}-`) : []
+  })
+  return causes.length === workers.length ? causes : []
+}
+
+function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][number]): Cause | undefined {
+  const text = addonTrouble(name, state)
+  const { workload } = addons[name]
+  const isScaledDown = state.missing.length === 0 && workload.kind === 'Deployment'
+  const next = isScaledDown
+    ? kubectl(lab, `-n ${workload.namespace} scale deployment ${workload.name} --replicas 2`)
+    : commandFor(lab, 'up')
+  return text === undefined ? undefined : { part: showRef(workload), text, next }
+}
+
+const mostWorkloads = 5
+const startSeconds = 60
+
+/** These reasons are usual at first. Later they may mean a volume that does not mount, or a probe that fails. */
+function isStarting(pod: Pod, reason: string): boolean {
+  const times = stringsAt(pod, 'metadata.creationTimestamp', 'status.containerStatuses.state.running.startedAt')
+  return (
+    ['Pending', 'ContainerCreating', 'PodInitializing', 'NotReady'].includes(reason) &&
+    times.some(time => Date.now() - Date.parse(time) < startSeconds * 1000)
+  )
+}
+
+/** One for each workload. A pod that is only starting or ending has none. */
+function podCauses(lab: Lab, pods: readonly Pod[]): readonly Cause[] {
+  const causes = pods.flatMap(pod => {
+    const { ready, reason, container, restarts } = podStanding(pod)
+    if (ready || reason === 'Terminating' || isStarting(pod, reason)) return []
+    const { namespace, name } = pod.metadata
+    const hasCrashed =
+      container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))
+    const look = hasCrashed ? `logs ${name} -c ${container}` : `describe pod ${name}`
+    const part = workloadOf(pod)
+    return [
+      { part, text: `${part}: ${clip(podReadiness(pod).why, 300)}`, next: kubectl(lab, `-n ${namespace} ${look}`) },
+    ]
+  })
+  return [...new Map(causes.map(cause => [cause.part, cause])).values()].slice(0, mostWorkloads)
+}
+
+function workloadOf({ metadata: { namespace = '', name, labels = {}, ownerReferences }, spec }: Pod): string {
+  const owner = ownerReferences?.find(({ controller }) => controller)
+  if (owner?.kind === 'Node' && labels.component) return `${labels.component} on ${spec.nodeName}`
+  if (!owner || owner.kind === 'Node') return showRef({ kind: 'Pod', namespace, name })
+  const hash = labels['pod-template-hash']
+  return owner.kind === 'ReplicaSet' && hash
+    ? showRef({ kind: 'Deployment', namespace, name: owner.name.replace(`-${hash}`, '') })
+    : showRef({ ...owner, namespace })
+}

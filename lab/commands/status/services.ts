@@ -1,0 +1,100 @@
+// Services that cannot answer although every pod is ready.
+
+import { within } from '../../../engine/connection/failures.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { podStanding } from '../../../kube/api/readiness.ts'
+import { fieldAt } from '../../../kube/manifest/read/reading.ts'
+import { valuesAt } from '../../../kube/manifest/references.ts'
+import { type Cause, kubectl } from './causes.ts'
+
+type Labels = Readonly<Record<string, string>>
+
+type ContainerPort = { readonly name?: string; readonly containerPort: number }
+
+export const dnsService = { apiVersion: 'v1', kind: 'Service', namespace: 'kube-system', name: 'kube-dns' }
+
+const selects = ({ metadata, spec }: Service, { metadata: { namespace } }: KubeObject, labels: Labels = {}): boolean =>
+  metadata.namespace === namespace && Object.entries(spec.selector ?? {}).every(([key, value]) => labels[key] === value)
+
+export const podsOf = (service: Service, pods: readonly Pod[]): readonly Pod[] =>
+  service.spec.selector ? pods.filter(pod => selects(service, pod, pod.metadata.labels)) : []
+
+export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' && podStanding(pod).ready
+
+export const portsOf = (pod: Pod): readonly ContainerPort[] =>
+  [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
+
+/** A healthy lab needs no further request. Only the Service of the DNS makes a lab unhealthy. */
+export async function serviceCauses(
+  run: Pick<Run, 'lab' | 'session'>,
+  reader: ClusterReader,
+  services: readonly Service[],
+  pods: readonly Pod[],
+): Promise<readonly Cause[]> {
+  const withSelector = services.filter(
+    ({ spec }) => spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0,
+  )
+  const lonely = withSelector.filter(service => podsOf(service, pods).length === 0)
+  const workloads = lonely.length === 0 ? [] : await listWorkloads(reader)
+  const causes = withSelector.map(async service => {
+    const { namespace, name } = service.metadata
+    const part = showRef(refOf(service))
+    const [text, words] = lonely.includes(service)
+      ? [selectorTrouble(service, workloads), 'get pods --show-labels']
+      : [await portTrouble(run, service, podsOf(service, pods)), `edit service ${name}`]
+    if (text === undefined) return []
+    const next = kubectl(run.lab, `-n ${namespace} ${words}`)
+    return [{ part, text: `${part} ${text}`, next, ...(part !== showRef(dnsService) && { isWarning: true as const }) }]
+  })
+  return (await Promise.all(causes)).flat()
+}
+
+const listWorkloads = async (reader: ClusterReader): Promise<readonly AnyObject[]> =>
+  (
+    await Promise.all(
+      ['Deployment', 'StatefulSet', 'DaemonSet'].map(kind => reader.list({ apiVersion: 'apps/v1', kind })),
+    )
+  ).flat()
+
+/** The selector is right if it matches a workload that has no pods at present. */
+function selectorTrouble(service: Service, workloads: readonly AnyObject[]): string | undefined {
+  const labelsOf = (workload: AnyObject) => fieldAt(workload, ['spec', 'template', 'metadata', 'labels']) as Labels
+  if (workloads.some(workload => selects(service, workload, labelsOf(workload)))) return undefined
+  const selector = Object.entries(service.spec.selector ?? {}).map(pair => pair.join('='))
+  return `has no endpoints: its selector ${selector.join(',')} matches no pod`
+}
+
+/** A container need not declare its ports, so an undeclared one counts only if the pod refuses it. */
+async function portTrouble(
+  run: Pick<Run, 'session'>,
+  service: Service,
+  pods: readonly Pod[],
+): Promise<string | undefined> {
+  const serving = pods.filter(isServing)
+  const [pod] = serving
+  const declared = serving.flatMap(portsOf)
+  if (!pod || declared.length === 0) return undefined
+  const numbers = [...new Set(declared.map(({ containerPort }) => containerPort))].join(', ')
+  for (const { port, targetPort = port, protocol } of service.spec.ports ?? []) {
+    if (declared.some(({ name, containerPort }) => targetPort === name || targetPort === containerPort)) continue
+    const leads = `forwards port ${port} to targetPort ${targetPort}`
+    if (typeof targetPort === 'string') return `${leads}, but no port of its pods has that name`
+    if (protocol === 'TCP' && (await refuses(run, pod, targetPort)))
+      return `${leads}, which its pods refuse; they declare ${numbers}`
+  }
+  return undefined
+}
+
+const connectSeconds = 3
+
+/** Connects from the pod's own node, which no NetworkPolicy keeps out. */
+async function refuses(run: Pick<Run, 'session'>, pod: Pod, port: number): Promise<boolean> {
+  const address = String(fieldAt(pod, ['status', 'podIP']))
+  const connecting = run.session(pod.spec.nodeName ?? '').then(({ connection }) => connection.forward(address, port))
+  return within(connectSeconds, connecting).then(
+    stream => !stream.destroy(),
+    (error: Error) => /connection refused/i.test(error.message),
+  )
+}

@@ -1,0 +1,132 @@
+// Reads the state of a lab and judges it, for `status` and for drills.
+
+import { setTimeout } from 'node:timers/promises'
+import { AndamioError, type ExitCode, exitCode } from '../../../engine/errors.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Failure } from '../../../engine/report/events.ts'
+import { counted } from '../../../engine/report/text.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
+import { podStanding, readiness } from '../../../kube/api/readiness.ts'
+import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
+import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
+import { type Cause, type ClusterObjects, hostCauses, objectCauses, silentServers } from './causes.ts'
+import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
+import { serviceCauses } from './services.ts'
+
+export interface Seen extends ClusterObjects {
+  readonly services: readonly Service[]
+  readonly serviceCauses: readonly Cause[]
+}
+
+/** `exit` if this is a failure, and not just a lab that is not built or not started. */
+interface Unseen {
+  readonly why: string
+  readonly exit?: ExitCode
+}
+
+export interface LabState {
+  readonly seen: Seen | Unseen
+  readonly findings: readonly Finding[]
+  readonly firewalls: readonly Failure[]
+  readonly causes: readonly Cause[]
+}
+
+/** Asks hosts and API at once. Does not throw if they do not answer. */
+export async function readState(run: Run): Promise<LabState> {
+  const reading = readEvidence(run)
+  const [seen, evidence, firewalls] = await Promise.all([seeCluster(run, reading), reading, closedFirewalls(run)])
+  const onHosts = hostCauses(run, evidence)
+  const others =
+    'nodes' in seen
+      ? [...objectCauses(run.lab, seen, onHosts), ...seen.serviceCauses]
+      : await silentServers(run, evidence, onHosts)
+  return { seen, findings: controlPlaneFindings(evidence), firewalls, causes: [...onHosts, ...others] }
+}
+
+/** What makes the lab unhealthy: what does not exist or answer, and all the rest. */
+export function troublesOf(
+  run: Run,
+  { seen, findings, firewalls, causes }: LabState,
+): Record<'notThere' | 'unready', readonly string[]> {
+  const notThere = [...hostsNotThere(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
+  const symptoms = [
+    ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...addonTroubles(seen)] : []),
+    ...firewalls.map(({ message }) => message),
+    ...findings.flatMap(({ trouble }) => trouble ?? []),
+  ]
+  // Some causes have no symptom yet: a node stays Ready for a while without its kubelet.
+  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(({ isWarning }) => !isWarning)
+  return { notThere, unready: [...symptoms, ...hidden.map(({ text }) => text)] }
+}
+
+/** `CoreDNS is scaled to 0 replicas: names do not resolve in pods`. */
+export const addonTroubles = (seen: Seen): readonly string[] =>
+  seen.addons.flatMap(addon => addonTrouble(addon.name, addon) ?? [])
+
+export const hostsNotThere = ({ lab, found }: Run): readonly string[] =>
+  lab.hosts.flatMap(({ name }) => {
+    const { is } = found.get(name) ?? { is: 'absent' }
+    return is === 'running' ? [] : [`${name} is ${is}`]
+  })
+
+const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
+  (lab.groups.get('cluster') ?? []).flatMap(host => {
+    const node = nodes.find(({ metadata }) => metadata.name === host)
+    if (node === undefined) return [`${host} is not a node`]
+    return readiness(node).ready ? [] : [`node ${host} is not Ready`]
+  })
+
+function podsUnready({ pods }: Seen): readonly string[] {
+  const unready = pods.filter(pod => !podStanding(pod).ready).length
+  return unready === 0 ? [] : [`${unready} of ${counted(pods.length, 'pod')} not ready`]
+}
+
+/** Problems with the nodes' firewalls that affect pods; nodes that do not answer are reported separately. */
+async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
+  const nodes = run.lab.groups.get('cluster') ?? []
+  const found = nodes.map(async host => {
+    const answer = await run
+      .reach()
+      .readOn(host, firewallScript)
+      .catch(() => undefined)
+    return (answer?.is === 'present' && closedFirewall(run.view(host), answer.state)) || []
+  })
+  return (await Promise.all(found)).flat()
+}
+
+/** Time limit of a status call, shorter than that of a build. */
+const limitSeconds = 20
+
+/** The objects, or why they cannot be read. An API that cannot answer, by the evidence of the hosts, is not waited for. */
+async function seeCluster(run: Run, evidence: Promise<Evidence>): Promise<Seen | Unseen> {
+  const exit = exitCode.unreachable
+  const late = { why: `The cluster did not answer within ${limitSeconds} s.`, exit }
+  const clock = new AbortController()
+  const limit = setTimeout(limitSeconds * 1000, late, { signal: clock.signal })
+  const down = evidence.then(({ whyNoApi }) => (whyNoApi ? { why: `The API is down: ${whyNoApi}.`, exit } : limit))
+  try {
+    return await Promise.race([read(run), limit, down])
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    const { message, cause } = error.failure
+    return { why: cause ? `${message}: ${cause}` : message, exit: error.exit }
+  } finally {
+    clock.abort()
+  }
+}
+
+async function read(run: Run): Promise<Seen | Unseen> {
+  const session = await run.api(cluster)
+  if (session.is === 'absent') return { why: 'There is no cluster.' }
+  // A stopped control plane is a state to show, not a failure.
+  if (session.is === 'unknown') return { why: `The state of the cluster is unknown: ${session.why}.` }
+  const { reader } = session.state
+  const [nodes, pods, services, ...states] = await Promise.all([
+    reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
+    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
+    reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }),
+    ...(Object.keys(addons) as AddonName[]).map(async name => ({ name, ...(await readAddon(reader, name)) })),
+  ])
+  return { nodes, pods, services, addons: states, serviceCauses: await serviceCauses(run, reader, services, pods) }
+}

@@ -1,0 +1,191 @@
+import { AndamioError, exitCode } from '../../../engine/errors.ts'
+import { askHosts } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { byUp } from '../../../engine/play/run-parts.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { stopIfFailed } from '../../../engine/play/stop.ts'
+import type { Json } from '../../../engine/report/events.ts'
+import { counted } from '../../../engine/report/text.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
+import { podStanding, restartWords } from '../../../kube/api/readiness.ts'
+import { hasCluster } from '../../inventory/own-roles.ts'
+import type { Cause } from './causes.ts'
+import { addonTroubles, hostsNotThere, type LabState, readState, troublesOf } from './state.ts'
+
+/**
+ * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
+ * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
+ * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
+ */
+export function status(): Step {
+  return {
+    title: 'Show the state of the lab',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const say = (line: Line) => run.emit({ type: 'notice', level: 'info', ...line })
+      if (!hasCluster(run.lab)) {
+        await askHosts(run)
+        for (const line of hostLines(run, undefined)) say(line)
+        stopIfFailed(run)
+        const notThere = hostsNotThere(run)
+        if (notThere.length > 0) throw notReady(run, { notThere, unready: [] }, [])
+        return
+      }
+      const [state] = await Promise.all([readState(run), askHosts(run)])
+      for (const line of stateLines(run, state)) say(line)
+      // Hosts that do not answer were reported with their next steps; the cluster is reported below.
+      if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
+      stopIfFailed(run)
+      refuseUnready(run, state)
+    },
+  }
+}
+
+const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
+  ...hostLines(run, 'nodes' in seen ? seen.nodes : undefined),
+  ...('pods' in seen ? podLines(seen.pods) : [noCluster(seen.why)]),
+  ...('addons' in seen ? addonTroubles(seen) : []).map(trouble => ({ text: `ADDONS  ${trouble}`, data: { trouble } })),
+  ...findings.map(({ text, data }) => ({ text, data })),
+  ...firewalls.map(failure => ({
+    text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
+    data: { firewall: { ...failure } },
+  })),
+  ...causes.map(cause => ({ text: `CAUSE  ${cause.text}\nNEXT   ${cause.next}`, data: { cause } })),
+]
+
+interface Line {
+  readonly text: string
+  /** The same for programs; a heading has none. */
+  readonly data?: Readonly<Record<string, Json>>
+}
+
+const noCluster = (why: string): Line => ({ text: `CLUSTER  ${why}`, data: { cluster: null, why } })
+
+/** Without `nodes`, the cluster could not be read and the column is left out. */
+function hostLines(run: Run, nodes: readonly Node[] | undefined): readonly Line[] {
+  const rows = run.lab.hosts.map(({ name, groups }) => {
+    const host = hostData(run, name)
+    const node = nodeData(nodes?.find(({ metadata }) => metadata.name === name))
+    const roles = groups.filter(group => group !== 'all' && group !== 'cluster').join(', ')
+    return {
+      cells: [name, hostShown(host), ...(nodes ? [nodeShown(node, host.is === 'running')] : []), roles],
+      data: { host: name, ...host, groups, ...(nodes ? { node } : {}) },
+    }
+  })
+  const heading = { cells: ['HOST', 'STATE', ...(nodes ? ['NODE'] : []), 'GROUPS'] }
+  return table([heading, ...rows])
+}
+
+interface Row {
+  readonly cells: readonly string[]
+  readonly data?: NonNullable<Line['data']>
+}
+
+/** Columns as wide as their widest cell. */
+function table(rows: readonly Row[]): readonly Line[] {
+  const widths = rows[0]?.cells.map((_, column) => Math.max(...rows.map(({ cells }) => cells[column]?.length ?? 0)))
+  return rows.map(({ cells, ...data }) => ({
+    text: cells
+      .map((cell, column) => cell.padEnd(widths?.[column] ?? 0))
+      .join('  ')
+      .trimEnd(),
+    ...data,
+  }))
+}
+
+interface HostState {
+  readonly [field: string]: string
+  readonly is: string
+}
+
+function hostData(run: Run, host: string): HostState {
+  if (run.failures.has(host)) return { is: 'unreachable' }
+  const found = run.found.get(host)
+  if (found?.is === 'unknown') return { is: 'unknown', why: found.why }
+  if (found?.is === 'running') return { is: 'running', address: found.address }
+  return { is: found?.is ?? 'absent', ...(found?.why === undefined ? {} : { why: found.why }) }
+}
+
+function hostShown({ is, why, address }: HostState): string {
+  if (is === 'unreachable') return 'does not answer'
+  if (why !== undefined) return `${is}: ${why}`
+  return address === undefined ? is : `${is} ${address}`
+}
+
+const nodeData = (node: Node | undefined) =>
+  node
+    ? {
+        ready: conditionOf(node.status.conditions, 'Ready')?.status === 'True',
+        cordoned: node.spec.unschedulable ?? false,
+        version: node.status.nodeInfo?.kubeletVersion ?? null,
+      }
+    : null
+
+/** Kubernetes takes a while to notice that a host is gone. */
+function nodeShown(node: ReturnType<typeof nodeData>, runs: boolean): string {
+  if (!node) return 'not a node'
+  const ready = runs ? 'Ready' : 'Ready until noticed'
+  return `${node.ready ? ready : 'NotReady'}${node.cordoned ? ', cordoned' : ''} ${node.version ?? ''}`
+}
+
+/** One line per pod that is not ready, with its reason as kubectl prints it and its number of restarts. */
+function podLines(pods: readonly Pod[]): readonly Line[] {
+  const stands = pods.map(pod => {
+    const { namespace = '', name } = pod.metadata
+    const data = { namespace, pod: name, node: pod.spec.nodeName ?? null, phase: pod.status.phase }
+    return { name: `${namespace}/${name}`, data, ...podStanding(pod) }
+  })
+  const others = stands.filter(({ ready }) => !ready)
+  const ready = pods.length - others.length
+  const restarts = stands.reduce((sum, pod) => sum + pod.restarts, 0)
+  return [
+    {
+      text: ['PODS', `${ready} of ${pods.length} are ready`, restarts === 0 ? '' : `${restartWords(restarts)} so far`]
+        .filter(Boolean)
+        .join('  '),
+      data: { cluster: 'present', pods: pods.length, ready, restarts },
+    },
+    ...table(
+      others.map(({ name, data, reason, container, message, restarts }) => ({
+        cells: [`  ${name}`, [reason, restartWords(restarts)].filter(Boolean).join(', '), data.node ?? ''],
+        data: { ...data, reason, container: container ?? null, message: message ?? null, restarts },
+      })),
+    ),
+  ]
+}
+
+/** Throws `lab-not-ready` if the lab is not healthy. */
+function refuseUnready(run: Run, state: LabState): void {
+  if (run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent'))
+    throw new AndamioError(
+      {
+        code: 'lab-not-ready',
+        message: `The lab ${run.lab.name} does not exist`,
+        cause: `none of its ${counted(run.lab.hosts.length, 'host')} exists`,
+        next: byUp(run, 'Build it'),
+      },
+      exitCode.unreachable,
+    )
+  const troubles = troublesOf(run, state)
+  if (troubles.notThere.length + troubles.unready.length > 0) throw notReady(run, troubles, state.causes)
+}
+
+/** For scripts: exit 69 if a host or the cluster does not exist or answer, 70 if all do and something else is wrong. */
+function notReady(
+  run: Run,
+  { notThere, unready }: ReturnType<typeof troublesOf>,
+  causes: readonly Cause[],
+): AndamioError {
+  const first = run.heldBy ? undefined : causes.find(({ isWarning }) => !isWarning)
+  return new AndamioError(
+    {
+      code: 'lab-not-ready',
+      message: `The lab ${run.lab.name} is not ready`,
+      cause: [...notThere, ...unready].join('; '),
+      next: first ? `Begin with ${first.part}: ${first.next}` : byUp(run, 'Start it'),
+    },
+    notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
+  )
+}

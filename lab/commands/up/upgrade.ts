@@ -1,0 +1,123 @@
+import { usageError } from '../../../engine/errors.ts'
+import { agrees } from '../../../engine/play/confirm.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { play } from '../../../engine/play/play.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { unknown } from '../../../engine/resource/resource.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { isPassing } from '../../../kube/api/errors.ts'
+import { surveyOf } from '../../../kube/control-plane/survey.ts'
+import { expectPresent, nodes, readerOf } from '../../../kube/nodes/target.ts'
+import { pinnedVersion } from '../../../kube/source.ts'
+import { findObstacles } from '../../../kube/upgrade/drain.ts'
+import { readInstalled } from '../../../kube/upgrade/packages.ts'
+import {
+  type Findings,
+  impossible,
+  planUpgrade,
+  refuseUpgrade,
+  refuseVersion,
+  type Upgrade,
+  upgradeFact,
+  upgradeOf,
+} from '../../../kube/upgrade/plan.ts'
+import { controlPlanesUpgrade, isDrained, nodesUpgrade } from '../../../roles/upgrade/role.ts'
+import { ifFound } from '../../steps/control-plane.ts'
+import { refuse } from '../../steps/survey.ts'
+import { backup } from '../backup/backup.ts'
+
+/** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
+export const needLaterVersion = (): Step => ({
+  title: 'Compare the pinned version with that of the nodes',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    const version = pinnedVersion(run.view(sharedTarget))
+    const upgrade = version === undefined ? undefined : planUpgrade(version, await readFindings(run, []))
+    if (upgrade) refuse(refuseVersion(upgrade))
+  },
+})
+
+/**
+ * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
+ * upgrade keeps the backup from its start.
+ */
+export const prepareUpgrade = (): Step => ({
+  title: 'Prepare the upgrade',
+  roles: [],
+  groups: [],
+  tells: [upgradeFact],
+  async perform(run: Run): Promise<void> {
+    const view = run.view(sharedTarget)
+    const version = pinnedVersion(view)
+    const { members, managesSettings, etcd } = surveyOf(view)
+    const etcdMembers = etcd?.members ?? []
+    if (version === undefined || members.length === 0) return
+    const findings = await readFindings(run, etcdMembers)
+    const upgrade = planUpgrade(version, findings)
+    if (!upgrade) return
+    refuse(refuseUpgrade(upgrade, findings))
+    if (run.limited) refuse(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
+    if (!managesSettings)
+      refuse(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
+    const isResumed = [...etcdMembers, ...members].some(
+      host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
+    )
+    await checkDrains(run, upgrade, isResumed)
+    if (members.length === 1) run.emit({ type: 'notice', level: 'info', text: downtime })
+    await confirm(run, upgrade)
+    if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
+    run.tell(upgradeFact, upgrade)
+  },
+})
+
+const downtime = 'With one control plane, the API is unavailable while it restarts; pods keep running.'
+
+async function readFindings(run: Run, etcdMembers: readonly string[]): Promise<Findings> {
+  const hosts = new Set([...etcdMembers, ...[controlPlaneGroup, 'workers'].flatMap(run.reach().hostsOf)])
+  const read = (host: string) => readInstalled(readerOf(run.reach()), host).catch(error => unknown(error.message))
+  return new Map(await Promise.all([...hosts].map(async host => [host, await read(host)] as const)))
+}
+
+/** A killed upgrade may have left the API down, which the plays repair before any drain. */
+async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<void> {
+  const drained = run.hostsIn('cluster').filter(host => host in outdated && isDrained(run.view(sharedTarget), host))
+  const api = await run.api(cluster)
+  if (isResumed && api.is !== 'present') return
+  const { blocking, losingData } = await findObstacles(
+    expectPresent(api, 'The cluster').reader,
+    drained,
+    isResumed,
+  ).catch(error => (isResumed && isPassing(error) ? { blocking: [], losingData: [] } : Promise.reject(error)))
+  if (blocking.length > 0)
+    refuse({
+      code: 'drain-blocked',
+      message: 'The upgrade cannot drain the nodes',
+      cause: blocking.join('; '),
+      next: 'Delete these objects for the time of the upgrade, or add replicas; up applies those of your manifests again.',
+    })
+  if (losingData.length === 0) return
+  const text = `A drain deletes the emptyDir volumes of ${shortened(losingData, 10).join(', ')}.`
+  run.emit({ type: 'notice', level: 'warning', text })
+}
+
+async function confirm(run: Run, { version, outdated }: Upgrade): Promise<void> {
+  if (run.options.check || run.options.yes) return
+  const question = `This will upgrade ${Object.keys(outdated).join(', ')} to Kubernetes ${version}. Only a restore can undo it.`
+  if (await agrees(`${question}\nContinue? (yes/no) `, run.signal)) return
+  throw usageError({
+    code: 'not-confirmed',
+    message: 'Nothing was upgraded',
+    next: 'Run up again and answer yes, or set the previous version in the inventory.',
+  })
+}
+
+const ifUpgrading = (step: Step): Step => ifFound((_, view) => upgradeOf(view) !== undefined, step)
+
+/** Before any host joins, because that has the new version already. */
+export const upgradeControlPlanes = (): Step =>
+  ifUpgrading(play('Upgrade the control plane', { on: nodes, roles: [controlPlanesUpgrade] }))
+
+export const upgradeNodes = (): Step => ifUpgrading(play('Upgrade the nodes', { on: nodes, roles: [nodesUpgrade] }))

@@ -1,0 +1,66 @@
+// The checks of the system `cluster` that run commands of andamio, which a system cannot import.
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import cluster from '../../../roles/systems/cluster/system.ts'
+import type { AnySystem } from '../../../roles/systems/system.ts'
+import { type Gathered, gather } from '../diagnose/diagnose.ts'
+import { drillCheck } from '../drill/check.ts'
+
+/** Files of `diagnose`, each with a text that only its real content has. */
+const expectedFiles = (
+  nodes: readonly string[],
+  controlPlanes: readonly string[],
+): readonly (readonly [string, RegExp])[] => [
+  ['cluster/nodes.json', /"allocatable"/],
+  ['cluster/pods.json', /"requests"/],
+  ['cluster/services.json', /"clusterIP"/],
+  ['cluster/endpointslices.json', /"addresses"/],
+  // Events expire after an hour.
+  ['cluster/events.json', /^\[/],
+  ...nodes.flatMap(host => [
+    [`hosts/${host}/kubelet.log`, /kubelet\[\d+\]/] as const,
+    [`hosts/${host}/containers.txt`, /RUNNING/] as const,
+    [`hosts/${host}/network.txt`, /flannel/] as const,
+    [`hosts/${host}/memory.txt`, /MemAvailable/] as const,
+  ]),
+  ...controlPlanes.map(host => [`hosts/${host}/control-plane.log`, /^== .*kube-scheduler.*\n\d/m] as const),
+]
+
+export function judgeDiagnosis(
+  gathered: readonly Gathered[],
+  nodes: readonly string[],
+  controlPlanes: readonly string[],
+): string {
+  const silent = gathered.flatMap(({ from, why }) => (why === undefined ? [] : `${from}: ${why}`))
+  expect(silent.length === 0, `nothing from ${silent.join('; ')}`, 'Find the cause with status.')
+  const files = new Map(gathered.flatMap(({ parts }) => parts.map(({ path, content }) => [path, content])))
+  const empty = expectedFiles(nodes, controlPlanes).filter(([path, text]) => !text.test(files.get(path) ?? ''))
+  expect(
+    empty.length === 0,
+    `no data in ${shortened(
+      empty.map(([path]) => path),
+      5,
+    ).join(', ')}`,
+  )
+  const logs = [...files].filter(([path, text]) => path.startsWith('cluster/logs/') && /^(?!no log: )./.test(text))
+  expect(logs.length > 0, 'no log of any container')
+  const previous = logs.filter(([path]) => path.endsWith('.previous.log')).length
+  return `${files.size} files: nodes, pods, endpoints, events; journals and containers of ${nodes.join(', ')}; ${logs.length} logs of containers, ${previous} from before a restart`
+}
+
+const diagnosis: Check = {
+  id: 'S4-32',
+  title: 'diagnose gathers objects, events and logs from the cluster and its hosts',
+  async look(run) {
+    const { groups } = run.lab
+    return judgeDiagnosis(await gather(run), groups.get('cluster') ?? [], groups.get(controlPlaneGroup) ?? [])
+  },
+}
+
+export const commandChecks = (
+  system: AnySystem,
+  run: Run,
+): Readonly<Record<'harmless' | 'disruptive', readonly Check[]>> =>
+  system === cluster ? { harmless: [diagnosis], disruptive: [drillCheck(run)] } : { harmless: [], disruptive: [] }

@@ -1,0 +1,154 @@
+import { counted, foldNames } from '../../../../engine/report/text.ts'
+import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
+import { type AnyObject, conditionOf, type Node, type Pod } from '../../../../kube/api/objects.ts'
+import { controlPlaneRole } from '../../../../kube/kubeadm/cluster-parts.ts'
+import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
+import {
+  type Inventory,
+  type InventoryValues,
+  judgeEach,
+  type Requirement,
+  seeStatus,
+  staticPodsOf,
+  type Verdict,
+} from './requirement.ts'
+import type { ClusterState } from './state.ts'
+
+const replicas = 3
+
+const isReady = ({ status }: Node | Pod): boolean => conditionOf(status.conditions, 'Ready')?.status === 'True'
+const isControlPlane = ({ metadata }: Node): boolean => controlPlaneRole in (metadata.labels ?? {})
+const isWorker = ({ spec }: Node): boolean => !spec.taints?.some(({ key }) => key === controlPlaneRole)
+
+const sizeFields = ['memory', 'cpus', 'disk', 'type', 'otherTypes']
+
+/** Brings a group to three, with hosts of the size of its first one. */
+function addHosts({ hosts }: Inventory, group: string, prefix: string): InventoryValues | undefined {
+  const members = hosts.filter(({ groups }) => groups.includes(group))
+  if (members.length >= replicas) return undefined
+  const size = Object.entries((members[0] ?? hosts[0])?.size ?? {}).filter(([field]) => sizeFields.includes(field))
+  const names = Array.from({ length: hosts.length + replicas }, (_, index) => `${prefix}${members.length + index + 1}`)
+    .filter(name => !hosts.some(host => host.name === name))
+    .slice(0, replicas - members.length)
+  return { hosts: Object.fromEntries(names.map(name => [name, { groups: [group], ...Object.fromEntries(size) }])) }
+}
+
+const addControlPlanes = (inventory: Inventory) => addHosts(inventory, controlPlaneGroup, 'cp')
+
+function judgeThree(members: readonly (Node | Pod)[], hosts: number): Verdict {
+  const ready = members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
+  const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
+  return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { advice: seeStatus }) }
+}
+
+const countControlPlanes = ({ nodes }: ClusterState): number => nodes.filter(isControlPlane).length
+
+const findWorkload = ({ workloads }: ClusterState, namespace: string, name: string): AnyObject | undefined =>
+  workloads.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name)
+
+const countReady = (workload: AnyObject | undefined): number =>
+  Number(valuesAt(workload, 'status.readyReplicas')[0] ?? valuesAt(workload, 'status.numberReady')[0] ?? 0)
+
+/** A DaemonSet must be ready on each of its nodes, a Deployment once. */
+function judgeWorkload(state: ClusterState, namespace: string, name: string): Verdict {
+  const workload = findWorkload(state, namespace, name)
+  if (!workload) return { isMet: false, saw: `${namespace}/${name} is not installed` }
+  const [ready, desired = 1] = [countReady(workload), ...valuesAt(workload, 'status.desiredNumberScheduled')]
+  const saw = `${namespace}/${name} has ${counted(ready, 'ready pod')}`
+  return { isMet: ready >= Math.max(1, Number(desired)), saw, advice: seeStatus }
+}
+
+const install = (system: string) => (): InventoryValues => ({ vars: { [system]: { installed: true } } })
+
+const alerts = ['EtcdMemberDown', 'EtcdNoQuorum', 'ControlPlaneComponentDown', 'NodeNotReady']
+
+/** The checklist of a highly available cluster. */
+export const availability: readonly Requirement[] = [
+  {
+    id: 'S4-30-control-planes',
+    title: 'Three control planes',
+    judge: state => judgeThree(staticPodsOf(state, 'kube-apiserver'), countControlPlanes(state)),
+    fix: addControlPlanes,
+    caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
+  },
+  {
+    id: 'S4-30-etcd',
+    title: 'Three etcd members',
+    judge: state => judgeThree(staticPodsOf(state, 'etcd'), countControlPlanes(state)),
+    fix: addControlPlanes,
+  },
+  {
+    id: 'S4-30-api-endpoint',
+    title: 'Nodes reach the API through a load balancer',
+    judge(state) {
+      const [, endpoint] = /^controlPlaneEndpoint: (\S+)/m.exec(state.kubeadmConfig) ?? []
+      return { isMet: endpoint !== undefined, saw: `controlPlaneEndpoint is ${endpoint ?? 'not set'}` }
+    },
+    fix: addControlPlanes,
+  },
+  {
+    id: 'S4-30-workers',
+    title: 'Three workers',
+    judge: ({ nodes }) => judgeThree(nodes.filter(isWorker), nodes.filter(isWorker).length),
+    fix: inventory => addHosts(inventory, 'workers', 'worker'),
+  },
+  {
+    id: 'S4-30-policies',
+    title: 'NetworkPolicies are enforced',
+    judge: state => judgeWorkload(state, 'kube-system', 'policies'),
+    fix: install('policies'),
+  },
+  {
+    id: 'S4-30-dns',
+    title: 'Two replicas of CoreDNS',
+    judge(state) {
+      const ready = countReady(findWorkload(state, 'kube-system', 'coredns'))
+      const advice = 'Run kubectl -n kube-system scale deployment coredns --replicas=2; status shows pods that fail.'
+      return { isMet: ready >= 2, saw: `${ready} ready`, advice }
+    },
+  },
+  {
+    id: 'S4-30-volumes',
+    title: 'Volumes are replicated',
+    judge({ volumes }) {
+      const onOneHost = volumes.filter(
+        volume => stringsAt(volume, 'spec.local.path', 'spec.hostPath.path', 'spec.nfs.path').length > 0,
+      )
+      if (onOneHost.length === 0) return { isMet: true, saw: 'no volume is local, hostPath or NFS' }
+      return { isMet: false, saw: `${onOneHost.length} of ${volumes.length} are on a single host's disk` }
+    },
+  },
+  {
+    id: 'S4-30-snapshots',
+    title: 'Snapshots of etcd are automatic',
+    judge: ({ controlPlanes }) =>
+      judgeEach(controlPlanes, ({ hasSnapshotTimer }) => ({
+        isMet: hasSnapshotTimer,
+        saw: `etcd-snapshot.timer is ${hasSnapshotTimer ? 'active' : 'not active'}`,
+      })),
+    fix: () => ({ vars: { 'etcd-snapshots': { keep: 24 } } }),
+  },
+  {
+    id: 'S4-30-metrics',
+    title: 'Metrics Server runs',
+    judge: state => judgeWorkload(state, 'kube-system', 'metrics-server'),
+    fix: install('metrics'),
+  },
+  {
+    id: 'S4-30-prometheus',
+    title: 'Prometheus runs',
+    judge: state => judgeWorkload(state, 'monitoring', 'prometheus'),
+    fix: install('monitoring'),
+  },
+  {
+    id: 'S4-30-alerting',
+    title: 'Alerts cover etcd, control plane and nodes',
+    judge(state) {
+      const parts = ['alertmanager', 'control-plane-exporter'].map(name => judgeWorkload(state, 'monitoring', name))
+      const missing = alerts.filter(name => !state.alertRules.includes(`alert: ${name}\n`))
+      const saw = missing.length > 0 ? `no rule ${missing.join(', ')}` : `rules ${alerts.join(', ')}`
+      return parts.find(({ isMet }) => !isMet) ?? { isMet: missing.length === 0, saw }
+    },
+    fix: install('monitoring'),
+  },
+]

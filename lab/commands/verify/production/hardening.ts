@@ -1,0 +1,228 @@
+import type { Json } from '../../../../engine/report/events.ts'
+import { type Component, encryptionFlag, type Flags, nodePaths } from '../../../../kube/kubeadm/config.ts'
+import { identity } from '../../../../kube/kubeadm/encryption-config.ts'
+import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
+import {
+  type InventoryValues,
+  judgeEach,
+  mergeValues,
+  type Requirement,
+  staticPodsOf,
+  type Verdict,
+} from './requirement.ts'
+import type { ClusterState } from './state.ts'
+
+/** Gets undefined for a flag or field that is not set. */
+type Accepts<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
+
+/** Judges named values, and shows those that are refused, or else all. */
+function judgeValues<T>(accepts: Accepts<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
+  const names = Object.keys(accepts)
+  const refused = names.filter(name => !accepts[name]?.(read(name)))
+  const show = (name: string) => (read(name) === undefined ? `no ${prefix}${name}` : `${prefix}${name}=${read(name)}`)
+  return { isMet: refused.length === 0, saw: (refused.length > 0 ? refused : names).map(show).join(', ') }
+}
+
+/** A flag that is given twice has its last value. */
+function flagsOf(state: ClusterState, component: Component): ReadonlyMap<string, ReadonlyMap<string, string>> {
+  const parse = (word: string): [string, string] => {
+    const [, name = '', value = 'true'] = /^--([^=]+)(?:=(.*))?$/.exec(word) ?? []
+    return [name, value]
+  }
+  return new Map(
+    staticPodsOf(state, component).map(pod => [
+      pod.spec.nodeName ?? pod.metadata.name,
+      new Map(stringsAt(pod, 'spec.containers.command', 'spec.containers.args').map(parse)),
+    ]),
+  )
+}
+
+const judgeFlags = (component: Component, accepts: Accepts<string>) => (state: ClusterState) =>
+  judgeEach(flagsOf(state, component), flags => judgeValues(accepts, name => flags.get(name), '--'))
+
+/** `/configz` leaves out fields that are false or 0. */
+const judgeKubelets = (accepts: Accepts<Json>) => (state: ClusterState) =>
+  judgeEach(state.kubelets, config => judgeValues(accepts, path => valuesAt(config, path)[0]))
+
+const isSet = (value: string | undefined): boolean => Boolean(value)
+const isTrue = (value: Json | undefined): boolean => value === true
+const atLeast = (least: number) => (value: Json | undefined) => Number(value) >= least
+
+/** Of a Go duration such as `4h0m0s`. */
+const secondsOf = (duration: Json | undefined): number =>
+  [...String(duration).matchAll(/([\d.]+)([hms])/g)].reduce(
+    (sum, [, count, unit = '']) => sum + Number(count) * 60 ** 'smh'.indexOf(unit),
+    0,
+  )
+
+const controlPlaneVars = (vars: InventoryValues): InventoryValues => ({ vars: { 'control-plane': vars } })
+const kubeletConfig = (config: InventoryValues): InventoryValues => ({ vars: { kubelet: { config } } })
+const withRole = (role: string): InventoryValues => ({ roles: [{ role, on: 'cluster', stage: 'before-cluster' }] })
+
+/** Where playbooks/hardening writes its files. */
+const roleFolder = '/etc/kube-apiserver'
+const logFolder = '/var/log/kubernetes'
+const admissionFlag = 'admission-control-config-file'
+
+const flagsWithFiles = (role: string, apiServerFlags: Flags): InventoryValues => ({
+  ...withRole(role),
+  ...controlPlaneVars({ apiServerFlags, apiServerMounts: [roleFolder] }),
+})
+
+const apiServerFlag = (state: ClusterState, name: string): string | undefined =>
+  [...flagsOf(state, 'kube-apiserver').values()][0]?.get(name)
+
+const noProfiling = (id: string, component: Component, variable: string): Requirement => ({
+  id: `CIS-profiling-${id}`,
+  title: `${component} serves no profiles`,
+  judge: judgeFlags(component, { profiling: value => value === 'false' }),
+  fix: () => controlPlaneVars({ [variable]: { profiling: false } }),
+})
+
+const ofKubelet = (id: string, title: string, accepts: Accepts<Json>, config: InventoryValues): Requirement => ({
+  id: `CIS-${id}`,
+  title,
+  judge: judgeKubelets(accepts),
+  fix: () => kubeletConfig(config),
+})
+
+const plugins = ['NodeRestriction', 'AlwaysPullImages', 'EventRateLimit']
+
+/** The points of the CIS Kubernetes Benchmark that kubeadm's defaults miss, and the usual hardening beside them. */
+export const hardening: readonly Requirement[] = [
+  noProfiling('api', 'kube-apiserver', 'apiServerFlags'),
+  noProfiling('kcm', 'kube-controller-manager', 'controllerManagerFlags'),
+  noProfiling('sched', 'kube-scheduler', 'schedulerFlags'),
+  {
+    id: 'CIS-encryption',
+    title: 'Secrets are encrypted in etcd',
+    judge(state) {
+      const flags = judgeFlags('kube-apiserver', { [encryptionFlag]: isSet })(state)
+      if (!flags.isMet) return flags
+      if (apiServerFlag(state, encryptionFlag) !== nodePaths().encryption)
+        return { isMet: true, saw: `${flags.saw}; the providers in your own file were not read` }
+      return judgeEach(state.controlPlanes, ({ encryptionKey = identity }) =>
+        encryptionKey === identity
+          ? { isMet: false, saw: 'the first provider is identity' }
+          : { isMet: true, saw: `secretbox with ${encryptionKey}` },
+      )
+    },
+    fix: () => controlPlaneVars({ encryptSecrets: true }),
+  },
+  {
+    id: 'CIS-audit',
+    title: 'Requests to the API are audited',
+    // Without a policy, the log stays empty.
+    judge: judgeFlags('kube-apiserver', {
+      'audit-policy-file': isSet,
+      'audit-log-path': isSet,
+      'audit-log-maxage': atLeast(30),
+      'audit-log-maxbackup': atLeast(10),
+      'audit-log-maxsize': atLeast(100),
+    }),
+    fix: ({ role }) =>
+      mergeValues([
+        flagsWithFiles(role, {
+          'audit-policy-file': `${roleFolder}/audit-policy.json`,
+          'audit-log-path': `${logFolder}/audit.log`,
+          'audit-log-maxage': 30,
+          'audit-log-maxbackup': 10,
+          'audit-log-maxsize': 100,
+        }),
+        controlPlaneVars({ apiServerMounts: [logFolder] }),
+      ]),
+  },
+  {
+    id: 'CIS-admission',
+    title: `Admission has ${plugins.join(', ')}`,
+    judge: judgeFlags('kube-apiserver', {
+      'enable-admission-plugins': (value = '') => plugins.every(plugin => value.split(',').includes(plugin)),
+    }),
+    fix({ role }, state) {
+      const enabled = apiServerFlag(state, 'enable-admission-plugins')?.split(',') ?? []
+      return flagsWithFiles(role, {
+        'enable-admission-plugins': [...new Set([...enabled, ...plugins])].join(','),
+        [admissionFlag]: apiServerFlag(state, admissionFlag) ?? `${roleFolder}/admission.json`,
+      })
+    },
+    caution: 'A container then starts only while its registry answers.',
+  },
+  {
+    id: 'CIS-pod-security',
+    title: 'The default Pod Security level is restricted',
+    judge: ({ restrictsPods }) => ({
+      isMet: restrictsPods,
+      saw: `a namespace without labels ${restrictsPods ? 'refuses' : 'admits'} a pod that may run as root`,
+    }),
+    fix({ role }, { pods }) {
+      // Exempts what runs today, and what the other lines install, so that `up` can finish.
+      const inUse = pods.flatMap(({ metadata }) => metadata.namespace ?? [])
+      const exemptNamespaces = [...new Set([...inUse, 'kube-system', 'ingress', 'monitoring'])].sort()
+      return mergeValues([
+        flagsWithFiles(role, { [admissionFlag]: `${roleFolder}/admission-restricted.json` }),
+        { vars: { hardening: { exemptNamespaces } } },
+      ])
+    },
+    caution:
+      'Namespaces that are not exempt then refuse unrestricted pods, also those of checks of verify. ' +
+      'Its admission file includes that of CIS-admission.',
+  },
+  {
+    id: 'CIS-kubelet-tls',
+    title: "The API server verifies the kubelets' certificates",
+    judge(state) {
+      const flags = judgeFlags('kube-apiserver', { 'kubelet-certificate-authority': isSet })(state)
+      if (!flags.isMet) return flags
+      const kubelets = judgeKubelets({ serverTLSBootstrap: isTrue })(state)
+      const advice = 'Approve pending requests (kubectl get csr), or find the cause with status.'
+      return kubelets.advice ? { ...kubelets, advice } : kubelets
+    },
+    fix: () =>
+      mergeValues([
+        controlPlaneVars({ apiServerFlags: { 'kubelet-certificate-authority': nodePaths().ca } }),
+        kubeletConfig({ serverTLSBootstrap: true }),
+      ]),
+    caution: "Logs, exec and metrics then fail until you approve each node's request: kubectl certificate approve.",
+  },
+  ofKubelet(
+    'kubelet-auth',
+    'Kubelets authenticate and authorize requests',
+    { 'authentication.anonymous.enabled': value => value === false, 'authorization.mode': mode => mode === 'Webhook' },
+    { authentication: { anonymous: { enabled: false } }, authorization: { mode: 'Webhook' } },
+  ),
+  ofKubelet('read-only-port', 'Kubelets have no read-only port', { readOnlyPort: port => !port }, { readOnlyPort: 0 }),
+  ofKubelet(
+    'kubelet-rotation',
+    'Kubelets rotate their client certificates',
+    { rotateCertificates: isTrue },
+    { rotateCertificates: true },
+  ),
+  ofKubelet(
+    'tls-version',
+    'Kubelets require TLS 1.2',
+    // Not set means 1.2.
+    { tlsMinVersion: (version = 'VersionTLS12') => version === 'VersionTLS12' || version === 'VersionTLS13' },
+    { tlsMinVersion: 'VersionTLS12' },
+  ),
+  ofKubelet(
+    'idle-streams',
+    'Kubelets close idle streams within 5 minutes',
+    { streamingConnectionIdleTimeout: timeout => secondsOf(timeout) > 0 && secondsOf(timeout) <= 300 },
+    { streamingConnectionIdleTimeout: '5m' },
+  ),
+  ofKubelet(
+    'event-rate',
+    'Kubelets record at least 5 events a second',
+    // 0 is no limit.
+    { eventRecordQPS: rate => !rate || atLeast(5)(rate) },
+    { eventRecordQPS: 50 },
+  ),
+  ofKubelet('seccomp', "Pods get the runtime's seccomp profile", { seccompDefault: isTrue }, { seccompDefault: true }),
+  ofKubelet('pids', 'Pods have a limit of processes', { podPidsLimit: atLeast(1) }, { podPidsLimit: 4096 }),
+  {
+    id: 'CIS-kernel-defaults',
+    title: 'Kubelets do not change kernel settings',
+    judge: judgeKubelets({ protectKernelDefaults: isTrue }),
+    fix: ({ role }) => ({ ...withRole(role), ...kubeletConfig({ protectKernelDefaults: true }) }),
+  },
+]

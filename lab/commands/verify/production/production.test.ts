@@ -1,0 +1,267 @@
+import { execFile, execFileSync } from 'node:child_process'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { parse, parseAllDocuments, stringify } from 'yaml'
+import { parseInventory } from '../../../../engine/inventory/parse.ts'
+import type { CheckFailed } from '../../../../engine/play/checks.ts'
+import { play } from '../../../../engine/play/play.ts'
+import { type AnyRole, inventoryView, type RoleView } from '../../../../engine/play/role.ts'
+import type { Run } from '../../../../engine/play/run.ts'
+import { Late } from '../../../../engine/resource/late.ts'
+import { absent, flatResources, present, unknown } from '../../../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../../../engine/testing/needs.ts'
+import { ApiRefusal } from '../../../../kube/api/errors.ts'
+import type { AnyObject, KindRef, ObjectRef } from '../../../../kube/api/objects.ts'
+import { summarize, surveyFact } from '../../../../kube/control-plane/survey.ts'
+import { type NodeSettings, nodePaths } from '../../../../kube/kubeadm/config.ts'
+import { encryptionConfig } from '../../../../kube/kubeadm/encryption-config.ts'
+import { Rendering } from '../../../../kube/kubeadm/render.ts'
+import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
+import type { NodesReader } from '../../../../kube/nodes/target.ts'
+import hardeningRole from '../../../../playbooks/hardening/role.mjs'
+import { settingsOf } from '../../../../roles/control-plane/vars.ts'
+import { credentialsFact } from '../../../../roles/credentials.ts'
+import { manifestObjects } from '../../../../roles/manifests/role.ts'
+import { systemsFact } from '../../../../roles/systems/system.ts'
+import { inventoryNeeds } from '../../../inventory/lab-needs.ts'
+import { systems } from '../../../inventory/lab-systems.ts'
+import * as roles from '../../../inventory/roles.ts'
+import { surveyControlPlane } from '../../../steps/survey.ts'
+import { eventsOf } from '../../../testing/events-of.ts'
+import { inProcess } from '../../../testing/in-process.ts'
+import { lineOf, pathOfRole, requirements } from './report.ts'
+import { type InventoryValues, mergeValues } from './requirement.ts'
+import { type Cluster, type ClusterState, readState } from './state.ts'
+
+// The cluster is what the real kubeadm and the roles render for an inventory, with every pod ready.
+suiteNeeds('root', 'kubeadm')
+
+const folder = await mkdtemp(join(tmpdir(), 'andamio-production-'))
+afterAll(() => rm(folder, { recursive: true }))
+const file = join(folder, 'lab.yaml')
+// Its types are those of the package, not of the sources.
+const hardening = hardeningRole as unknown as AnyRole
+const controlPlaneRole = 'node-role.kubernetes.io/control-plane'
+const size = { memory: '2G', cpus: 1 }
+
+/** Fails every line that names a value. */
+const weak: InventoryValues = {
+  ...{ lab: `weak-${process.pid}`, provider: 'local', source: 'mirror' },
+  hosts: {
+    cp: { groups: ['control-plane'], ...size },
+    worker2: { groups: ['workers'], ...size },
+    nfs: { groups: ['storage', 'registry'], ...size },
+  },
+  groups: { cluster: { children: ['control-plane', 'workers'] } },
+  vars: {
+    'control-plane': {
+      encryptSecrets: false,
+      apiServerFlags: { profiling: true, 'audit-log-maxage': 7, 'enable-admission-plugins': 'DenyServiceExternalIPs' },
+      controllerManagerFlags: { profiling: true },
+      schedulerFlags: { profiling: true },
+    },
+    kubelet: {
+      config: {
+        ...{ authentication: { anonymous: { enabled: true } }, readOnlyPort: 10255, rotateCertificates: false },
+        ...{ tlsMinVersion: 'VersionTLS10', streamingConnectionIdleTimeout: '4h', eventRecordQPS: 1 },
+      },
+    },
+  },
+}
+
+/** Throws if `up` would refuse the inventory. */
+function parseLab(inventory: InventoryValues) {
+  const own = inventory.roles ? [hardening] : []
+  const roleVars = Object.fromEntries([...Object.values(roles), ...systems, ...own].map(each => [each.name, each.vars]))
+  const needs = inventoryNeeds([surveyControlPlane(), play('Build', { on: 'all', roles: Object.values(roles) })])
+  const knownGroups = ['control-plane', 'workers', 'storage', 'registry']
+  return parseInventory(file, stringify(inventory), { roleVars, needs, knownGroups })
+}
+
+function viewOf(inventory: InventoryValues): RoleView {
+  const lab = parseLab(inventory)
+  const credentials = new Proxy({}, { get: (_, name) => String(name) })
+  const view = inventoryView(lab, 'cp', {
+    ...Object.fromEntries(systems.map(({ name }) => [credentialsFact(name), credentials])),
+    [systemsFact]: systems,
+    [surveyFact]: summarize(lab.name, new Map([['cp', absent]])),
+  })
+  return { ...view, lab: { ...view.lab, addressOf: () => new Late('address', () => '10.0.0.10') } }
+}
+
+const outputs = new Map<string, Promise<{ stdout: string }>>()
+const isolated = {
+  async read(_: string, script: string) {
+    const output = outputs.get(script) ?? promisify(execFile)('unshare', ['--net', 'sh', '-c', script])
+    outputs.set(script, output)
+    return present((await output).stdout)
+  },
+} as NodesReader
+
+/** Without the settings that a recipe does not read, so that most inventories share a rendering. */
+async function render(view: RoleView) {
+  const kubernetesVersion = execFileSync('kubeadm', ['version', '-o', 'short'], { encoding: 'utf8' }).trim().slice(1)
+  const wanted = settingsOf(view.varsOf(roles.controlPlane), view)
+  const settings: NodeSettings = { ...wanted, address: '10.0.0.10', kubernetesVersion, etcdServers: undefined }
+  const plain = { ...settings, flags: {}, apiServerMounts: [], encryption: undefined }
+  const renderings = [
+    new Rendering('static-pods', { ...settings, kubelet: {} }),
+    new Rendering('kubelet', plain),
+    new Rendering('objects', { ...plain, kubelet: {} }),
+  ]
+  const files = await Promise.all(renderings.map(rendering => rendering.files(isolated)))
+  return { key: settings.encryption, files: new Map(files.flatMap(each => [...each])) }
+}
+
+const resourcesOf = (each: AnyRole, view: RoleView) => flatResources(each.resources(view.varsOf(each), view), each.name)
+
+async function stateOf(inventory: InventoryValues): Promise<ClusterState> {
+  const view = viewOf(inventory)
+  const { key, files } = await render(view)
+  const [controlPlanes, workers] = [view.lab.hostsOf('control-plane'), view.lab.hostsOf('workers')]
+  const status = { conditions: [{ type: 'Ready', status: 'True' }] }
+  const nodes = [...controlPlanes, ...workers].map(name => ({
+    kind: 'Node',
+    metadata: { name, labels: workers.includes(name) ? {} : { [controlPlaneRole]: '' } },
+    spec: { taints: workers.includes(name) ? [] : [{ key: controlPlaneRole }] },
+    status,
+  }))
+  const manifests = [...files].flatMap(([name, text]) => (/^(etcd|kube-.*)\.yaml$/.test(name) ? [parse(text)] : []))
+  const pods = controlPlanes.flatMap(nodeName =>
+    manifests.map(pod => ({ ...pod, spec: { ...pod.spec, nodeName }, status })),
+  )
+  const coredns = parseAllDocuments(files.get('coredns')?.replace(/^\[patches\].*/gm, '') ?? '').flatMap(
+    document => document.toJS() ?? [],
+  )
+  const applied = [...manifestObjects(view), ...coredns].map(object => ({
+    ...object,
+    status: { readyReplicas: valuesAt(object, 'spec.replicas')[0] ?? 1 },
+  }))
+  const kubeadmConfig = {
+    kind: 'ConfigMap',
+    metadata: { name: 'kubeadm-config' },
+    data: { ClusterConfiguration: files.get('uploads')?.replace(/^ +/gm, '') },
+  }
+  const objects: readonly AnyObject[] = [...nodes, ...pods, ...applied, kubeadmConfig]
+
+  // An API server whose flag names a file that is not there does not start.
+  const written = inventory.roles ? resourcesOf(hardening, view).map(({ id }) => id) : []
+  const apiServer = parse(files.get('kube-apiserver.yaml') ?? '')
+  const named = stringsAt(apiServer, 'spec.containers.command').flatMap(word => /=(.*\.json)$/.exec(word)?.[1] ?? [])
+  const mounts = stringsAt(apiServer, 'spec.containers.volumeMounts.mountPath')
+  expect(written).toEqual(expect.arrayContaining(named))
+  expect(named.filter(path => !mounts.some(mount => path.startsWith(`${mount}/`)))).toEqual([])
+
+  const cluster = {
+    list: async ({ kind }: KindRef) => objects.filter(object => object.kind === kind),
+    get: async ({ kind, name }: ObjectRef) => objects.find(each => each.kind === kind && each.metadata.name === name),
+    kubeletConfig: async () => parse(files.get('config.yaml') ?? ''),
+    // `npm run e2e -- production` shows that the real API server does so.
+    async dryRunCreate() {
+      if (!named.some(path => path.endsWith('admission-restricted.json'))) return
+      throw new ApiRefusal('POST', 403, { message: 'violates PodSecurity "restricted:latest"' })
+    },
+  } as unknown as Cluster
+  const keyLines = key ? encryptionConfig([{ name: key }]).replace(/^/gm, `${nodePaths().encryption}:`) : ''
+  const hasTimer = resourcesOf(roles.etcdSnapshots, view).some(({ id }) => id === 'etcd-snapshot.service')
+  return readState(cluster, async () => present(`${keyLines}\n${hasTimer ? 'timer:active' : ''}`), controlPlanes)
+}
+
+const unmet = (state: ClusterState) => requirements.filter(({ judge }) => !judge(state).isMet).map(({ id }) => id)
+const weakInventory = { hosts: parseLab(weak).hosts, role: pathOfRole(file) }
+const reportOf = (state: ClusterState) => requirements.map(each => lineOf(each, state, weakInventory))
+
+let before: ClusterState
+beforeAll(async () => {
+  before = await stateOf(weak)
+}, 120_000)
+
+test.each(requirements.filter(({ fix }) => fix))('$id passes with the values that it prints', async requirement => {
+  const line = lineOf(requirement, before, weakInventory)
+  const { message, next = '' } = await line.look({} as Run).then(
+    () => expect.unreachable('it passes already'),
+    (error: CheckFailed) => error,
+  )
+  expect(next).toMatch(/^Set \w/)
+  // A terminal shows three lines of 84 characters.
+  expect(message.length).toBeLessThan(240)
+  const printed = next.replace(/^Set /, '')
+  const after = await stateOf(mergeValues([weak, parse(`{ ${printed} }`)]))
+  expect(unmet(after)).not.toContain(requirement.id)
+  expect(unmet(before)).toEqual(expect.arrayContaining(unmet(after)))
+}, 120_000)
+
+test('all values together meet every line but that of the volumes, and `up --check` plans them', async () => {
+  const inventory = mergeValues([weak, ...reportOf(before).flatMap(({ fix }) => (fix ? [fix] : []))])
+  const after = await stateOf(inventory)
+  expect(unmet(after)).toEqual(['S4-30-volumes'])
+  expect(reportOf(after).flatMap(({ skip }) => skip ?? [])).toEqual([expect.stringMatching(/^NOT MET.*1 of 1/)])
+  expect(stringify(inventory)).toContain('DenyServiceExternalIPs,NodeRestriction')
+
+  await writeFile(file, stringify(inventory))
+  const env = { HOME: folder, XDG_STATE_HOME: folder, XDG_CACHE_HOME: folder, XDG_CONFIG_HOME: folder }
+  const { exit, stdout, stderr } = await inProcess('up', ['--check', '--json', '--inventory', file], env)
+  // 3, not 2: the role's resources are unknown until their hosts exist.
+  expect(exit, stderr).toBe(3)
+  const planned = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? `${event.host} ${event.id}` : []))
+  expect(planned).toContain('cp3 /etc/kube-apiserver/audit-policy.json')
+}, 120_000)
+
+test('the guide lists every line, and says which of them the default lab meets', async () => {
+  const read = (path: string) => readFile(new URL(`../../../../${path}`, import.meta.url), 'utf8')
+  const failing = unmet(await stateOf(parse(await read('inventory/local.yaml'))))
+  const rows = (await read('docs/guides/production.md')).matchAll(/^\| `([\w-]+)` \| (yes|no) \|/gm)
+  expect([...rows].map(([, id, isMet]) => [id, isMet])).toEqual(
+    requirements.map(({ id }) => [id, failing.includes(id) ? 'no' : 'yes']),
+  )
+}, 120_000)
+
+describe('where a value would not help', () => {
+  const lineAt = (id: string, state: ClusterState) => reportOf(state).find(line => line.id === id)
+  const failureAt = async (id: string, state: ClusterState) => {
+    const line = lineAt(id, state)
+    expect(line?.fix).toBeUndefined()
+    return line?.look({} as Run).then(
+      () => 'passed',
+      (error: CheckFailed) => `${error.message}. ${error.next}`,
+    )
+  }
+
+  test('hosts that do not answer fail their lines', async () => {
+    const silent = {
+      list: async ({ kind }: KindRef) => (kind === 'Node' ? before.nodes : []),
+      get: async () => undefined,
+      dryRunCreate: async () => undefined,
+      kubeletConfig: () => Promise.reject(new Error('refused')),
+    } as unknown as Cluster
+    const state = await readState(silent, async () => unknown('timed out'), ['cp'])
+    expect(await failureAt('CIS-read-only-port', state)).toMatch(/^no answer \(refused\) on cp, worker2\. Find/)
+    expect(await failureAt('S4-30-snapshots', state)).toMatch(/^no answer \(timed out\) on cp\. Find/)
+    expect(await failureAt('CIS-profiling-api', state)).toMatch(/^no host runs it/)
+    expect(await failureAt('S4-30-dns', state)).toContain('--replicas=2')
+  })
+
+  test('a member that is down needs no further host', async () => {
+    const three = await stateOf(mergeValues([weak, lineAt('S4-30-etcd', before)?.fix ?? {}]))
+    const pods = three.pods.filter(({ spec }) => spec.nodeName !== 'cp2')
+    expect(await failureAt('S4-30-etcd', { ...three, pods })).toMatch(/^2 of 3 ready: cp, cp3\. Find/)
+  })
+})
+
+test('one node that differs fails the line, and is named', () => {
+  const kubelets = new Map([
+    ['cp', { podPidsLimit: 100 }],
+    ['worker2', { podPidsLimit: -1 }],
+  ])
+  const verdict = requirements.find(({ id }) => id === 'CIS-pids')?.judge({ ...before, kubelets })
+  expect(verdict).toEqual({ isMet: false, saw: 'podPidsLimit=-1 on worker2' })
+})
+
+test('a lab that was decrypted keeps its flag, and fails', async () => {
+  const encrypted = await stateOf(mergeValues([weak, { vars: { 'control-plane': { encryptSecrets: true } } }]))
+  const controlPlanes = new Map([['cp', { encryptionKey: 'identity', hasSnapshotTimer: false }]])
+  expect(unmet({ ...encrypted, controlPlanes })).toContain('CIS-encryption')
+})

@@ -1,0 +1,85 @@
+import { dirname, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { stringify } from 'yaml'
+import { type Check, checks, expect } from '../../../../engine/play/checks.ts'
+import type { Run } from '../../../../engine/play/run.ts'
+import type { Step } from '../../../../engine/play/step.ts'
+import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
+import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
+import { availability } from './availability.ts'
+import { hardening } from './hardening.ts'
+import { type Inventory, type InventoryValues, mergeValues, type Requirement } from './requirement.ts'
+import { type ClusterState, readState } from './state.ts'
+
+export const requirements: readonly Requirement[] = [...availability, ...hardening]
+
+const roleFolder = fileURLToPath(new URL('../../../../playbooks/hardening', import.meta.url))
+
+/** An inventory names a role by its path from the inventory's folder. */
+export const pathOfRole = (inventory: string): string =>
+  relative(dirname(inventory), roleFolder).replace(/^(?!\.\.\/)/, './')
+
+export interface ReportLine extends Check {
+  /** The values that the line names, if it fails for lack of them. */
+  readonly fix?: InventoryValues
+  readonly caution?: string | undefined
+}
+
+/** A requirement that neither a value nor a command can meet is reported as skipped, with what was seen. */
+export function lineOf(
+  { id, title, judge, fix, caution }: Requirement,
+  state: ClusterState,
+  inventory: Inventory,
+): ReportLine {
+  const { isMet, saw, advice } = judge(state)
+  const values = isMet || advice ? undefined : fix?.(inventory, state)
+  const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
+  return {
+    id,
+    title,
+    ...(values && { fix: values, caution }),
+    ...(!isMet && !next && { skip: `NOT MET, and no inventory value changes that: ${saw}` }),
+    async look() {
+      expect(isMet, saw, next)
+      return saw
+    },
+  }
+}
+
+const oneLine = (values: InventoryValues): string =>
+  stringify(values, { collectionStyle: 'flow', lineWidth: 0, aliasDuplicateObjects: false })
+    .replace(/\s+/g, ' ')
+    .slice(2, -3)
+
+/** Judges the running cluster, and ends with the inventory values of all lines that failed. Changes nothing. */
+export function productionReport(select: (lines: readonly ReportLine[]) => readonly ReportLine[]): Step {
+  const title = 'Judge the cluster for production'
+  return {
+    title,
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const { readOn } = run.reach()
+      const state = await readState(await clusterOf(run), readOn, run.lab.groups.get(controlPlaneGroup) ?? [])
+      const inventory = { hosts: run.lab.hosts, role: pathOfRole(run.lab.file) }
+      const lines = select(requirements.map(each => lineOf(each, state, inventory)))
+      try {
+        await checks(title, lines).perform(run)
+      } finally {
+        printValues(run, lines)
+      }
+    },
+  }
+}
+
+function printValues(run: Run, lines: readonly ReportLine[]): void {
+  const fixes = lines.flatMap(({ fix }) => (fix ? [fix] : []))
+  if (fixes.length === 0) return
+  const values = mergeValues(fixes)
+  const text = [
+    `\nMerge these values into ${run.lab.file}, then run up:\n`,
+    stringify(values, { aliasDuplicateObjects: false }),
+    ...lines.flatMap(({ id, caution }) => (caution ? `Caution, ${id}: ${caution}` : [])),
+  ].join('\n')
+  run.emit({ type: 'notice', level: 'info', shown: true, text, data: { values } })
+}

@@ -1,0 +1,71 @@
+import type { InventoryHost } from '../../../../engine/inventory/lab.ts'
+import type { Json } from '../../../../engine/report/events.ts'
+import { foldNames } from '../../../../engine/report/text.ts'
+import type { Pod } from '../../../../kube/api/objects.ts'
+import type { Component } from '../../../../kube/kubeadm/config.ts'
+import type { ClusterState } from './state.ts'
+
+/** A part of an inventory. */
+export type InventoryValues = { readonly [key: string]: Json }
+
+export interface Verdict {
+  readonly isMet: boolean
+  readonly saw: string
+  /** What to do if the inventory's values are not the cause. */
+  readonly advice?: string
+}
+
+/** What values depend on, besides the cluster's state. */
+export interface Inventory {
+  readonly hosts: readonly InventoryHost[]
+  /** The path from the inventory's folder to playbooks/hardening. */
+  readonly role: string
+}
+
+/** One line of the production report. */
+export interface Requirement {
+  readonly id: string
+  readonly title: string
+  judge(state: ClusterState): Verdict
+  /** The values that meet it: undefined if the inventory has them already. Missing if no value does. */
+  fix?(inventory: Inventory, state: ClusterState): InventoryValues | undefined
+  /** What to know before applying them. */
+  readonly caution?: string
+}
+
+export const seeStatus = 'Find the cause with status.'
+
+/** Met if every host meets it. Reports those that do not, or else all, grouped by what was seen. */
+export function judgeEach<T>(hosts: ReadonlyMap<string, T | Error>, judge: (found: T) => Verdict): Verdict {
+  const verdicts = [...hosts].map(([host, found]) => ({
+    host,
+    ...(found instanceof Error
+      ? { isMet: false, saw: `no answer (${found.message})`, advice: seeStatus }
+      : judge(found)),
+  }))
+  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', advice: seeStatus }
+  const unmet = verdicts.filter(({ isMet }) => !isMet)
+  const shown = unmet.length > 0 ? unmet : verdicts
+  const groups = [...new Set(shown.map(({ saw }) => saw))].map(
+    seen => `${seen} on ${foldNames(shown.filter(({ saw }) => saw === seen).map(({ host }) => host))}`,
+  )
+  const advice = unmet.every(({ advice }) => advice) ? unmet[0]?.advice : undefined
+  return { isMet: unmet.length === 0, saw: groups.join('; '), ...(advice && { advice }) }
+}
+
+export const staticPodsOf = ({ pods }: ClusterState, component: Component): readonly Pod[] =>
+  pods.filter(({ metadata }) => metadata.namespace === 'kube-system' && metadata.labels?.component === component)
+
+/** Merges mappings, joins lists without duplicates, and otherwise takes the later value. */
+export function mergeValues(all: readonly InventoryValues[]): InventoryValues {
+  const isMapping = (value: Json | undefined): value is InventoryValues =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+  function merge(earlier: Json | undefined, later: Json): Json {
+    if (isMapping(earlier) && isMapping(later)) return mergeValues([earlier, later])
+    if (!Array.isArray(earlier) || !Array.isArray(later)) return later
+    return [...new Map([...earlier, ...later].map(item => [JSON.stringify(item), item])).values()]
+  }
+  const merged: Record<string, Json> = {}
+  for (const [key, value] of all.flatMap(Object.entries)) merged[key] = merge(merged[key], value)
+  return merged
+}

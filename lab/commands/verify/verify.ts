@@ -1,0 +1,145 @@
+import { usageError } from '../../../engine/errors.ts'
+import { type Check, checks, expect } from '../../../engine/play/checks.ts'
+import { askName } from '../../../engine/play/confirm.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { didYouMean } from '../../../engine/suggest.ts'
+import { nodesAndPods } from '../../../kube/checks/nodes.ts'
+import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { chosenSystems, numbered, withLab } from '../../inventory/lab-systems.ts'
+import { commandChecks } from './command-checks.ts'
+import { productionReport } from './production/report.ts'
+
+/** A8: the storage host exports its folder to the cluster's nodes only. */
+export const exported: Check = {
+  id: 'S1-A8',
+  title: 'The storage host exports the folder to the nodes alone',
+  async look(run: Run): Promise<string> {
+    const [host] = run.lab.groups.get('storage') ?? []
+    expect(host !== undefined, 'the inventory has no storage host')
+    const answer = await listExports(run, host)
+    expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
+    const path = run.view(host).varsOf(nfsServer).path
+    const clients = clientsOf(path, answer.state)
+    expect(clients !== undefined, `${path} is not exported; exported are: ${answer.state.trim() || 'nothing'}`)
+    const view = run.view(host)
+    const nodes = (run.lab.groups.get('cluster') ?? []).map(node => {
+      const address = view.lab.addressOf(node).value
+      expect(address !== undefined, `the address of ${node} is not known`)
+      return address
+    })
+    expect(
+      JSON.stringify([...clients].sort()) === JSON.stringify([...nodes].sort()),
+      `${path} is exported to ${clients.join(',')}, the nodes are ${nodes.join(',')}`,
+    )
+    return `${host} exports ${path} to ${clients.join(',')}`
+  },
+}
+
+/** NFS-Ganesha, which serves where the kernel cannot, shows an export only to its clients. */
+async function listExports(run: Run, host: string) {
+  const own = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
+  const [node] = run.lab.groups.get('cluster') ?? []
+  if (node === undefined || own.is !== 'present' || own.state.trim() !== '') return own
+  return run.reach().readOn(node, `showmount --no-headers -e ${host}`)
+}
+
+/** Clients of an exported folder, from the output of showmount: one line per folder, `/path   client,client`. */
+export function clientsOf(path: string, shown: string): readonly string[] | undefined {
+  const line = shown.split('\n').find(line => line.startsWith(`${path} `))
+  return line?.slice(path.length).trim().replaceAll('/32', '').split(',')
+}
+
+const title = 'Verify the lab'
+
+/** Checks for every lab, whatever runs on it. */
+const ofTheLab: readonly Check[] = [nodesAndPods, exported]
+
+interface Choice {
+  /** Also checks that delete, stop and restart things. */
+  readonly disturb: boolean
+  /** Name of the only system to check; all of them and the lab itself without it. */
+  readonly system?: string | undefined
+  /** Ids of the only checks to run. */
+  readonly ids?: readonly string[] | undefined
+  /** The production report in place of the acceptance checks. */
+  readonly production?: boolean
+}
+
+/** The acceptance checks of the lab and its systems, or the production report. */
+export function verifyLab(choice: Choice): Step {
+  const { production, system, disturb, ids } = choice
+  if (!production) return acceptanceChecks(choice)
+  if (system === undefined && !disturb) return productionReport(lines => (ids ? withIds(lines, ids) : lines))
+  throw usageError({
+    message: `--production cannot be combined with ${disturb ? '--disturb' : 'a system'}`,
+    next: 'The report judges the whole cluster and changes nothing. Select lines with --id.',
+  })
+}
+
+const acceptanceChecks = ({ disturb, system: name, ids }: Choice): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  perform: run =>
+    withLab(run, false, async labFor => {
+      const harmless = name === undefined ? [...ofTheLab] : []
+      const disruptive: Check[] = []
+      for (const { system, use } of chosenSystems(run, name)) {
+        const lab = { ...labFor(system), ids }
+        const more = commandChecks(system, run)
+        const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
+        const mayDisturb = disturb && use.disturbs !== undefined
+        const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
+        const all = numbered(system, [...first, ...last])
+        harmless.push(...all.slice(0, first.length))
+        disruptive.push(...all.slice(first.length))
+      }
+      // A lab that does not recover from a disruption would fail all later checks.
+      const list = withoutRepeats([...harmless, ...disruptive])
+      await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
+    }),
+})
+
+/** A system may list a check of another one. */
+export const withoutRepeats = (list: readonly Check[]): readonly Check[] =>
+  list.filter((check, index) => index === list.findIndex(({ id, look }) => id === check.id && look === check.look))
+
+/** Throws `check-unknown` for an id that none of the checks has. */
+export function withIds<T extends Check>(list: readonly T[], ids: readonly string[]): readonly T[] {
+  const known = list.map(({ id }) => id)
+  const unknown = ids.find(id => !known.includes(id))
+  if (unknown === undefined) return list.filter(({ id }) => ids.includes(id))
+  throw usageError({
+    code: 'check-unknown',
+    message: `This run has no check ${JSON.stringify(unknown)}`,
+    place: '--id',
+    cause:
+      'A check needs its system on the lab, a disruptive one --disturb, and a line of the production report --production.',
+    next: didYouMean(unknown, known, 'there are'),
+  })
+}
+
+/** Sorts `S1-A9-5MB` before `S1-A10`. Checks with the same number, or without one, keep their order. */
+export function byNumber(list: readonly Check[]): readonly Check[] {
+  const numberOf = ({ id }: Check): number => Number(/^S1-A(\d+)/.exec(id)?.[1] ?? Number.POSITIVE_INFINITY)
+  return list.toSorted((a, b) => (numberOf(a) === numberOf(b) ? 0 : numberOf(a) - numberOf(b)))
+}
+
+/** Asks before disruptive checks. Throws a usage error if there are none, or if the answer is no. */
+export const confirmDisturbing = ({ system: name }: Pick<Choice, 'system'> = {}): Step => ({
+  title: 'Ask before the lab is disturbed',
+  roles: [],
+  groups: [],
+  asks: true,
+  async perform(run: Run): Promise<void> {
+    const warnings = chosenSystems(run, name).flatMap(({ use: { disturbs } }) => disturbs ?? [])
+    if (warnings.length > 0) return askName(run, warnings.join('\n'), 'nothing was disturbed')
+    throw usageError({
+      code: 'nothing-to-disturb',
+      message: `${name ?? run.lab.name} has no disruptive checks`,
+      place: run.lab.file,
+      next: 'Switch one on in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
+    })
+  },
+})

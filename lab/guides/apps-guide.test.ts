@@ -1,0 +1,83 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { parse } from 'yaml'
+import { apps } from '../../engine/inventory/apps.ts'
+import { type Files, manifest, writeProject } from '../../roles/apps/testing/project.ts'
+import { inProcess } from '../testing/in-process.ts'
+
+const guide = readFileSync(new URL('../../docs/guides/apps.md', import.meta.url), 'utf8')
+const example: Files = Object.fromEntries(
+  [...guide.matchAll(/^`(guestbook\/\S+)`:\n\n```\w+\n(.+?)^```$/gms)].map(([, path, text]) => [path, text]),
+)
+const [oneLine = '', allFields = ''] = guide.match(/^apps:[^`]+/gm) ?? []
+const hosts = `lab: own
+provider: local
+hosts:
+  one: { groups: [control-plane, cluster, workers, storage, registry], memory: 3G, cpus: 1 }
+`
+
+async function check(folder: string, args: readonly string[] = [], playbook = 'up') {
+  const homes = Object.fromEntries(
+    ['STATE', 'CONFIG', 'CACHE'].map(name => [`XDG_${name}_HOME`, join(folder, '..', name)]),
+  )
+  const { exit, stdout, stderr } = await inProcess(
+    playbook,
+    ['-i', join(folder, 'lab.yaml'), '--check', '-v', ...args],
+    homes,
+  )
+  return { exit, output: (stdout + stderr).replaceAll(`${folder}/`, '').replace(/\s+/g, ' ') }
+}
+const project = (entry: string, files: Files = {}) => writeProject({ ...example, 'lab.yaml': hosts + entry, ...files })
+const service = (name: string, nodePort: number) =>
+  manifest('Service', name, { spec: { type: 'NodePort', ports: [{ port: 80, nodePort }] } })
+
+it('plans the example, and says what the guide shows', async () => {
+  const { exit, output } = await check(project(oneLine), ['--diff'])
+  expect(output).toContain(/^App guestbook[^`]+/m.exec(guide)?.[0].replace(/\s+/g, ' '))
+  expect(output).toContain('base-python-3-13-slim')
+  expect(output).toMatch(/image: registry\.lab\.internal\/guestbook:[0-9a-f]{16}/)
+  expect(exit).toBe(2)
+})
+
+it('accepts the entries of the guide', () => {
+  expect(Object.keys(apps.parse(parse(allFields).apps))).toEqual(['shop', 'vote', 'cache'])
+})
+
+it('reports all mistakes and port clashes before any play, and lets the probe give way', async () => {
+  const folder = project('apps: { guestbook: ./guestbook, other: ./other, gone: ./gone }', {
+    'guestbook/Dockerfile': 'FORM python',
+    'other/broken.yaml': 'apiVersion: v1\nkind: [',
+    'other/services.yaml': service('clash', 30501) + service('popular', 30080),
+  })
+  const { exit, output } = await check(folder)
+  for (const part of ['4 mistakes', 'Dockerfile:1', 'broken.yaml:', '30501', 'no folder gone'])
+    expect(output).toContain(part)
+  expect(output).not.toMatch(/30080|mirror/)
+  expect(exit).toBe(64)
+  expect((await check(folder, [], 'down')).exit).toBe(0)
+})
+
+it('refuses memory requests that no worker can meet', async () => {
+  const file = 'guestbook/k8s/guestbook.yaml'
+  const large = example[file]?.replace(/readinessProbe.*/, 'resources: { requests: { memory: 4Gi } }') ?? ''
+  expect(await check(project(oneLine, { [file]: large }))).toEqual({
+    exit: 64,
+    output: expect.stringContaining('1 x 4.0 GiB'),
+  })
+})
+
+it.each([
+  ['apps: [./guestbook]', [], 'expected applications'],
+  ['apps: { a: { manifest: ./k8s } }', [], 'did you mean manifests'],
+  ['apps: { My_App: . }', [], 'not a valid name'],
+  ['apps: { search: . }', [], 'search-app'],
+  ['apps: { a: { folder: ., values: {} } }', [], 'only for a chart'],
+  ['apps: { a: { folder: ., images: { b: { context: ., args: { V: 3.10 } } } } }', [], 'in quotes'],
+  ['apps: { a: { folder: ., requires: [volume] } }', [], 'did you mean volumes'],
+  [oneLine, ['--app', 'guestbok'], 'did you mean guestbook'],
+  [oneLine, ['--app', 'guestbok', '--watch'], 'did you mean guestbook'],
+  [oneLine, ['--watch'], 'goes with --app'],
+])('refuses %s %j', async (entry, args, message) => {
+  expect(await check(project(entry), args)).toEqual({ exit: 64, output: expect.stringContaining(message) })
+})

@@ -1,0 +1,61 @@
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { ResourceEnd, RunEnd } from '../../engine/report/events.ts'
+import { eventsOf } from '../testing/events-of.ts'
+import { writeGuideProject } from '../testing/guide-project.ts'
+
+let project: string
+let commands: readonly string[]
+beforeAll(async () => {
+  project = await mkdtemp(join(tmpdir(), 'andamio-project-'))
+  ;({ commands } = await writeGuideProject(project))
+  await mkdir(join(project, 'node_modules'))
+  await symlink(fileURLToPath(new URL('../..', import.meta.url)), join(project, 'node_modules/andamio'))
+})
+afterAll(() => rm(project, { recursive: true }))
+
+interface Ended {
+  readonly exit: number
+  readonly stdout: string
+  readonly stderr: string
+}
+
+/** Runs a command of the guide on a machine without labs. */
+const run = (command: string): Promise<Ended> =>
+  new Promise(resolve => {
+    const env = { ...process.env, XDG_STATE_HOME: join(project, 'state'), XDG_CONFIG_HOME: join(project, 'config') }
+    execFile('sh', ['-c', command], { cwd: project, env, maxBuffer: 1e8 }, (error, stdout, stderr) =>
+      resolve({ exit: error ? Number(error.code ?? -1) : 0, stdout, stderr }),
+    )
+  })
+
+it('its playbook and role plan the resources that it describes', async () => {
+  const [check = '', up = ''] = commands
+  expect(check).toBe(`${up} --check`)
+  const { stdout, stderr } = await run(`${check} --json`)
+  const events = eventsOf(stdout)
+  const own = events.filter((event): event is ResourceEnd => 'role' in event && event.role === 'load-log')
+  expect(new Set(own.map(({ host, kind, id }) => `${host} ${kind} ${id}`))).toEqual(
+    new Set(
+      ['worker1', 'worker2'].flatMap(host => [
+        `${host} file /usr/local/bin/load-log`,
+        `${host} systemd-unit load-log.service`,
+      ]),
+    ),
+  )
+  expect((events.at(-1) as RunEnd).failure, stderr).toBeUndefined()
+})
+
+it('the help and errors of its playbook name the command that runs it', async () => {
+  const { stdout } = await run('node site.mjs --help')
+  expect(stdout).toMatch(/^Usage: node site\.mjs \[options\]/)
+  const { exit, stderr } = await run('node site.mjs --inventroy site.yaml')
+  expect([exit, stderr]).toEqual([64, expect.stringMatching(/place {3}node site\.mjs\n/)])
+  const [, errors = ''] = /\((\S+errors\.md)\)/.exec(stderr) ?? []
+  expect(existsSync(join(project, errors)), errors).toBe(true)
+})

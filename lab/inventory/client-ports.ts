@@ -1,0 +1,47 @@
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { cluster } from '../../kube/api/cluster.ts'
+import type { Service } from '../../kube/api/objects.ts'
+import { masterOf } from '../../kube/checks/scene.ts'
+import { balancerOf } from '../../roles/load-balancer/role.ts'
+import { systemsIn } from './lab-systems.ts'
+
+/** A TCP port that clients and browsers use. */
+export interface ClientPort {
+  /** A host of the lab, or the cluster IP of a Service. */
+  readonly target: string
+  readonly port: number
+  readonly description: string
+}
+
+export const serviceName = ({ metadata }: Service): string => `${metadata.namespace}/${metadata.name}`
+
+/** The Services of all namespaces; none without a cluster. */
+export async function listServices(run: Run): Promise<readonly Service[]> {
+  const session = await run.api(cluster)
+  return session.is === 'present' ? session.state.reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }) : []
+}
+
+/** The NodePorts of these Services, and the ports that systems open on the workers. */
+export function clientPorts(run: Run, services: readonly Service[]): readonly ClientPort[] {
+  const nodePorts = services.flatMap(service =>
+    (service.spec.ports ?? []).flatMap(({ nodePort: port, protocol }) =>
+      port && protocol === 'TCP' ? [{ target: masterOf(run), port, description: serviceName(service) }] : [],
+    ),
+  )
+  const [worker = masterOf(run)] = run.lab.groups.get('workers') ?? []
+  const balancer = balancerOf(run.view(sharedTarget)) ?? worker
+  const hostPorts = systemsIn(run).flatMap(({ system, use: { opens = {} } }) =>
+    Object.entries(opens).map(([purpose, port]) => ({
+      target: port === 80 || port === 443 ? balancer : worker,
+      port,
+      description: `${system.name}, ${purpose}`,
+    })),
+  )
+  return [...hostPorts, ...nodePorts]
+}
+
+/** How to start using each system at this address. */
+export const usageHints = (run: Run, address: string): readonly string[] =>
+  systemsIn(run).flatMap(({ use }) => use.next?.(address, (...words) => commandFor(run.lab, ...words)) ?? [])

@@ -1,0 +1,83 @@
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { stateFolder } from '../../engine/play/folders.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { inProcess } from '../testing/in-process.ts'
+import { chooseInventory, type Machine } from './default-inventory.ts'
+
+let announced: string[]
+beforeEach(() => {
+  const folder = mkdtempSync(join(tmpdir(), 'andamio-default-'))
+  vi.stubEnv('XDG_STATE_HOME', folder)
+  announced = []
+  return () => {
+    vi.unstubAllEnvs()
+    rmSync(folder, { recursive: true })
+  }
+})
+
+const mac: Machine = {
+  platform: 'darwin',
+  whyNotLocal: 'they need Linux, and this is darwin',
+  hasLocalLab: async () => false,
+  dockerMemory: async () => 8 * 2 ** 30,
+}
+const noDocker = {
+  dockerMemory: () => Promise.reject(new AndamioError({ code: 'tool-missing', message: 'no docker' })),
+}
+
+const choose = (playbook: string, machine: Partial<Machine> = {}, check = false) =>
+  chooseInventory({ playbook, check }, text => announced.push(text), { ...mac, ...machine })
+const refusal = (next: RegExp) => ({ failure: { code: 'local-hosts-impossible', next: expect.stringMatching(next) } })
+
+test('stays local where local hosts can run, or where root runs them', async () => {
+  expect(await choose('up', { whyNotLocal: undefined })).toBe('local')
+  expect(await choose('up', { hasLocalLab: async () => true })).toBe('local')
+  expect(announced).toEqual([])
+})
+
+test('up uses Docker and says so; later commands find that lab, also while Docker is off', async () => {
+  expect(await choose('up')).toBe('docker')
+  expect(await choose('status', noDocker)).toBe('docker')
+  expect(announced).toEqual([expect.stringContaining('uses Docker')])
+})
+
+test('a Docker of 4 GiB gets the small lab, and a check records nothing', async () => {
+  expect(await choose('up', { dockerMemory: async () => 4 * 2 ** 30 }, true)).toBe('small')
+  expect(await choose('status')).toBe('local')
+})
+
+test('a lab that was made with --inventory is neither removed nor joined by a second one', async () => {
+  mkdirSync(join(stateFolder('docker'), 'hosts'), { recursive: true })
+  expect(await choose('down')).toBe('local')
+  await expect(choose('up')).rejects.toMatchObject(refusal(/a lab already \(docker\)/))
+})
+
+test('without Docker, up lists the choices, and a check still shows the local plan', async () => {
+  await expect(choose('up', noDocker)).rejects.toMatchObject(
+    refusal(/no docker.*--inventory multipass.*--inventory ec2/s),
+  )
+  expect(await choose('up', noDocker, true)).toBe('local')
+})
+
+test('names WSL2 on Windows', async () => {
+  await expect(choose('up', { platform: 'win32' })).rejects.toMatchObject(refusal(/WSL2/))
+})
+
+test('a suggested command names `local` if the user did: a plain one may mean andamio.yaml or Docker', async () => {
+  const env = { XDG_STATE_HOME: process.env.XDG_STATE_HOME ?? '' }
+  const suggested = async (...args: readonly string[]) => {
+    let command = ''
+    const perform = async (run: Run) => {
+      command = commandFor(run.lab, 'up')
+    }
+    await inProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], perform }])
+    return command
+  }
+  expect(await suggested('-i', 'local')).toBe('npx zx playbooks/up.mjs --inventory local')
+  expect(await suggested()).toBe('npx zx playbooks/up.mjs')
+})

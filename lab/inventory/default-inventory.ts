@@ -1,0 +1,114 @@
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
+import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
+import type { Options } from '../../engine/play/options.ts'
+import type { Read } from '../../engine/play/read-arguments.mjs'
+import { foldersIn } from '../../engine/provider/lab/layout.ts'
+import { visibleParts } from '../../engine/provider/local/lab-of-another.ts'
+import { cannotBe, notHere } from '../../engine/provider/local/preflight.ts'
+import { findProgram } from '../../engine/provider/tool/call-tool.ts'
+import type { Output } from '../../engine/report/failures.ts'
+
+export interface Machine {
+  readonly platform: string
+  /** Undefined if local hosts can run here. */
+  readonly whyNotLocal: string | undefined
+  /** Whether any user runs the local lab, such as root through sudo. */
+  hasLocalLab(): Promise<boolean>
+  /** Bytes of memory that Docker has. Throws an `AndamioError` if it cannot run hosts. */
+  dockerMemory(): Promise<number>
+}
+
+/** What `init` writes; the default inventory in its folder. */
+export const projectInventory = 'andamio.yaml'
+
+/** The lab of local.yaml. Those of the Docker inventories have the names of their files. */
+const localLab = 'lab'
+const dockerInventories = ['docker', 'small']
+/** Below this, the lab of docker.yaml has too little room for its builds. */
+const comfortableMemory = 5 * 2 ** 30
+
+/** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. It goes with the state folder. */
+const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
+
+/** Fills in the inventory if neither the command line nor a plan names one. Warns on native Windows. */
+export async function adaptToMachine(options: Options, read: Read, stderr: Output): Promise<Options> {
+  if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
+  if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
+  // Earlier releases had no `apps`, so a file of this name that was written for them is still used only on request.
+  if (/^apps:/m.test(await readFile(projectInventory, 'utf8').catch(() => '')))
+    return { ...options, inventory: projectInventory }
+  const inventory = await chooseInventory(options, text => stderr.write(text))
+  return { ...options, inventory, isDefaultInventory: inventory === defaultInventory }
+}
+
+/**
+ * The inventory of a command that names none. Where local hosts cannot run and no lab exists, `up` uses Docker, and
+ * later commands use that lab. If it cannot, `up` throws `local-hosts-impossible` with the choices for this machine.
+ */
+export async function chooseInventory(
+  { playbook, check }: Pick<Options, 'playbook' | 'check'>,
+  announce: (text: string) => void,
+  machine: Machine = thisMachine(),
+): Promise<string> {
+  const { whyNotLocal } = machine
+  if (whyNotLocal === undefined) return defaultInventory
+  const chosen = dockerInventories.find(name => existsSync(markerOf(name)))
+  if (chosen) return chosen
+  if (!['up', 'doctor'].includes(playbook) || (await machine.hasLocalLab())) return defaultInventory
+  const creates = playbook === 'up' && !check
+  const found = await findDockerInventory(machine)
+  if ('obstacle' in found) {
+    if (!creates) return defaultInventory
+    throw new AndamioError({ ...notHere(whyNotLocal), next: await listChoices(found.obstacle, machine) })
+  }
+  const { inventory } = found
+  announce(`Local hosts cannot run here, so this lab uses Docker: --inventory ${inventory}\n`)
+  if (creates) {
+    await mkdir(stateFolder(inventory), { recursive: true, mode: 0o700 })
+    await writeFile(markerOf(inventory), '')
+  }
+  return inventory
+}
+
+async function findDockerInventory(machine: Machine): Promise<{ inventory: string } | { obstacle: string }> {
+  if (machine.platform === 'win32') return { obstacle: windowsAdvice }
+  const labs = foldersIn(labsFolder()).filter(lab => existsSync(join(stateFolder(lab), 'hosts')))
+  if (labs.length > 0) return { obstacle: `You have a lab already (${labs.join(', ')}): give its --inventory.` }
+  try {
+    return { inventory: (await machine.dockerMemory()) < comfortableMemory ? 'small' : 'docker' }
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    const { message, cause, next = '' } = error.failure
+    return { obstacle: `Docker cannot be used either: ${cause ?? message}\n${next}` }
+  }
+}
+
+const windowsAdvice = 'Native Windows is not supported. Run andamio in WSL2: `wsl --install`, then install Node there.'
+
+async function listChoices(obstacle: string, { platform }: Machine): Promise<string> {
+  if (platform === 'win32') return obstacle
+  const installed = async (program: string) => ((await findProgram(program, [])) ? 'installed' : 'not installed')
+  const choices = {
+    docker: 'containers',
+    multipass: `virtual machines; ${await installed('multipass')}`,
+    vagrant: `virtual machines; ${await installed('vagrant')}`,
+    ec2: 'AWS; costs money',
+    academy: 'AWS Academy',
+    static: 'existing hosts; copy and edit that file first',
+  }
+  const lines = Object.entries(choices).map(
+    ([inventory, hosts]) => `${commandFor({ asked: { inventory } }, 'up')} (${hosts})`,
+  )
+  return [obstacle, 'The choices for a new lab:', ...lines].join('\n')
+}
+
+const thisMachine = (): Machine => ({
+  platform: process.platform,
+  whyNotLocal: cannotBe(),
+  hasLocalLab: async () => (await visibleParts(localLab)).namespace,
+  dockerMemory: async () => (await (await import('../../engine/provider/docker/provider.ts')).usableEngine()).memory,
+})

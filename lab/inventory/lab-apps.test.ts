@@ -1,0 +1,75 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { stringify } from 'yaml'
+import { limits } from '../../kube/manifest/read/reading.ts'
+import { configMap, writeFolder } from '../../kube/manifest/read/testing/folder.ts'
+import { inProcess } from '../testing/in-process.ts'
+
+/** `up --check` with one app for each of these folders. Returns all that it prints, in one line. */
+async function check(files: Readonly<Record<string, string | Buffer>>, folders: readonly string[]) {
+  const folder = writeFolder(files)
+  const size = { memory: '2G', cpus: 2 }
+  const inventory = {
+    ...{ lab: 'bad-input', provider: 'local', source: 'mirror' },
+    hosts: {
+      cp: { groups: ['control-plane'], ...size },
+      worker: { groups: ['workers'], ...size },
+      nfs: { groups: ['storage', 'registry'], ...size },
+    },
+    groups: { cluster: { children: ['control-plane', 'workers'] } },
+    apps: Object.fromEntries(folders.map(name => [name, { manifests: name }])),
+  }
+  writeFileSync(join(folder, 'lab.yaml'), stringify(inventory))
+  const homes = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
+  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(folder, 'lab.yaml'), '--check'], homes)
+  return { exit, output: (stdout + stderr).replace(/\s+/g, ' ') }
+}
+
+test('files as people save them are planned, and those of other tools are named', async () => {
+  const { exit, output } = await check(
+    {
+      'shop/bom.yaml': `\ufeff${configMap('bom')}`,
+      'shop/utf16.yaml': Buffer.from(`\ufeff${configMap('utf16')}`, 'utf16le'),
+      'shop/crlf.yaml': configMap('crlf').replaceAll('\n', '\r\n'),
+      'shop/compose.yaml': 'services:\n  web: { image: web }\n',
+      'shop/ci.yaml': 'on: push\njobs:\n  test: {}\n',
+    },
+    ['shop'],
+  )
+  for (const name of ['bom', 'utf16', 'crlf']) expect(output).toContain(`manifest ConfigMap default/${name} `)
+  expect(output).toMatch(/ci.yaml: Skipped: a CI workflow.*compose.yaml: Skipped: a Compose file/)
+  expect(exit).toBe(2)
+})
+
+test('all mistakes are reported together, before the first play', async () => {
+  const { exit, output } = await check(
+    {
+      'shop/tabs.yaml': configMap('tabs').replace('  ', '\t'),
+      'shop/spaces.yaml': configMap('spaces').replace('  ', '\u00a0\u00a0'),
+      'shop/fence.yaml': `\`\`\`yaml\n${configMap('fence')}\`\`\`\n`,
+      'shop/removed.yaml': 'apiVersion: extensions/v1beta1\nkind: Ingress\nmetadata: { name: web }\n',
+      'shop/large.yaml': Buffer.alloc(limits.fileBytes + 1, ' '),
+      'shop/deep.yaml': `${configMap('deep')}data: ${'['.repeat(100_000)}`,
+      'one/a.yaml': configMap('shared'),
+      'two/a.yaml': configMap('shared'),
+      'empty/README.md': '',
+    },
+    ['shop', 'one', 'two', 'empty', 'missing'],
+  )
+  for (const message of [
+    /tabs.yaml:4:1: Tabs/,
+    /spaces.yaml:4:1: A no-break space/,
+    /fence.yaml:1:1: A Markdown fence/,
+    /removed.yaml:1:\d+: .*networking.k8s.io\/v1/,
+    /large.yaml: The file is larger than 16 MiB/,
+    /deep.yaml:5:\d+: Values are nested more than 200 levels/,
+    /one and two both declare ConfigMap default\/shared/,
+    /empty: .* no /,
+    /missing does not exist/,
+  ])
+    expect(output).toMatch(message)
+  expect(output).toContain('9 mistakes')
+  expect(output).not.toContain('PLAY')
+  expect(exit).toBe(64)
+})

@@ -1,0 +1,148 @@
+import { usageError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { RefuseHost } from '../../engine/inventory/parse.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import { inventoryView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { hasHosts } from '../../engine/play/run-parts.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { fileTrouble } from '../../engine/play/stop.ts'
+import type { Output } from '../../engine/report/failures.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import { failedReading, type Note, type Reading, refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { desiredVersion } from '../../kube/source.ts'
+import type { App } from '../../roles/apps/app.ts'
+import { platformOf } from '../../roles/images/role.ts'
+import { labObjects } from '../../roles/manifests/role.ts'
+import { systemImages } from '../../roles/systems/images.ts'
+import { type AnySystem, selectedApp, systemsFact, systemsOf } from '../../roles/systems/system.ts'
+import { findShortage } from './lab-requests.ts'
+import { systems } from './lab-systems.ts'
+import * as roles from './roles.ts'
+
+/** Apps share their names with systems, with the keys under `vars:`, and with the values of templates. */
+export const isReservedName = (name: string): boolean =>
+  [...systems, ...Object.values(roles)].some(known => known.name === name) ||
+  ['upstream', 'workers', 'storage', 'image'].includes(name)
+
+/** With the lab's name it must fit into a label. */
+const appName = /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/
+
+/** Checks of `apps` beyond its schema. */
+export function appNeeds({ apps = {} }: LabHosts, refuse: RefuseHost): void {
+  for (const [name, entry] of Object.entries(apps)) {
+    const path = ['apps', name]
+    if (!appName.test(name))
+      refuse(path, 'is not a valid name', 'use up to 40 lower-case letters, digits and dashes, with a letter first')
+    if (isReservedName(name)) refuse(path, 'is the name of a part of andamio', `call the app ${name}-app`)
+    if (!entry.folder && !entry.manifests && !entry.chart)
+      refuse(path, 'names nothing to deploy', 'give `folder`, `manifests` or `chart`')
+    for (const field of ['repository', 'version', 'values', 'valuesFiles'] as const)
+      if (entry[field] && !entry.chart) refuse([...path, field], 'is only for a chart', 'add `chart`, or remove it')
+  }
+}
+
+/** They must stay quick, and work without the apps' files. */
+const playbooksWithoutApps = ['down', 'stop', 'ssh', 'kubectl', 'kubeconfig', 'cost', 'expired']
+
+const appliesManifests = (steps: readonly Step[]): boolean =>
+  steps.some(step => step.roles.some(({ name }) => name === roles.manifests.name))
+
+/** Reads the inventory's apps, if the playbook has any use for them. Bad input is in their `mistakes`. */
+export async function loadApps(
+  lab: LabHosts,
+  playbook: { readonly name: string; readonly steps: readonly Step[] },
+  known: readonly AnySystem[],
+  stderr: Output,
+): Promise<readonly App[]> {
+  if (!lab.apps || (playbooksWithoutApps.includes(playbook.name) && !appliesManifests(playbook.steps))) return []
+  const { readApps } = await import('../../roles/apps/app.ts')
+  const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
+  const apps = await readApps({ ...lab, kubernetesVersion }, message => stderr.write(`${message}\n`))
+  const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]
+  return apps.map(app => {
+    const { name, requires = [] } = app.system
+    const refuse = (message: string, next: string) =>
+      app.mistakes.push({ code: 'app-invalid', message, place: app.place, next })
+    if (known.some(system => system.name === name)) refuse(`There is a system ${name} already`, 'Rename the app.')
+    for (const unknown of requires.filter(required => !names.includes(required)))
+      refuse(`The app requires ${unknown}, which does not exist`, didYouMean(unknown, names, 'there are'))
+    return { ...app, system: { ...app.system, requires: requires.filter(required => names.includes(required)) } }
+  })
+}
+
+/** The objects of one app or system, with their namespaces. */
+export const objectsOf = (run: Run, system: string): readonly AnyObject[] =>
+  labObjects(run.view(sharedTarget)).objects.flatMap(({ object, bundle }) => (bundle.system === system ? [object] : []))
+
+interface Files {
+  readonly lab: LabHosts
+  readonly apps: readonly App[]
+  /** With those of the apps. */
+  readonly known: readonly AnySystem[]
+  /** Of `up --app`, which need not hash the sources of other apps. */
+  readonly app: string | undefined
+}
+
+/**
+ * If the run applies manifests, throws one error with all mistakes in manifests and Dockerfiles, before any question
+ * or host. Returns the steps, after those that print what was found and check that it fits.
+ */
+export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: readonly string[]): readonly Step[] {
+  const { lab, apps } = files
+  if (!appliesManifests(steps)) return steps
+  const [controlPlane = ''] = lab.groups.get(controlPlaneGroup) ?? []
+  const isLeftOut = onlyRoles?.includes(roles.manifests.name) === false || !lab.selected.includes(controlPlane)
+  const { mistakes = [], notes = [], objects = [] } = isLeftOut ? {} : checkSystems(files)
+  const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
+  refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
+  return [describeApps(apps, notes), checkRequests(objects.map(({ object }) => object)), ...steps]
+}
+
+function checkSystems({ lab, known, app }: Files): Partial<Reading> {
+  const view = inventoryView(lab, 'lab', { [systemsFact]: known })
+  const used = systemsOf(view)
+  const ofImages = used.flatMap(({ system }) => {
+    try {
+      if (app ? system.name === app : !systems.includes(system)) systemImages(used, platformOf(view), system.name)
+      return []
+    } catch (error) {
+      return failedReading(fileTrouble(error) ?? error).mistakes
+    }
+  })
+  const { mistakes, notes, objects } = labObjects(view)
+  return { mistakes: [...mistakes, ...ofImages], notes, objects }
+}
+
+/** Only warns on a lab that exists: its hosts may be larger than the inventory says. */
+const checkRequests = (objects: readonly AnyObject[]): Step => ({
+  title: 'Check memory and CPU requests',
+  roles: [],
+  groups: [],
+  async perform(run) {
+    const shortage = findShortage(run.lab, objects)
+    if (!shortage) return
+    if (!hasHosts(run)) throw usageError(shortage)
+    run.emit({ type: 'notice', level: 'warning', text: `${shortage.message}: ${shortage.cause}. ${shortage.next}` })
+  },
+})
+
+const describeApps = (apps: readonly App[], doubts: readonly Note[]): Step => ({
+  title: 'Describe the apps',
+  roles: [],
+  groups: [],
+  async perform(run) {
+    const selected = selectedApp(run.view(sharedTarget))
+    for (const { system, notes, warnings } of apps.filter(app => !selected || app.system.name === selected)) {
+      const { name, requires = [] } = system
+      const text = `App ${name}: ${[...new Set(notes)].join('\n')}`
+      run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
+      for (const warning of new Set(warnings))
+        run.emit({ type: 'notice', level: 'warning', text: `${name}: ${warning}` })
+    }
+    for (const { place, message } of doubts)
+      run.emit({ type: 'notice', level: 'warning', text: `${place}: ${message}` })
+  },
+})

@@ -1,0 +1,213 @@
+import { isIPv4, isIPv6 } from 'node:net'
+import { AndamioError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { RefuseHost } from '../../engine/inventory/parse.ts'
+import { givenVars, inventoryView, type Role, resolveVars } from '../../engine/play/role.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { ec2Needs } from '../../engine/provider/ec2/needs.ts'
+import { overlaps } from '../../engine/provider/lab/subnet.ts'
+import { configOf, loginOf, refuseMissingKeys, refuseUnplaced } from '../../engine/provider/static/static.ts'
+import { refuseOddMachines } from '../../engine/provider/vagrant/needs.ts'
+import { counted } from '../../engine/report/text.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { surveyFact } from '../../kube/control-plane/survey.ts'
+import { mostNodes, podSubnet, serviceSubnet } from '../../kube/nodes/pod-network.ts'
+import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../roles/systems/system.ts'
+import { controlPlaneNeeds, versionNeeds } from './control-plane-needs.ts'
+import { appNeeds } from './lab-apps.ts'
+import { portNeeds } from './lab-ports.ts'
+import { systems } from './lab-systems.ts'
+import * as roles from './roles.ts'
+
+/**
+ * Refuses an inventory that lacks what the playbook's roles need. Playbooks that build nothing accept every inventory,
+ * so that a lab that can no longer be built can still be inspected and removed.
+ */
+export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
+  const played = new Set(steps.flatMap(step => step.roles).map(({ name }) => name))
+  const onHosts = new Set(steps.filter(({ groups }) => groups.length > 0).flatMap(step => step.roles))
+  const surveys = steps.some(step => step.tells?.includes(surveyFact))
+  return (lab, refuse) => {
+    for (const role of onHosts) if (ours.has(role)) refuseOddValues(role, known, lab, refuse)
+    const inGroup = (group: string) => lab.groups.get(group) ?? []
+    if (played.has(roles.controlPlane.name)) controlPlaneNeeds(lab, refuse, surveys)
+    if (played.has(roles.kubernetes.name)) {
+      const nodes = new Set([...inGroup(controlPlaneGroup), ...inGroup('workers')])
+      const outside = [...nodes].filter(node => !inGroup('cluster').includes(node))
+      const [node] = outside
+      if (node !== undefined)
+        refuse(
+          node,
+          `node packages are installed on the group cluster, which does not contain ${outside.join(', ')}`,
+          `add under groups: cluster: { children: [${controlPlaneGroup}, workers] }`,
+        )
+      const tooMany = [...nodes][mostNodes]
+      if (tooMany !== undefined)
+        refuse(
+          tooMany,
+          `makes ${nodes.size} nodes with the others, and the network of the pods (${podSubnet}) has room for ${mostNodes}`,
+          'remove hosts from control-plane and workers that need not be nodes',
+        )
+      refuseAddresses(lab, refuse)
+      versionNeeds(lab, refuse, surveys)
+    }
+    const { names, registry } = { ...roles.images.vars, ...lab.vars[roles.images.name] }
+    const pushed = Array.isArray(names) && names.length > 0 && registry === ''
+    if (played.has(roles.images.name) && pushed && inGroup('registry').length === 0)
+      refuse(
+        undefined,
+        'no host is in the group registry',
+        `give one host { groups: [registry] }: ${counted(names.length, 'image')} of the lab (${names.join(', ')}) would be pushed there`,
+      )
+    if (!played.has(roles.manifests.name)) return
+    const used = systemsOrRefusal(known, lab, refuse)
+    if (!used) return
+    for (const { system, use } of used) {
+      const [has, needs] = [inGroup('workers').length, use.needs?.workers ?? 0]
+      if (has >= needs) continue
+      const problem =
+        has === 0 ? 'no host is in the group workers' : `${system.name} needs ${needs} workers, and there are ${has}`
+      refuse(
+        undefined,
+        problem,
+        `give ${counted(needs - has, 'more host')} { groups: [workers] }: ${system.name} runs there`,
+      )
+    }
+    refuseNoWayIn(lab, used, refuse)
+    const users = used.filter(({ use }) => use.needs?.storage || (use.storage && 'shared' in use.storage))
+    if (users.length > 0) storageNeeds(lab, refuse, users)
+  }
+}
+
+const ours: ReadonlySet<unknown> = new Set(Object.values(roles))
+
+/**
+ * Reports a value of the right type that the role cannot use, such as a path with `~`, at its line in the inventory.
+ */
+function refuseOddValues(role: Role, known: readonly AnySystem[], lab: LabHosts, refuse: RefuseHost): void {
+  for (const { name: host, vars } of lab.hosts) {
+    const given = vars[role.name]
+    if (given === undefined) continue
+    const view = inventoryView(lab, host, { [systemsFact]: known })
+    try {
+      role.resources(resolveVars(role, given, view), view)
+    } catch (error) {
+      // Errors with their own message are reported when the role runs.
+      if (!(error instanceof TypeError)) continue
+      const { message } = error
+      const variable = Object.keys(given).find(name => message.includes(JSON.stringify(given[name]).slice(1, -1)))
+      const hint = `docs/reference/inventory.md has the variables of ${role.name}`
+      refuse(host, message, hint, { role: role.name, variable: variable ?? Object.keys(given)[0] ?? '' })
+    }
+  }
+}
+
+/**
+ * Nodes, their registry and their storage reach each other by IPv4, because the service network is IPv4 only. Each
+ * needs an address of its own, even if ports of one address lead to several of them.
+ */
+function refuseAddresses(lab: LabHosts, refuse: RefuseHost): void {
+  if (lab.provider !== 'static') return
+  const config = configOf(lab)
+  const inLab = new Set([controlPlaneGroup, 'cluster', 'workers', 'storage', 'registry'])
+  const known = new Map<string, string>()
+  for (const host of lab.hosts.filter(({ groups }) => groups.some(group => inLab.has(group)))) {
+    if (host.size.internal !== undefined) continue
+    const { address } = loginOf(host, lab, config)
+    const hint = 'give the IPv4 address at which the other hosts reach it as `internal`'
+    const other = known.get(address)
+    if (isIPv6(address)) refuse(host.name, 'has only an IPv6 address, and the cluster needs IPv4', hint, 'address')
+    else if (other !== undefined) refuse(host.name, `is also the address of ${other} among the hosts`, hint, 'address')
+    known.set(address, host.name)
+  }
+}
+
+/** Reports problems with a system's variables at their line. */
+function systemsOrRefusal(
+  known: readonly AnySystem[],
+  lab: LabHosts,
+  refuse: RefuseHost,
+): readonly UsedSystem[] | undefined {
+  try {
+    return usedSystems(known, inventoryView(lab, 'lab'))
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    const { message, place = '', next = '' } = error.failure
+    const [, name, variable] = /^vars: \{ ([\w-]+)(?:: \{ (\w+))?/.exec(place) ?? []
+    const path = ['vars', name, variable].filter(part => part !== undefined)
+    refuse(path.length > 1 ? path : undefined, message, next)
+    return undefined
+  }
+}
+
+/** The load balancer and the name server run on the storage host, and lead to the ingress controller. */
+function refuseNoWayIn(lab: LabHosts, used: readonly UsedSystem[], refuse: RefuseHost): void {
+  const [storage = ''] = lab.groups.get('storage') ?? []
+  for (const { name } of [roles.loadBalancer, roles.nameServer]) {
+    if (givenVars(lab, storage, name).installed !== true) continue
+    const at = { role: name, variable: 'installed' }
+    if (storage === '') refuse(undefined, `no host is in the group storage`, `${name} runs there`, at)
+    else if (!used.some(({ system }) => system.name === 'ingress'))
+      refuse(storage, `${name} has no ingress controller to route to`, 'add ingress: { installed: true }', at)
+  }
+}
+
+function storageNeeds(lab: LabHosts, refuse: RefuseHost, users: readonly UsedSystem[]): void {
+  const [storage] = lab.groups.get('storage') ?? []
+  if (storage === undefined) {
+    const hint = `give one host { groups: [storage] }: the data of ${users.map(({ system }) => system.name).join(' and ')} are stored there`
+    refuse(undefined, 'no host is in the group storage', hint)
+    return
+  }
+  const host = lab.hosts.find(({ name }) => name === storage)
+  const exported = host?.vars[roles.nfsServer.name]?.path ?? roles.nfsServer.vars.path
+  const mounted = lab.vars[roles.manifests.name]?.storagePath ?? roles.manifests.vars.storagePath
+  // Defaults to the exported folder.
+  if (mounted === roles.manifests.vars.storagePath || `${mounted}/`.startsWith(`${exported}/`)) return
+  refuse(
+    storage,
+    `exports ${exported}, but pods would mount ${mounted} from it`,
+    'remove manifests.storagePath: it defaults to the exported folder',
+    { role: roles.nfsServer.name, variable: 'path' },
+  )
+}
+
+/** All checks of an inventory beyond its schema. */
+export const inventoryNeeds =
+  (steps: readonly Step[], systems?: readonly AnySystem[]) =>
+  (lab: LabHosts, refuse: RefuseHost): void => {
+    refuseMissingKeys(lab, refuse)
+    ec2Needs(lab, refuse)
+    portNeeds(lab, refuse)
+    appNeeds(lab, refuse)
+    networkNeeds(lab, refuse)
+    refuseOddMachines(lab, refuse)
+    refuseUnplaced(lab, refuse)
+    labNeeds(steps, systems)(lab, refuse)
+  }
+
+const inUse = { pods: podSubnet, services: serviceSubnet } as const
+
+/** Refuses hosts and networks that overlap with the pod or service network: they would not be reachable. */
+export function networkNeeds({ provider, settings, hosts }: LabHosts, refuse: RefuseHost): void {
+  // With these providers, the network only selects one of a host's addresses.
+  const chooses = provider === 'multipass' || 'folder' in settings
+  for (const [who, taken] of Object.entries(inUse)) {
+    for (const field of ['network', 'subnet'] as const) {
+      const network = settings[field]
+      if (!chooses && typeof network === 'string' && /^[\d.]+\/\d+$/.test(network) && overlaps(network, taken))
+        refuse(undefined, `${network} overlaps with the network of the ${who}, ${taken}`, 'such as 10.60.0.0/24', field)
+    }
+    for (const { name, size } of hosts)
+      for (const field of ['address', 'internal'] as const) {
+        const address = size[field]
+        if (typeof address === 'string' && isIPv4(address) && overlaps(address, taken))
+          refuse(
+            name,
+            `${address} is in the network of the ${who}, ${taken}`,
+            'give the host an address outside it',
+            field,
+          )
+      }
+  }
+}

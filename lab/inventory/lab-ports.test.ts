@@ -1,0 +1,10 @@
+import { expect, test } from 'vitest'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { labPorts } from './lab-ports.ts'
+
+test("the exporter's port is open to the nodes, and only on a lab with monitoring", () => {
+  const rulesOf = (installed: boolean) =>
+    labPorts({ ...labOf(['cp']), vars: { monitoring: { installed } } }).filter(({ ports }) => ports[0] === 9110)
+  expect(rulesOf(true)).toMatchObject([{ to: 'control-plane', from: { group: 'cluster' } }])
+  expect(rulesOf(false)).toEqual([])
+})

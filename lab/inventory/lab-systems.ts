@@ -1,0 +1,103 @@
+import { execFile } from 'node:child_process'
+import { homedir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { usageError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { Check } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { resources } from '../../engine/resources/catalogue.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
+import {
+  type AnySystem,
+  type CheckedLab,
+  defineSystem,
+  refuseUnknownFields,
+  type SystemCheck,
+  systemsOf,
+  type UsedSystem,
+} from '../../roles/systems/system.ts'
+import * as all from './systems.ts'
+
+/** The systems of this project. */
+export const systems: readonly AnySystem[] = Object.values(all)
+
+/**
+ * Loads systems from folders named in the inventory, absolute, in `~` or relative to it. Each has a `system.mjs` that
+ * exports `({ defineSystem, resources }) => defineSystem({ ... })`. Their code runs with the rights of the user.
+ */
+export async function loadSystems({ systems: folders = [], file }: LabHosts): Promise<readonly AnySystem[]> {
+  const loaded = folders.map(async (written): Promise<AnySystem> => {
+    const folder = resolve(dirname(file), written.replace(/^~(?=\/|$)/, homedir()))
+    const refuse = (message: string, cause?: string) =>
+      usageError({
+        ...{ code: 'system-invalid', message, place: `${file}: systems: ${written}`, ...(cause && { cause }) },
+        next: `Name a folder with a system.mjs that exports ({ defineSystem }) => defineSystem({ ... }): docs/systems/overview.md.`,
+      })
+    const program = join(folder, 'system.mjs')
+    const { default: make } = await import(pathToFileURL(program).href).catch(async (error: Error) => {
+      throw refuse(`The system ${written} cannot be loaded`, await reasonOf(error, program))
+    })
+    const system: AnySystem | undefined = typeof make === 'function' ? await make({ defineSystem, resources }) : make
+    if (typeof system?.name !== 'string' || typeof system.use !== 'function')
+      throw refuse(`${program} exports no system with a name and a function use`)
+    refuseUnknownFields(system)
+    if (systems.some(({ name }) => name === system.name)) throw refuse(`There is a system ${system.name} already`)
+    return { ...system, vars: system.vars ?? {}, folder: pathToFileURL(`${folder}/`) }
+  })
+  return Promise.all(loaded)
+}
+
+/** Node names the line of a syntax error only when it reads the file as a program. */
+async function reasonOf({ message }: Error, program: string): Promise<string> {
+  const told = await promisify(execFile)(process.execPath, ['--check', program]).then(
+    () => '',
+    ({ stderr }: { readonly stderr: string }) => stderr,
+  )
+  const [, place, error] = /^(?:file:\/\/)?(\S+:\d+)\n[\s\S]*^SyntaxError: (.*)$/m.exec(told) ?? []
+  return place === undefined ? message : `${place}: ${error}`
+}
+
+/** Systems that this lab uses, each after those that it requires. */
+export const systemsIn = (run: Run): readonly UsedSystem[] => systemsOf(run.view(sharedTarget))
+
+/** The system of this name, or all without a name. Throws `system-unknown` if the lab does not run it. */
+export function chosenSystems(run: Run, name: string | undefined): readonly UsedSystem[] {
+  const systems = systemsIn(run)
+  if (name === undefined) return systems
+  const chosen = systems.filter(({ system }) => system.name === name)
+  if (chosen.length > 0) return chosen
+  throw usageError({
+    code: 'system-unknown',
+    message: `This lab runs no system ${name}`,
+    place: run.lab.file,
+    next: didYouMean(
+      name,
+      systems.map(({ system }) => system.name),
+      'there are',
+    ),
+  })
+}
+
+/** Calls `work` with the context of a system's checks, and always cleans up what the checks started. */
+export async function withLab<T>(
+  run: Run,
+  keep: boolean,
+  work: (labFor: (system: AnySystem) => CheckedLab) => Promise<T>,
+): Promise<T> {
+  await findPlatform(run)
+  const ends: (() => Promise<void>)[] = []
+  const view = run.view(sharedTarget)
+  try {
+    return await work(system => ({ run, keep, vars: view.varsOf(system), atEnd: end => void ends.unshift(end) }))
+  } finally {
+    for (const end of ends) await end()
+  }
+}
+
+/** Adds the ids that checks leave out: `kv-1`, `kv-2`. */
+export const numbered = ({ name }: AnySystem, list: readonly SystemCheck[]): readonly Check[] =>
+  list.map((check, index) => ({ ...check, id: check.id ?? `${name}-${index + 1}` }))

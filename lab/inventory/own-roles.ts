@@ -1,0 +1,71 @@
+/** Turns the `roles:` of an inventory into plays. */
+import { dirname, resolve } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import type { LabHosts, RoleEntry } from '../../engine/inventory/lab.ts'
+import { type OpenOptions, openInventory } from '../../engine/inventory/load.ts'
+import { loadRole } from '../../engine/play/load-role.ts'
+import { type Assignment, playAssigned, rehearse } from '../../engine/play/play.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import * as labRoles from './roles.ts'
+import * as systems from './systems.ts'
+
+export interface OwnRoles {
+  readonly hasCluster: boolean
+  readonly roles: readonly Assignment['role'][]
+  /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
+  plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[]
+}
+
+/** Not for users' roles, because variables and `--only` go by name. */
+export const builtInNames: readonly string[] = [
+  'upstream',
+  ...[...Object.values(labRoles), ...Object.values(systems)].map(({ name }) => name),
+]
+
+/** Of an inventory without the key `roles`. */
+export const ownRoles: OwnRoles = { hasCluster: true, roles: [], plays: () => [] }
+
+/** False for an inventory that has `roles:`, no control plane, and nothing that would need one. */
+export const hasCluster = (lab: LabHosts): boolean =>
+  lab.roles === undefined || 'systems' in lab || 'apps' in lab || (lab.groups.get(controlPlaneGroup) ?? []).length > 0
+
+/** A role that cannot be loaded stops only the playbooks that play it: `down` and `ssh` still work. */
+export async function loadOwnRoles(nameOrPath: string, options: OpenOptions): Promise<OwnRoles> {
+  // A missing inventory is reported later: a playbook may still write it.
+  const inventory = await openInventory(nameOrPath, options).catch(() => undefined)
+  // Most inventories need no second parse.
+  if (!inventory || !/^[^#\n]*\broles['"]?\s*:/m.test(inventory.text)) return ownRoles
+  const lab = inventory.parse({ roleVars: {}, anyGroup: true })
+  const [loaded] = await Promise.allSettled([loadEntries(lab)])
+  return {
+    hasCluster: hasCluster(lab),
+    roles: loaded.status === 'fulfilled' ? loaded.value.map(({ role }) => role) : [],
+    plays(title, ...stages) {
+      if (loaded.status === 'rejected') throw loaded.reason
+      const assigned = stages.flatMap(stage => loaded.value.filter(entry => entry.stage === stage))
+      if (assigned.length === 0) return []
+      const isFirstStep = lab.provider === 'static' && !hasCluster(lab)
+      return [...(isFirstStep ? [] : [rehearse(assigned)]), playAssigned(title, assigned)]
+    },
+  }
+}
+
+async function loadEntries(lab: LabHosts): Promise<readonly (Assignment & Pick<RoleEntry, 'stage'>)[]> {
+  const owners = new Map(builtInNames.map(name => [name, 'andamio']))
+  const entries = []
+  for (const { role: written, on, stage, place } of lab.roles ?? []) {
+    const { role, file } = await loadRole(written, resolve(dirname(lab.file)), place)
+    const owner = owners.get(role.name) ?? file
+    if (owner !== file)
+      throw usageError({
+        code: 'role-invalid',
+        message: `The name ${role.name} is taken by a role of ${owner}`,
+        place,
+        next: `Change the name in ${file}.`,
+      })
+    owners.set(role.name, file)
+    entries.push({ role, on, stage })
+  }
+  return entries
+}

@@ -1,0 +1,82 @@
+import { join } from 'node:path'
+import type { ProviderName } from '../../engine/inventory/provider-fields.ts'
+import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import type { AnySystem } from '../../roles/systems/system.ts'
+
+/** Providers of this version. Other names are refused at their line in the inventory. */
+export const providers = [
+  'local',
+  'static',
+  'ec2',
+  'vagrant',
+  'multipass',
+  'docker',
+] as const satisfies readonly ProviderName[]
+
+/** Returns the provider that an inventory names. Each is loaded only when needed. */
+export async function providerFor(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {
+  if (context.lab.provider === 'local') return localProvider(context)
+  if (context.lab.provider === 'ec2') return ec2Provider(context, systems)
+  if (context.lab.provider === 'vagrant')
+    return (await import('../../engine/provider/vagrant/provider.ts')).vagrantProvider(context)
+  if (context.lab.provider === 'multipass')
+    return (await import('../../engine/provider/multipass/provider.ts')).multipassProvider(context)
+  if (context.lab.provider === 'docker') return dockerProvider(context)
+  return (await import('../../engine/provider/static/static.ts')).staticProvider(context)
+}
+
+/** Local hosts boot images that the mirror builds; the paths are known before the files exist. */
+async function localProvider(context: ProviderContext): Promise<Provider> {
+  const [{ localProvider: make }, { folderOf }, { kernel }, { flavourOf, hostImageOf }] = await Promise.all([
+    import('../../engine/provider/local/provider.ts'),
+    import('../../mirror/step-key.ts'),
+    import('../../mirror/kernel.ts'),
+    import('../../mirror/host-image.ts'),
+  ])
+  const { lab, cacheFolder } = context
+  // The folder is a hash over the image's recipe, which takes some milliseconds.
+  const images = await Promise.all(
+    [...new Set(lab.hosts.map(host => hostImageOf(lab, host)))].map(async step => {
+      const path = join(await folderOf(cacheFolder, step), 'image.ext4')
+      const hosts = lab.hosts.filter(host => hostImageOf(lab, host) === step)
+      return hosts.map(host => [host.name, { path, flavour: flavourOf(lab, host) }] as const)
+    }),
+  )
+  const boots = {
+    // The Linux version may depend on the build.
+    kernel: async () => join(await folderOf(cacheFolder, kernel), 'linux'),
+    images: new Map(images.flat()),
+  }
+  // The whole lab depends on the API server, and etcd loses its leadership if it is late.
+  return make(context, boots, { urgent: ['control-plane', 'etcd'] })
+}
+
+async function dockerProvider(context: ProviderContext): Promise<Provider> {
+  const { dockerProvider: make } = await import('../../engine/provider/docker/provider.ts')
+  // The API is published for kubectl.
+  return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'], proxied: ['containerd'] })
+}
+
+async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {
+  const [{ ec2Provider: make }, { labPorts }] = await Promise.all([
+    import('../../engine/provider/ec2/provider.ts'),
+    import('./lab-ports.ts'),
+  ])
+  const { lab } = context
+  const unsupported = lab.vars['load-balancers']?.installed === true ? noMetalLb(lab.file) : undefined
+  return make(context, {
+    table: labPorts(lab, systems),
+    keepsData: ['storage'],
+    spread: ['control-plane', 'etcd'],
+    unsupported,
+  })
+}
+
+const noMetalLb = (inventory: string): Failure => ({
+  code: 'ec2-no-metallb',
+  message: 'MetalLB (load-balancers) cannot work on EC2',
+  place: inventory,
+  cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
+  next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
+})

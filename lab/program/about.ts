@@ -1,0 +1,22 @@
+import type { OptionsFor } from '../../engine/play/options.ts'
+
+/** Description of a playbook and of what it may do. */
+export interface About extends OptionsFor {
+  /** Reads only: takes no lock, and always runs in check mode. */
+  readonly readOnly?: boolean
+  /** The playbook's own flag with which it also changes things, and then takes the lock. */
+  readonly actsWith?: string
+  /**
+   * Output of a playbook that always runs in check mode. `drift` reports differences and what could not be checked;
+   * `findings` reports checks and failures only.
+   */
+  readonly tells?: 'drift' | 'findings'
+  /**
+   * Seconds to retry a host that refuses or does not answer; 30 by default. One attempt at a silent host takes 10 s.
+   */
+  readonly patienceSeconds?: number
+  /** Its own flags `--app` and `--watch` mean what they do for `up`. */
+  readonly editLoop?: boolean
+  /** Leaves the terminal to the program that it runs; only failures are printed. */
+  readonly quiet?: boolean
+}

@@ -1,0 +1,236 @@
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import * as z from 'zod'
+import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
+import { type Asked, commandFor, wordsOf } from '../../engine/inventory/command-for.ts'
+import { labsFolder } from '../../engine/play/folders.ts'
+import type { Options } from '../../engine/play/options.ts'
+import type { Json, Reporter } from '../../engine/report/events.ts'
+import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
+import { counted, shortened } from '../../engine/report/text.ts'
+import type { Ref } from '../../engine/resource/resource.ts'
+import { keyOfDigest } from '../../engine/shell/secret.ts'
+
+const name = { host: z.string(), role: z.string(), kind: z.string(), id: z.string() }
+const asked = z.strictObject({
+  inventory: z.string(),
+  limit: z.string().optional(),
+  only: z.string().optional(),
+  source: z.enum(['mirror', 'upstream']).optional(),
+  takeOver: z.array(z.string()),
+  pruneData: z.boolean(),
+})
+const shape = z.strictObject({
+  format: z.literal(planFormat),
+  madeAt: z.string(),
+  asked,
+  playbook: z.string(),
+  lab: z.string(),
+  hosts: z.array(z.string()),
+  changes: z.array(z.strictObject({ ...name, attribute: z.string(), before: z.json(), after: z.json() })),
+  unknown: z.array(z.strictObject({ ...name, why: z.string() })),
+})
+
+type PlanFile = z.infer<typeof shape>
+
+/** Options of the run, saved in its plan: it may be applied from another folder. */
+export function askedFor({ inventory, limit, only, source, takeOver, pruneData }: Options): Json {
+  const isPath = /[/\\]|\.ya?ml$/.test(inventory)
+  return {
+    inventory: isPath ? resolve(inventory) : inventory,
+    ...(limit === undefined ? {} : { limit }),
+    ...(only === undefined ? {} : { only }),
+    ...(source === undefined ? {} : { source }),
+    ...{ takeOver: [...takeOver], pruneData },
+  }
+}
+
+/**
+ * Key of the digests by which a plan shows secret content (`$XDG_STATE_HOME/andamio-plans/key`), made where there is
+ * none. The check that writes a plan and the run that applies it share it; a reader of the plan does not have it.
+ */
+export function planKey(): Uint8Array {
+  const file = `${labsFolder()}-plans/key`
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
+  try {
+    writeFileSync(file, randomBytes(32), { mode: 0o600, flag: 'wx' })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+  }
+  return readFileSync(file)
+}
+
+/** Throws `plan-unreadable` (exit 64) for a file that is not a plan of this playbook. */
+export async function readPlan(file: string, playbook: string): Promise<PlanFile> {
+  // An unreadable plan does not name its lab: a command without an inventory would check the default lab.
+  const refuse = (cause: string, asked: Asked = { inventory: 'ITS_INVENTORY' }) =>
+    usageError({
+      code: 'plan-unreadable',
+      message: `${file} is no plan of ${playbook}`,
+      cause,
+      // The file may be anything, even the inventory: do not suggest overwriting it.
+      next: `Make one: ${checkAnew(playbook, 'plan.json', asked)}`,
+    })
+  const text = await readFile(file, 'utf8').catch(error => {
+    throw refuse((error as Error).message)
+  })
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (error) {
+    throw refuse(`it is not JSON: ${(error as Error).message}`)
+  }
+  const read = shape.safeParse(value)
+  if (!read.success) {
+    const [issue] = read.error.issues
+    const of = z.object({ asked }).safeParse(value)
+    throw refuse(`${issue?.path.join('.') || 'it'}: ${issue?.message}`, of.data?.asked)
+  }
+  if (read.data.playbook !== playbook) throw refuse(`it is a plan of ${read.data.playbook}`, read.data.asked)
+  return read.data
+}
+
+/** Options saved in the plan, for those that were not given now. */
+export function optionsOfPlan(options: Options, { asked }: PlanFile): Options {
+  const { limit, only, source, ...rest } = asked
+  return {
+    ...{ ...options, ...rest },
+    ...(limit === undefined ? {} : { limit }),
+    ...(only === undefined ? {} : { only }),
+    ...(source === undefined ? {} : { source }),
+  }
+}
+
+/** Arguments of the run that this plan belongs to. */
+export function argvOfPlan(argv: readonly string[], { asked }: PlanFile): readonly string[] {
+  const at = argv.findIndex(word => /^--plan(=|$)/.test(word))
+  const rest = argv.filter((_, i) => i !== at && !(i === at + 1 && argv[at] === '--plan'))
+  return [...rest, ...wordsOf(asked)]
+}
+
+/** Command that makes this plan again, with the same options. */
+const checkAnew = (playbook: string, file: string, asked: Asked): string =>
+  commandFor({ asked }, playbook, '--check', '--out', file)
+
+export interface PlanRuns {
+  /** Runs the same playbook in check mode and emits these events. */
+  look(reporters: readonly Reporter[]): Promise<ExitCode>
+  /** Runs the playbook itself, asking before it applies anything. */
+  act(permits: (host: string, resource: Ref) => void): Promise<ExitCode>
+}
+
+/**
+ * Applies a plan: repeats its check, and continues only if the result is the same. Nothing is applied that the plan
+ * does not name. Throws `plan-outdated`, and every problem that the check itself meets.
+ */
+export async function performPlan(
+  file: string,
+  plan: PlanFile,
+  { look, act }: PlanRuns,
+  said: (text: string) => void,
+): Promise<ExitCode> {
+  const collector = new PlanCollector()
+  const exit = await look([collector])
+  const found = collector.collected()
+  if (found.failure) throw new AndamioError(found.failure, exit)
+  if (exit !== exitCode.done && exit !== exitCode.changesFound && exit !== exitCode.unknownsFound) return exit
+  const moved = differences(plan, found.plan)
+  if (moved.length > 0) throw outdated(file, plan, moved)
+  const things = new Set(plan.changes.map(change => keyOf(change.host, change)))
+  said(`${file} of ${plan.madeAt}: ${counted(things.size, 'change')}, still up to date.\n`)
+  return act(permitsOf(file, plan))
+}
+
+const keyOf = (host: string, { kind, id }: Ref): string => JSON.stringify([host, kind, id])
+
+/** Allows unknowns: the check could not know whether they change. */
+function permitsOf(file: string, plan: PlanFile): (host: string, resource: Ref) => void {
+  const named = new Set([...plan.changes, ...plan.unknown].map(each => keyOf(each.host, each)))
+  return (host, resource) => {
+    if (!named.has(keyOf(host, resource)))
+      throw outdated(file, plan, [`+ ${host} ${resource.kind} ${resource.id}: would change now`])
+  }
+}
+
+const SHOWN = 10
+
+function outdated(file: string, { playbook, madeAt, asked }: PlanFile, moved: readonly string[]): AndamioError {
+  return new AndamioError({
+    code: 'plan-outdated',
+    message: `The plan ${file} is out of date`,
+    place: `${file}, of ${madeAt}`,
+    cause: [
+      'what the plan has and would no longer change (-), and what would change now (+):',
+      ...shortened(moved, SHOWN),
+    ].join('\n'),
+    next: `Make a new plan: ${checkAnew(playbook, file, asked)}`,
+  })
+}
+
+type Compared = Pick<Plan, 'lab' | 'hosts' | 'changes' | 'unknown'>
+
+/** One attribute of a resource with its change: compared as a whole, and printed with the resource's other changes. */
+interface Part {
+  readonly of: string
+  readonly how: string
+}
+
+/**
+ * Lists changes that only the plan has (`-`) and that only the new check has (`+`), one line per resource:
+ * `- cp file /etc/hosts: +mode 0644, +content (known after create)`.
+ */
+export function differences(before: Compared, after: Compared): readonly string[] {
+  const [old, young] = [partsOf(withSecretsOf(before, after)), partsOf(after)]
+  return [...gone(old, young).map(line => `- ${line}`), ...gone(young, old).map(line => `+ ${line}`)]
+}
+
+/**
+ * The plan with its digests of secrets replaced by current ones if the two cannot be compared: the plan was made on
+ * another machine, under another key, or by a release that wrote plain hashes.
+ */
+function withSecretsOf<T extends Compared>(plan: T, now: Compared): T {
+  const found = new Map(now.changes.map(change => [placeOf(change), change]))
+  const comparable = (value: Json, current: Json) => {
+    const key = typeof current === 'string' ? keyOfDigest(current) : undefined
+    return key === undefined || typeof value !== 'string' || keyOfDigest(value) === key ? value : current
+  }
+  const changes = plan.changes.map(change => {
+    const current = found.get(placeOf(change))
+    if (!current) return change
+    const [before, after] = [comparable(change.before, current.before), comparable(change.after, current.after)]
+    return { ...change, before, after }
+  })
+  return { ...plan, changes }
+}
+
+const placeOf = ({ host, kind, id, attribute }: PlannedChange): string => JSON.stringify([host, kind, id, attribute])
+
+function gone(from: ReadonlyMap<string, Part>, to: ReadonlyMap<string, Part>): readonly string[] {
+  const byThing = new Map<string, string[]>()
+  for (const [key, { of, how }] of from) if (!to.has(key)) byThing.set(of, [...(byThing.get(of) ?? []), how])
+  return [...byThing].map(([of, all]) => `${of}: ${all.join(', ')}`)
+}
+
+function partsOf({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string, Part> {
+  const parts = [
+    { of: `lab ${lab}`, how: hosts.join(', ') },
+    ...changes.map(change => ({ of: thing(change), how: howOf(change), exact: [change.before, change.after] })),
+    ...unknown.map(each => ({ of: thing(each), how: `unknown, ${each.why}` })),
+  ]
+  return new Map(parts.map(part => [JSON.stringify(part), part]))
+}
+
+const thing = ({ host, kind, id }: Pick<PlannedChange, 'host' | 'kind' | 'id'>): string => `${host} ${kind} ${id}`
+
+function howOf({ attribute, before, after }: PlannedChange): string {
+  if (after !== null && typeof after === 'object' && 'late' in after)
+    return `${before === null ? '+' : ''}${attribute} (known after create)`
+  if (before === null) return `+${attribute} ${said(after)}`
+  return after === null ? `-${attribute} ${said(before)}` : `${attribute} ${said(before)} -> ${said(after)}`
+}
+
+const hash = /\b([\da-f]{12})[\da-f]{52}\b/g
+const said = (value: Json): string =>
+  (typeof value === 'string' && value !== '' ? value : JSON.stringify(value)).replace(hash, '$1…')

@@ -1,0 +1,301 @@
+import { appendFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import type { Connection } from '../../engine/connection/connection.ts'
+import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
+import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { loadInventory } from '../../engine/inventory/load.ts'
+import { askPassphrase } from '../../engine/play/operator-secrets.ts'
+import type { Options } from '../../engine/play/options.ts'
+import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
+import { PlaybookError, playbookFailure } from '../../engine/play/playbook-error.ts'
+import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-parts.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { sudoPassword } from '../../engine/play/sudo-passwords.ts'
+import type { ProviderContext } from '../../engine/provider/provider.ts'
+import type { Output } from '../../engine/report/failures.ts'
+import { failureReporter, reportersFor, type Surroundings } from '../../engine/report/reporters.ts'
+import { quote } from '../../engine/shell/quote.ts'
+import { useDigestKey } from '../../engine/shell/secret.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { etcdGroup } from '../../kube/control-plane/etcd.ts'
+import { surveyFact } from '../../kube/control-plane/survey.ts'
+import { workshopFact } from '../../kube/images/build.ts'
+import { upgradeFact } from '../../kube/upgrade/plan.ts'
+import { upstreamVars } from '../../kube/upstream.ts'
+import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
+import { prunedFact, writesFact } from '../../roles/manifests/role.ts'
+import { type AnySystem, selectedAppFact, systemsFact } from '../../roles/systems/system.ts'
+import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
+import { inventoryNeeds } from '../inventory/lab-needs.ts'
+import { loadSystems, systems } from '../inventory/lab-systems.ts'
+import { loadOwnRoles } from '../inventory/own-roles.ts'
+import { providerFor, providers } from '../inventory/providers.ts'
+import { credentialFacts } from '../steps/credentials.ts'
+import type { About } from './about.ts'
+import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
+import type { Steps } from './steps.ts'
+import * as vocabulary from './vocabulary.ts'
+import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
+import { findApp, type Round } from './watch.ts'
+
+/** Groups that the lab's roles use. */
+const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
+
+/** Facts that steps of the lab provide to roles, whatever runs on it. */
+const labFacts = [
+  'source',
+  'registry',
+  'platform',
+  'builder',
+  'nodes that leave',
+  workshopFact,
+  surveyFact,
+  upgradeFact,
+]
+
+/** Only the version of Kubernetes is a variable. */
+const setElsewhere = {
+  containerd: { version: `it is fixed: ${versions.containerd.version}, in kube/versions.ts` },
+}
+
+const builtinFolder = fileURLToPath(new URL('../../inventory', import.meta.url))
+
+/** How a playbook was called, and where its output goes: usually a process. */
+export interface ProgramSurroundings extends Surroundings {
+  readonly argv: readonly string[]
+}
+
+export async function runPlaybook(
+  name: string,
+  about: About,
+  given: Options,
+  steps: Steps,
+  surroundings: ProgramSurroundings,
+  round?: Round,
+): Promise<ExitCode> {
+  const plan = given.plan === undefined ? undefined : await readPlan(given.plan, name)
+  const options = {
+    ...(plan ? optionsOfPlan(given, plan) : given),
+    ...(about.tells ? { check: true } : {}),
+  }
+  if (plan || options.out) useDigestKey(planKey())
+  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder })
+  const words = { ...vocabulary, ownRoles, roles: strictWords(name, 'role', vocabulary.roles) }
+  const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
+  const roles = list.flatMap(step => step.roles)
+  const doubts: string[] = []
+  const load = (known: readonly AnySystem[]) => {
+    doubts.length = 0
+    return loadInventory(options.inventory, {
+      warn: text => doubts.push(text),
+      cwd: process.cwd(),
+      builtinFolder,
+      namedBy: given.plan && `--plan ${given.plan}`,
+      // Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads.
+      roleVars: {
+        upstream: upstreamVars,
+        ...Object.fromEntries(
+          [...Object.values(vocabulary.roles), ...known, ...ownRoles.roles, ...roles].map(({ name, vars }) => [
+            name,
+            vars,
+          ]),
+        ),
+      },
+      setElsewhere,
+      // The same for groups: `down` has no plays, and reads the same inventories.
+      knownGroups: labGroups,
+      // Not among the known groups, which would hide a host named etcd.
+      playTargets: [...list.flatMap(step => step.groups), etcdGroup],
+      anyGroup: list.every(step => step.groups.length === 0),
+      providers,
+      needs: inventoryNeeds(list, known),
+      ...(options.limit === undefined ? {} : { limit: options.limit }),
+    })
+  }
+  const first = await load(systems)
+  const declared = [...systems, ...(await loadSystems(first))]
+  const apps = await loadApps(first, { name, steps: list }, declared, surroundings.stderr)
+  const known = [...declared, ...apps.map(({ system }) => system)]
+  const app = about.editLoop ? options.values.app : undefined
+  const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
+  if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
+  const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
+  // Again, with the variables of systems that the inventory adds.
+  const lab = known.length > systems.length ? await load(known) : first
+  refuseUnknownGroups(name, list, lab, labGroups)
+  refuseUnknownTakeOver(options.takeOver, lab)
+  const only = onlyRoles(options.only, roles)
+  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
+  const { patienceSeconds = 30, actsWith } = about
+  const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
+  const { source, limit } = options
+  const inventory = options.isDefaultInventory ? undefined : options.inventory
+  const fix = commandFor({ asked: { inventory, source, limit } }, 'up')
+  const drift = about.tells === 'drift' ? { drift: { quiet: options.extra.quiet === true, fix } } : {}
+  const reports = {
+    ...options,
+    ...drift,
+    findings: about.tells === 'findings',
+    ...(options.out ? { planFile: { file: options.out, asked: askedFor(options) } } : {}),
+  }
+  const reporters = about.quiet ? [failureReporter(surroundings)] : await reportersFor(reports, surroundings)
+  const logged = await execLog(options.execLog)
+  const asked = { inventory, source }
+  // A plan that has been started is out of date: to resume, run the playbook that it was a plan of.
+  const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
+  const { stdout, stderr } = surroundings
+  // An interrupted read-only run loses nothing, and with --json the output is still read.
+  const silent = !acts || options.check || options.json
+  const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
+  const run = (
+    options: Options,
+    more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
+  ) =>
+    perform(
+      { name, steps: checked, exclusive: acts, tells: about.tells },
+      {
+        // The mirror serves only what a cluster needs.
+        lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
+        options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
+        reporters: more.reporters ?? reporters,
+        warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
+        command,
+        ...(about.quiet ? {} : { unread }),
+        leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
+        facts: [...labFacts, ...credentialFacts(known)],
+        known: { [systemsFact]: known, [selectedAppFact]: app, [prunedFact]: isPruned, [writesFact]: !options.check },
+        outdated: round?.outdated,
+        provider: context => providerFor(context, known),
+        connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal, round }),
+        ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
+      },
+    )
+  if (given.plan === undefined || plan === undefined) return run(options, {})
+  const runs: PlanRuns = {
+    look: reporters => run({ ...options, check: true }, { reporters, warnings: [] }),
+    act: permits => run(options, { permits }),
+  }
+  return performPlan(given.plan, plan, runs, text => stderr.write(text))
+}
+
+/** Steps that a playbook performs. A mistake in the playbook is an error (exit 64) that names its line. */
+async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<readonly Step[]> {
+  try {
+    const given = await make()
+    if (given === undefined)
+      throw new PlaybookError(`the playbook ${name} gives no steps`, 'Return a list: [play(...)].')
+    const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
+    const odd = list.findIndex(
+      ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
+    )
+    if (odd >= 0) throw new PlaybookError(`the playbook ${name}: number ${odd + 1} of its steps is not a step`)
+    return list
+  } catch (error) {
+    const mistake = error instanceof AndamioError ? undefined : playbookFailure(error)
+    throw mistake ? usageError(mistake) : error
+  }
+}
+
+/** Printed at once, because the user no longer sees where the run stops. */
+const endsUnread = (command: string): string =>
+  'The output of this run is no longer read (EPIPE). It finishes the current tasks and ends (exit 130).\n' +
+  `To resume: ${command}\n`
+
+/** Opened before anything is done, and also if no command is run on a host. */
+async function execLog(file: string | undefined): Promise<Wrap> {
+  if (file === undefined) return connection => connection
+  const { openExecLog } = await import('../../engine/connection/exec-log.ts')
+  return openExecLog(file)
+}
+
+/** For test/pristine.e2e.ts: every probe's answer goes to a file, one JSON line each. */
+function recorder(file: string | undefined): { onAnswers?: OnAnswers } {
+  if (!file) return {}
+  return {
+    onAnswers(target, answers) {
+      for (const [{ kind, id }, answer] of answers)
+        appendFileSync(file, `${JSON.stringify({ target, kind, id, answer })}\n`)
+    },
+  }
+}
+
+/** The command line as it can be copied into a shell. */
+export function commandOf(name: string, argv: readonly string[]): string {
+  return [calledAs(name, argv), ...programIn(argv).args.map(quote)].join(' ')
+}
+
+/**
+ * Aborted when `stdout` cannot be written any more. `tell` is called where its reader has left (EPIPE), as `head` does
+ * once it has its lines; any other error `watchOutput` reports.
+ */
+export function whenUnread(stdout: Output, tell: () => void): AbortSignal {
+  const controller = new AbortController()
+  stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (controller.signal.aborted) return
+    if (error.code === 'EPIPE') tell()
+    controller.abort()
+  })
+  return controller.signal
+}
+
+/** Wraps a connection. */
+export type Wrap = (connection: Connection) => Connection
+
+export interface ConnectorParts {
+  readonly options: Options
+  /** Seconds to retry a host that refuses or does not answer. */
+  readonly patienceSeconds: number
+  /** Logs every command. */
+  readonly logged: Wrap
+  readonly signal: AbortSignal
+  /** Under `--watch`. */
+  readonly round?: Round | undefined
+}
+
+/**
+ * Opens SSH connections and reports every retry. Hosts share their keys, so a passphrase is asked for once. In check
+ * mode each connection refuses commands that change something.
+ */
+export function connector({ emit }: ProviderContext, parts: ConnectorParts): RunParts['connect'] {
+  const { options, patienceSeconds, logged, signal, round } = parts
+  const loading = lazily(async () => {
+    const [{ connectSsh }, { reconnecting }, { KeyRing }, { ReadOnlyConnection }] = await Promise.all([
+      import('../../engine/connection/ssh.ts'),
+      import('../../engine/connection/reconnect.ts'),
+      import('../../engine/connection/ssh-keys.ts'),
+      import('../../engine/connection/reconnect.ts'),
+    ])
+    const gated = (connection: Connection) => (options.check ? new ReadOnlyConnection(connection) : connection)
+    return {
+      connectSsh,
+      reconnecting,
+      keys: new KeyRing(file => askPassphrase(file, signal)),
+      wrap: (connection: Connection) => gated(logged(connection)),
+    }
+  })
+  return async (host, { endpoint }): Promise<Connection> => {
+    const { connectSsh, reconnecting, keys, wrap } = await loading()
+    const password = endpoint.sudoPassword === undefined ? undefined : await sudoPassword(endpoint.sudoPassword)
+    const connect = () =>
+      connectSsh(host, endpoint, {
+        sudoPassword: password,
+        keys,
+        acceptNewHostKeys: options.acceptNewHostKeys,
+        patienceSeconds,
+        signal,
+        onRetry: detail =>
+          emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: patienceSeconds, seconds: 0 }),
+      })
+    return wrap(await reconnecting(round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect))
+  }
+}
+
+/** Created on first use: a check of a lab that does not exist needs no SSH. */
+function lazily<T>(load: () => Promise<T>): () => Promise<T> {
+  let loaded: Promise<T> | undefined
+  return () => {
+    loaded ??= load()
+    return loaded
+  }
+}

@@ -1,0 +1,70 @@
+import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import type { Connection } from '../../engine/connection/connection.ts'
+import { exitCode } from '../../engine/errors.ts'
+import { listProject } from '../../roles/apps/project.ts'
+import { writeProject } from '../../roles/apps/testing/project.ts'
+import { repeatOnChanges } from './watch.ts'
+
+test('an edit ends a waiting run, and watching goes on after a run that cannot read its files', async () => {
+  const folder = writeProject({ old: '' })
+  const said: string[] = []
+  let rounds = 0
+  const exit = await repeatOnChanges(
+    async ({ outdated, watch }) => {
+      rounds++
+      if (rounds === 2) return exitCode.usage
+      if (rounds === 1) {
+        watch(() => listProject(folder))
+        writeFileSync(join(folder, 'new'), '')
+        await once(outdated, 'abort')
+        said.push(outdated.reason)
+      }
+      return exitCode.interrupted
+    },
+    text => {
+      said.push(text)
+      rmSync(join(folder, 'old'), { force: true })
+    },
+  )
+  expect(said.join('\n')).toMatch(/new has changed.\nWatching.*\n.*old has changed.$/)
+  expect([exit, rounds]).toEqual([130, 3])
+})
+
+test('only a round that succeeds leaves its connection and its pruning to the next', async () => {
+  const folder = writeProject({ source: '' })
+  const rounds = [
+    { objects: 'a', exit: exitCode.done },
+    { objects: 'a', exit: exitCode.done },
+    { objects: 'a b', exit: exitCode.failed },
+    { objects: 'a', exit: exitCode.done },
+    { objects: 'a', exit: exitCode.interrupted },
+  ]
+  const log: string[] = []
+  let edits = 0
+  async function connect(): Promise<Connection> {
+    log.push('login')
+    const unexpected = () => Promise.reject(new Error('unexpected'))
+    return {
+      host: 'cp',
+      roundTrips: 0,
+      exec: unexpected,
+      forward: unexpected,
+      close: async () => void log.push('logout'),
+    }
+  }
+  await repeatOnChanges(
+    async ({ watch, reuse, isPruned }) => {
+      const { objects = '', exit = exitCode.usage } = rounds.shift() ?? {}
+      watch(() => [join(folder, `round-${edits}`)])
+      const connection = await reuse('cp', connect)
+      log.push(isPruned(objects) ? 'skips' : 'prunes')
+      await connection.close()
+      return exit
+    },
+    text => text.startsWith('Watching') && edits++,
+  )
+  expect(log.join(' ')).toBe('login prunes skips prunes logout login prunes skips logout')
+})

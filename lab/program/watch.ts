@@ -1,0 +1,156 @@
+import { lstatSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Connection } from '../../engine/connection/connection.ts'
+import { type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { showPath } from '../../kube/manifest/read/reading.ts'
+import type { App } from '../../roles/apps/app.ts'
+
+/** One run of `up --watch`. */
+export interface Round {
+  /** Aborted, with a text for the user, when a file changes: the run may be waiting for pods that the edit repairs. */
+  readonly outdated: AbortSignal
+  /** Names the files that the run is made of. Until then, those of the round before count. */
+  watch(listFiles: () => readonly string[]): void
+  /** The connection to this place that the round before has left open, or else a new one. */
+  reuse(place: string, connect: () => Promise<Connection>): Promise<Connection>
+  /** Whether the round before succeeded with the same objects. It has then pruned all that there is to prune. */
+  isPruned(objects: string): boolean
+}
+
+/** Keeps connections open between rounds: on a small host, a login takes longer than the rest of a round's commands. */
+class ConnectionPool {
+  readonly #idle = new Map<string, Connection>()
+
+  async take(place: string, connect: () => Promise<Connection>): Promise<Connection> {
+    const idle = this.#idle.get(place)
+    this.#idle.delete(place)
+    const connection = idle ?? (await connect())
+    const earlier = connection.roundTrips
+    return {
+      host: connection.host,
+      exec: (command, options) => connection.exec(command, options),
+      forward: (address, port) => connection.forward(address, port),
+      get roundTrips() {
+        return connection.roundTrips - earlier
+      },
+      close: async () => {
+        const replaced = this.#idle.get(place)
+        this.#idle.set(place, connection)
+        if (replaced !== connection) await replaced?.close()
+      },
+    }
+  }
+
+  async close(): Promise<void> {
+    const connections = [...this.#idle.values()]
+    this.#idle.clear()
+    await Promise.allSettled(connections.map(connection => connection.close()))
+  }
+}
+
+/**
+ * Runs again whenever a file changes, until an interrupt; ends at once if the first run names no files. It polls,
+ * because events are lost on shared folders of virtual machines and limited in number on Linux.
+ */
+export async function repeatOnChanges(
+  run: (round: Round) => Promise<ExitCode>,
+  say: (text: string) => void,
+): Promise<ExitCode> {
+  let listFiles: (() => readonly string[]) | undefined
+  let pruned: string | undefined
+  const pool = new ConnectionPool()
+  const interrupt = new AbortController()
+  const stop = () => interrupt.abort()
+  process.once('SIGINT', stop).once('SIGTERM', stop)
+  // The reporters of each round listen for errors of these streams.
+  for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0)
+  try {
+    while (!interrupt.signal.aborted) {
+      const began = Date.now()
+      const outdated = new AbortController()
+      let change: Promise<void> | undefined
+      const watch = (list: () => readonly string[]) => {
+        listFiles = list
+        change ??= waitForChange(list, began, interrupt.signal).then(file => {
+          if (file !== undefined) outdated.abort(`${showPath(file)} has changed.`)
+        })
+      }
+      let objects: string | undefined
+      const exit = await run({
+        outdated: outdated.signal,
+        watch,
+        reuse: (place, connect) => pool.take(place, connect),
+        isPruned(current) {
+          objects = current
+          return current === pruned
+        },
+      })
+      pruned = exit === exitCode.done ? objects : undefined
+      // Commands of a round that ended early may still be running.
+      if (exit !== exitCode.done) await pool.close()
+      if (!listFiles || (exit === exitCode.interrupted && !outdated.signal.aborted)) return exit
+      if (outdated.signal.aborted) continue
+      watch(listFiles)
+      say('Watching for changes. Press Ctrl+C to stop.')
+      await change
+      if (!interrupt.signal.aborted) say(outdated.signal.reason)
+    }
+    return exitCode.interrupted
+  } finally {
+    stop()
+    process.off('SIGINT', stop).off('SIGTERM', stop)
+    await pool.close()
+  }
+}
+
+/** The app of `--app NAME`. Throws unless the inventory has it. */
+export function findApp(name: string, apps: readonly App[], inventory: string): App {
+  const names = apps.map(({ system }) => system.name)
+  const app = apps[names.indexOf(name)]
+  if (app) return app
+  throw usageError({
+    code: 'system-unknown',
+    message: `The inventory has no app ${name}`,
+    place: inventory,
+    next: names.length > 0 ? didYouMean(name, names, 'there are') : 'Add it under `apps:` (docs/guides/apps.md).',
+  })
+}
+
+/** The time of each file's last change. */
+type Snapshot = ReadonlyMap<string, number>
+
+function takeSnapshot(listFiles: () => readonly string[]): Snapshot {
+  try {
+    return new Map(listFiles().map(file => [file, lstatSync(file, { throwIfNoEntry: false })?.ctimeMs ?? 0]))
+  } catch {
+    // A folder vanished while it was listed. That counts as a change, and the run reports what is wrong.
+    return new Map()
+  }
+}
+
+const findChange = (before: Snapshot, after: Snapshot): string | undefined =>
+  [...after.keys(), ...before.keys()].find(file => before.get(file) !== after.get(file))
+
+/** Resolves with a file that has changed since `began`, once all files are at rest; with undefined if aborted. */
+async function waitForChange(
+  listFiles: () => readonly string[],
+  began: number,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  let known = takeSnapshot(listFiles)
+  let changed = [...known].find(([, time]) => time > began + 1 && time <= Date.now())?.[0]
+  let scanMs = 0
+  while (!signal.aborted) {
+    // At most a tenth of a CPU, however large the app is.
+    await pause(changed ? 25 : Math.max(50, 10 * scanMs), undefined, { signal }).catch(() => undefined)
+    const start = performance.now()
+    const current = takeSnapshot(listFiles)
+    scanMs = performance.now() - start
+    const next = findChange(known, current)
+    if (changed && !next) return changed
+    changed ??= next
+    known = current
+  }
+  return undefined
+}

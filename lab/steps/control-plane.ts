@@ -1,0 +1,82 @@
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import { inOrder, type PlayOptions, play } from '../../engine/play/play.ts'
+import type { RoleView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { hasOnly } from '../../kube/control-plane/encryption.ts'
+import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
+import { foundersOf, type Survey, surveyOf } from '../../kube/control-plane/survey.ts'
+import { nodes } from '../../kube/nodes/target.ts'
+import { noApiProxy } from '../../roles/api-proxy/role.ts'
+import { containerd } from '../../roles/containerd/role.ts'
+import { controlPlaneJoin, controlPlaneLeave, desiredKey, secretsEncryption } from '../../roles/control-plane/role.ts'
+import { etcd, etcdJoin } from '../../roles/etcd/role.ts'
+import { etcdSnapshots } from '../../roles/etcd-snapshots/role.ts'
+import { kubernetes } from '../../roles/kubernetes/role.ts'
+import { nfsClient } from '../../roles/nfs-client/role.ts'
+
+/** Performs a step only if the survey has found work for it, so that other runs pay no round trip. */
+export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => boolean, step: Step): Step => ({
+  ...step,
+  plays: [],
+  async perform(run: Run): Promise<void> {
+    const view = run.view(sharedTarget)
+    if (hasWork(surveyOf(view), view, run)) await step.perform(run)
+  },
+})
+
+/** Before any setting changes: without leader election, only one control plane may be left. */
+export const removeControlPlanes = (): Step =>
+  ifFound(
+    (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.limited,
+    play('Remove members of the control plane', { on: nodes, roles: [controlPlaneLeave] }),
+  )
+
+/** Names no group, so that an inventory need not have it. */
+const onEtcdHosts = (title: string, roles: PlayOptions['roles']): Step => ({
+  ...play(title, { on: etcdGroup, roles }),
+  groups: [],
+})
+
+/** Before a restore there is no survey, and the inventory alone says where etcd runs. */
+export const prepareEtcdHosts = ({ isRestore = false } = {}): Step =>
+  ifFound(
+    (survey, { lab }) => (isRestore ? hasExternalEtcd(lab) : survey.etcd !== undefined),
+    onEtcdHosts('Prepare the hosts of etcd', [containerd, kubernetes, nfsClient, etcdSnapshots]),
+  )
+
+export const startExternalEtcd = (): Step =>
+  inOrder(
+    ifFound(survey => survey.etcd !== undefined, onEtcdHosts('Start etcd', [etcd])),
+    ifFound(
+      (survey, { lab }) => survey.etcd !== undefined && foundersOf(survey.etcd).length < lab.hostsOf(etcdGroup).length,
+      onEtcdHosts('Join the members of etcd', [etcdJoin]),
+    ),
+  )
+
+export const joinControlPlanes = (): Step =>
+  ifFound(
+    (survey, { lab }) => foundersOf(survey).length < lab.hostsOf(controlPlaneGroup).length,
+    play('Join the control planes', { on: controlPlaneGroup, roles: [controlPlaneJoin] }),
+  )
+
+export const encryptSecrets = (): Step =>
+  ifFound(
+    ({ isNew, keys, managesSettings }, view, { lab }) => {
+      const key = desiredKey(view)
+      const isWhole = lab.selected.length === lab.hosts.length
+      return isWhole && managesSettings && !isNew && key !== undefined && !hasOnly(key, keys)
+    },
+    play('Encrypt the Secrets', { on: nodes, roles: [secretsEncryption] }),
+  )
+
+/** After every client has the address of the one control plane. That host is last, because the survey asks it. */
+export const removeApiProxy = (): Step =>
+  ifFound(
+    ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.limited,
+    inOrder(
+      play('Remove the API proxy from the workers', { on: 'workers', roles: [noApiProxy] }),
+      play('Remove the API proxy from the control plane', { on: controlPlaneGroup, roles: [noApiProxy] }),
+    ),
+  )

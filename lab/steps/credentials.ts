@@ -1,0 +1,118 @@
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import { playList } from '../../engine/play/play-roles.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { stopIfFailed } from '../../engine/play/stop.ts'
+import { type AnyResource, onOperator, operator, present, type Resource } from '../../engine/resource/resource.ts'
+import { noAccess, nodesFact } from '../../roles/clients/role.ts'
+import { CredentialsStore, certificateDays, credentialsFact, wayInFact } from '../../roles/credentials.ts'
+import { balancerOf } from '../../roles/load-balancer/role.ts'
+import { type AnySystem, systemsFact } from '../../roles/systems/system.ts'
+import { systemsIn } from '../inventory/lab-systems.ts'
+
+/** This machine as a target of plays, under the name that summaries use for what hosts share. */
+export const thisMachine = { ...operator, name: sharedTarget }
+
+/** Facts that the step below provides to roles. */
+export const credentialFacts = (systems: readonly AnySystem[]): readonly string[] => [
+  nodesFact,
+  wayInFact,
+  ...systems.map(({ name }) => credentialsFact(name)),
+]
+
+/**
+ * Creates the certificates and tokens of the lab's systems, renews certificates before they expire, and provides both
+ * to roles, with the addresses of the nodes. Prints nothing for a lab whose systems have none.
+ */
+export function credentials(): Step {
+  return {
+    title: 'Make credentials',
+    roles: [],
+    groups: [],
+    plays: ['Make credentials'],
+    async perform(run: Run): Promise<void> {
+      const stores = systemsIn(run).flatMap(({ system: { name }, use: { credentials } }) =>
+        credentials ? [{ name, store: new CredentialsStore(run.stateFolder, name, credentials), credentials }] : [],
+      )
+      if (stores.length === 0) return
+      await playHere(
+        run,
+        this.title,
+        stores.map(({ name, store, credentials: { tokens } }) => ({
+          role: name,
+          resource: made(run, name, store, tokens),
+        })),
+      )
+      for (const { name, store } of stores) run.tell(credentialsFact(name), await store.existing())
+      run.tell(nodesFact, addressesOfNodes(run))
+      run.tell(wayInFact, addressesOfTheWayIn(run))
+    },
+  }
+}
+
+/** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
+export function noClients(): Step {
+  const title = 'Revoke client access'
+  return {
+    title,
+    roles: [],
+    groups: [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      const known = run.view(sharedTarget).lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
+      const files = known.flatMap(system =>
+        noAccess(run.lab.name, system).map(resource => ({ role: system.name, resource })),
+      )
+      if (!run.limited) await playHere(run, title, files)
+    },
+  }
+}
+
+function made(
+  run: Run,
+  name: string,
+  store: CredentialsStore,
+  tokens: readonly string[],
+): Resource<{ readonly certificate: boolean; readonly tokens: boolean }, undefined> {
+  const wish = { certificate: `for ${certificateDays} days`, tokens: tokens.join(', ') }
+  return {
+    kind: 'credentials',
+    id: name,
+    probe: onOperator(async () => present(await store.state())),
+    diff: is =>
+      (['certificate', 'tokens'] as const)
+        .filter(part => is.is === 'absent' || !is.state[part])
+        .map(attribute => ({ attribute, before: null, after: wish[attribute] })),
+    async apply() {
+      await store.open(run.lab.name)
+    },
+  }
+}
+
+/** Addresses at which this machine and other nodes reach the nodes. Late until all nodes run. */
+function addressesOfNodes(run: Run): readonly string[] | undefined {
+  const found = (run.lab.groups.get('cluster') ?? []).map(node => run.found.get(node))
+  const addresses = found.flatMap(node => (node?.is === 'running' ? [node.endpoint.address, node.address] : []))
+  return found.every(node => node?.is === 'running') ? [...new Set(addresses)] : undefined
+}
+
+/** Addresses at which this machine reaches the load balancer, or else the workers. Late until all of them run. */
+function addressesOfTheWayIn(run: Run): readonly string[] | undefined {
+  const balancer = balancerOf(run.view(sharedTarget))
+  const hosts = balancer === undefined ? (run.lab.groups.get('workers') ?? []) : [balancer]
+  const found = hosts.map(host => run.found.get(host))
+  const addresses = found.flatMap(host => (host?.is === 'running' ? [host.endpoint.address] : []))
+  return addresses.length === found.length ? addresses : undefined
+}
+
+async function playHere(
+  run: Run,
+  title: string,
+  wanted: readonly { readonly role: string; readonly resource: AnyResource }[],
+): Promise<void> {
+  const began = performance.now()
+  run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
+  await playList(run, title, sharedTarget, false, async () => wanted)
+  run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+  stopIfFailed(run)
+}

@@ -1,0 +1,83 @@
+import { beforeEach, expect, it, vi } from 'vitest'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { Run } from '../../engine/play/run.ts'
+import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { onlyPrograms } from '../../kube/images/testing/only-programs.ts'
+import { labRegistry } from '../../kube/registry/identity.ts'
+import { machineChecks } from '../commands/doctor/machine.ts'
+import { imageBuilder } from './image-builder.ts'
+
+const program = onlyPrograms()
+beforeEach(async () => {
+  // Cached images need no builder.
+  vi.stubEnv('XDG_CACHE_HOME', '/nowhere')
+  await program('go', 'exit 0')
+  return () => vi.unstubAllEnvs()
+})
+
+function runOf(
+  changed: { check?: boolean; found?: Found; provider?: LabHosts['provider']; source?: LabHosts['source'] } = {},
+): Run {
+  const lab = labOf(['nfs'], { [labRegistry.group]: ['nfs'] })
+  const found: Record<string, Found> = { nfs: changed.found ?? { is: 'absent' } }
+  const run = new Run({
+    options: { playbook: 'up', check: changed.check ?? false, forks: 5, yes: false },
+    lab: { ...lab, provider: changed.provider ?? 'static', source: changed.source ?? 'mirror' },
+    ...{ provider: strictProvider(found), stateFolder: '/nowhere' },
+    ...{ emit: () => undefined, signal: new AbortController().signal },
+    connect: () => Promise.reject(new Error('no host is connected to')),
+  })
+  run.found = new Map(Object.entries(found))
+  return run
+}
+
+it('refuses a new lab at once if there is no image builder', async () => {
+  await expect(imageBuilder().perform(runOf())).rejects.toMatchObject({ failure: { code: 'no-image-builder' } })
+  await program('buildah', 'exit 0')
+  await imageBuilder().perform(runOf())
+})
+
+it('refuses a lab whose programs cannot be compiled', async () => {
+  await program('buildah', 'exit 0')
+  await program('go', 'echo "no such toolchain" >&2; exit 1')
+  await expect(imageBuilder().perform(runOf())).rejects.toMatchObject({ failure: { code: 'go-missing' } })
+  await expect(imageBuilder().perform(runOf({ provider: 'local' }))).rejects.toMatchObject({
+    failure: { code: 'go-missing' },
+  })
+})
+
+it('refuses a Go that cannot download a newer toolchain', async () => {
+  await program('buildah', 'exit 0')
+  await program('go', 'echo go version go1.18.1 linux/amd64')
+  await expect(imageBuilder().perform(runOf())).rejects.toThrow('Go is too old')
+})
+
+it('needs neither Go nor a builder with `source: upstream`', async () => {
+  await program('go', 'exit 1')
+  const run = runOf({ source: 'upstream' })
+  await imageBuilder().perform(run)
+  expect(run.view('nfs').lab.fact('builder').value).toBeDefined()
+})
+
+it('check mode reports it at the end, unless up would install what is missing', async () => {
+  const run = runOf({ check: true })
+  await imageBuilder().perform(run)
+  expect(run.reminders).toEqual([
+    expect.stringMatching(/^Without --check this would end at once\. .*buildah: .*ENOENT/),
+  ])
+  const local = runOf({ check: true, provider: 'local' })
+  await imageBuilder().perform(local)
+  expect(local.reminders).toEqual([])
+})
+
+it('needs no image builder if the registry may have the images', async () => {
+  await imageBuilder().perform(runOf({ found: { is: 'stopped' } }))
+})
+
+it('doctor finds the same, also for a running lab', async () => {
+  const check = machineChecks.find(({ id }) => id === 'images')
+  const found: Found = { is: 'stopped' }
+  await expect(check?.look(runOf({ found }))).rejects.toMatchObject({ failure: { code: 'no-image-builder' } })
+  await expect(check?.look(runOf({ provider: 'local' }))).resolves.toBe('up installs buildah on this machine')
+})

@@ -1,0 +1,82 @@
+import { AndamioError } from '../../engine/errors.ts'
+import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { failureOf } from '../../engine/play/stop.ts'
+import { installHere } from '../../engine/provider/local/preflight.ts'
+import type { Emit, Failure } from '../../engine/report/events.ts'
+import { needToBuild } from '../../kube/images/build.ts'
+import type { ImageContext } from '../../kube/images/context.ts'
+import { labRegistry } from '../../kube/registry/identity.ts'
+import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
+import { buildsInLab, imagesForLab } from '../../roles/images/role.ts'
+import { workshopOf } from './mirror.ts'
+
+/** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
+const builder = 'buildah'
+
+/**
+ * Decides where and for which platform images are built. If this machine builds them, it makes sure that it can before
+ * anything is created, and on a machine of local hosts it installs what is missing.
+ */
+export function imageBuilder(): Step {
+  return {
+    title: 'Look for an image builder',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      await findPlatform(run)
+      if (buildsInLab(run.view(sharedTarget))) return run.tell(builderFact, buildInLab(run))
+      const images = imagesToBuild(run)
+      const against = await whyNotBuilt(run, images)
+      if (against === undefined) return
+      if (run.options.check) {
+        if (!canInstall(run, against)) run.remind(endsAtOnce(against))
+        return
+      }
+      // Problems with the hosts are reported first: without hosts nothing is built.
+      await refuseForeseen(run)
+      if (!canInstall(run, against)) throw new AndamioError(against)
+      await installBuilder(run.emit)
+      await needToBuild(images, workshopOf(run))
+    },
+  }
+}
+
+/** Needs root. */
+export const installBuilder = (emit: Emit): Promise<void> => installHere([builder], emit)
+
+/** Checks that the lab's images can be built here, and returns the builder. Throws what prevents it. */
+export async function seeImageBuilder(run: Run): Promise<string> {
+  const host = registryHost(run)
+  const images = host === undefined ? [] : imagesForLab(run.view(host))
+  if (images.length === 0) return 'not needed: no images are built'
+  if (buildsInLab(run.view(sharedTarget)))
+    return `not needed here: ${run.lab.groups.get(builderGroup)?.join(' or ') || 'the host with the most memory to spare'} builds them`
+  const against = await whyNotBuilt(run, images)
+  if (against === undefined) return 'the builder is installed'
+  if (!canInstall(run, against)) throw new AndamioError(against)
+  return `up installs ${builder} on this machine`
+}
+
+/** All images if the lab's registry does not run yet; none if it does, because it may have them. */
+function imagesToBuild(run: Run): readonly ImageContext[] {
+  const host = registryHost(run)
+  if (host === undefined || !run.takesPart(host)) return []
+  const found = run.found.get(host)?.is ?? 'absent'
+  return found === 'absent' ? imagesForLab(run.view(host)) : []
+}
+
+const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
+
+async function whyNotBuilt(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
+  try {
+    await needToBuild(images, workshopOf(run))
+    return undefined
+  } catch (error) {
+    return failureOf(error)
+  }
+}
+
+const canInstall = ({ lab }: Run, { code }: Failure): boolean => lab.provider === 'local' && code === 'no-image-builder'

@@ -1,0 +1,190 @@
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { loopback, type SocketAddress } from '../../engine/play/ports.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { byUp } from '../../engine/play/run-parts.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { RunStopped } from '../../engine/play/stop.ts'
+import { refuseUnwritable } from '../../engine/report/file.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { apiPort, cluster } from '../../kube/api/cluster.ts'
+import { masterOf } from '../../kube/checks/scene.ts'
+import { noCluster, writeKubeconfig } from '../../kube/kubeconfig.ts'
+
+/** Exit status of ssh if it could not connect or log in. */
+const sshFailed = 255
+
+/**
+ * Opens a shell on a host with the system's ssh, the lab's key and the host's known key, or runs `command` there, which
+ * the remote shell parses as one line. The run exits with the status of the shell; with 69 if there was none, and if it
+ * ended with 255 or by a signal, because ssh does not distinguish these.
+ */
+export function login(host: string, command: readonly string[] = [], stdio: StdioOptions = 'inherit'): Step {
+  return {
+    title: `Log in to ${host}`,
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const names = run.lab.hosts.map(({ name }) => name)
+      if (!names.includes(host)) {
+        throw usageError({
+          code: 'unknown-host',
+          message: `There is no host ${host} in this lab`,
+          place: run.lab.file,
+          next: didYouMean(host, names, 'there are'),
+        })
+      }
+      await runSsh(run, host, command, { stdio })
+    },
+  }
+}
+
+/** Runs the system's ssh, and ends the run unless its status is 0. `terminal` gives the command one on the host. */
+export async function runSsh(
+  run: Run,
+  host: string,
+  command: readonly string[],
+  { stdio = 'inherit', terminal = false }: { readonly stdio?: StdioOptions; readonly terminal?: boolean },
+): Promise<void> {
+  const found = run.found.get(host)
+  if (found?.is !== 'running') {
+    throw new AndamioError(
+      { code: 'host-not-running', message: `${host} is not running`, next: byUp(run, 'Start it') },
+      exitCode.unreachable,
+    )
+  }
+  const args = [...(terminal ? ['-t', '-o', 'LogLevel=ERROR'] : []), ...sshArguments(found.endpoint), ...command]
+  const status = await statusOf(spawn('ssh', args, { stdio, signal: run.signal }))
+  // ssh has printed its own error. Any other status is that of the remote shell.
+  if (status === sshFailed) throw new RunStopped(exitCode.unreachable)
+  if (status !== 0) throw new RunStopped(status as ExitCode)
+}
+
+/** Returns the exit status as a shell would. */
+export async function exitStatusOf(child: ChildProcess): Promise<number> {
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
+  return code ?? 128 + (signal ? constants.signals[signal] : 0)
+}
+
+/** Throws `no-ssh`, or an `AbortError` if the run was interrupted. */
+async function statusOf(ssh: ChildProcess): Promise<number> {
+  try {
+    return await exitStatusOf(ssh)
+  } catch (error) {
+    if ((error as Error).name === 'AbortError') throw error
+    throw new AndamioError({
+      code: 'no-ssh',
+      message: 'ssh could not be started on this machine',
+      cause: (error as Error).message,
+      next: 'Install it (on Debian: apt-get install openssh-client), then run the same command again.',
+    })
+  }
+}
+
+/** Timeout for each host on the way to send its host key. */
+const patienceSeconds = 30
+
+/**
+ * Arguments with which the system's ssh uses our keys and verifies host keys. ProxyJump would apply neither to jump
+ * hosts, so each of those is a nested ProxyCommand. The endpoint already contains what the user's ssh_config says.
+ */
+function sshArguments(endpoint: SshEndpoint): readonly string[] {
+  const { address, port, user, identityFiles, identitiesOnly, agentSocket, hostKeyAlias, jump } = endpoint
+  const knownHosts = [endpoint.knownHostsFile, ...(endpoint.otherKnownHosts ?? [])]
+  const bastion = jump.at(-1)
+  const options = [
+    ...identityFiles.map(file => `IdentityFile="${literal(file)}"`),
+    `UserKnownHostsFile=${knownHosts.map(file => `"${literal(file)}"`).join(' ')}`,
+    'StrictHostKeyChecking=yes',
+    `ConnectTimeout=${patienceSeconds}`,
+    ...(identitiesOnly ? ['IdentitiesOnly=yes'] : []),
+    ...(agentSocket ? [`IdentityAgent="${literal(agentSocket)}"`] : []),
+    ...(hostKeyAlias ? [`HostKeyAlias=${hostKeyAlias}`] : []),
+    ...(bastion ? [`ProxyCommand=${tunnelThrough({ ...bastion, jump: jump.slice(0, -1) })}`] : ['ProxyJump=none']),
+  ]
+  return [...options.flatMap(option => ['-o', option]), '-p', String(port), '--', `${user}@${address}`]
+}
+
+/** Quotes a command for sh inside ProxyCommand, where ssh first replaces the next host's address and `%%`. */
+function tunnelThrough(bastion: SshEndpoint): string {
+  return ['ssh', '-W', '[%h]:%p', ...sshArguments(bastion).map(literal)].map(escaped).join(' ')
+}
+
+/** Quotes without single quotes: ssh pairs these itself, and unlike the shell if they are nested. */
+const escaped = (word: string): string => word.replace(/[^\w@%+=:,./-]/g, '\\$&')
+
+const literal = (text: string): string => text.replaceAll('%', '%%')
+
+/** For a kubeconfig that names this address. */
+export const withApiAt = (reach: Reach, { host, port }: SocketAddress): Reach => ({
+  ...reach,
+  addressOf: () => host,
+  publishedPort: () => port,
+})
+
+/** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
+export function kubeconfig(file: string | undefined): Step {
+  return {
+    title: 'Fetch the kubeconfig',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
+      if (file) await refuseUnwritable(path)
+      const reach = run.reach()
+      const host = masterOf(run)
+      const direct = reach.addressOf(host) === undefined || (await run.ports.isDirect(host, apiPort))
+      const forwarded = withApiAt(reach, { host: loopback, port: apiPort })
+      await writeKubeconfig(direct ? reach : forwarded, path, byUp(run, 'Build it'))
+      const lines = [
+        `Wrote ${path}`,
+        ...(direct ? [] : [`Only SSH reaches the API, so keep this running: ${commandFor(run.lab, 'forward')}`]),
+        `Use it: KUBECONFIG=${path} kubectl get nodes`,
+        `Without kubectl here: ${commandFor(run.lab, 'kubectl', 'get', 'nodes')}`,
+      ]
+      run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), path })
+    },
+  }
+}
+
+/**
+ * Ends a run that needs a cluster if there is none, or if not all hosts are built and started, with one error instead
+ * of one per check. Throws `no-cluster` or `host-not-running`, exit 69.
+ */
+export function needCluster(): Step {
+  return {
+    title: 'Look for the cluster',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const [notBuilt, stopped] = [hostsThatAre(run, 'absent'), hostsThatAre(run, 'stopped')]
+      const wholly = notBuilt.length === run.lab.hosts.length
+      if (!wholly && notBuilt.length + stopped.length > 0) throw notWhole(run, notBuilt, stopped)
+      const session = await run.api(cluster)
+      if (session.is === 'present') return
+      throw noCluster(run.lab.name, byUp(run, 'Build it'), session.is === 'unknown' ? session.why : undefined)
+    },
+  }
+}
+
+const hostsThatAre = ({ lab, found }: Run, is: 'absent' | 'stopped'): readonly string[] =>
+  lab.hosts.map(({ name }) => name).filter(name => (found.get(name)?.is ?? 'absent') === is)
+
+function notWhole(run: Run, notBuilt: readonly string[], stopped: readonly string[]): AndamioError {
+  const words = (hosts: readonly string[], are: string) =>
+    hosts.length === 0 ? [] : [`${hosts.join(', ')} ${hosts.length === 1 ? 'is' : 'are'} ${are}`]
+  return new AndamioError(
+    {
+      code: 'host-not-running',
+      message: [...words(notBuilt, 'not built'), ...words(stopped, 'stopped')].join('; '),
+      next: byUp(run, 'Start it'),
+    },
+    exitCode.unreachable,
+  )
+}

@@ -1,0 +1,59 @@
+import { usageError } from '../../engine/errors.ts'
+import { askRoles } from '../../engine/play/ask-roles.ts'
+import { agrees } from '../../engine/play/confirm.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { ask } from '../../engine/resource/ask.ts'
+import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { droppedEncryption } from '../../kube/control-plane/static-pods.ts'
+import type { Difference } from '../../kube/kubeadm/compare.ts'
+import { controlPlane } from '../../roles/control-plane/role.ts'
+import { kubelet } from '../../roles/kubelet/role.ts'
+
+/**
+ * Earlier releases left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
+ * of such a lab, this shows what would be overwritten and asks. Without a yes the run goes on, and keeps the files.
+ */
+export async function agreesToRepair(run: Run, lostKeys: Failure | undefined): Promise<boolean> {
+  if (lostKeys) return keep(run, `${lostKeys.message}.`, lostKeys.next ?? '')
+  const hosts = run.lab.groups.get('cluster') ?? []
+  const found = await Promise.all(hosts.map(async host => ({ host, changes: await differencesOn(run, host) })))
+  const lines = found.flatMap(({ host, changes }) =>
+    changes.map(
+      ({ attribute, before, after }) => `  ${host}: ${attribute}: ${before ?? 'not set'} -> ${after ?? 'not set'}`,
+    ),
+  )
+  if (lines.length === 0) return true
+  const [encryption] = found.flatMap(({ host, changes }) => droppedEncryption(host, changes) ?? [])
+  if (encryption) return keep(run, `${encryption.message}.`, encryption.next ?? '')
+  const list = `These settings differ from the inventory. An earlier release left them alone:\n${lines.join('\n')}`
+  const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
+  if (run.options.check)
+    run.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
+  if (run.options.check || run.options.yes) return true
+  if (process.stdin.isTTY && (await agrees(`${list}\nOverwrite them? (yes/no) `, run.signal))) return true
+  return keep(run, list, next)
+}
+
+function keep(run: Run, why: string, next: string): false {
+  if (isHighlyAvailable(run.view('').lab))
+    throw usageError({ code: 'not-confirmed', message: 'No control plane was added', cause: why, next })
+  run.remind(`${why}\nThe settings and certificates of kubeadm were left as they are. ${next}`)
+  return false
+}
+
+const settingsKinds = ['kubelet-settings', 'static-pods', 'cluster-settings']
+
+/** An expiry or a process that has ended is no setting. */
+async function differencesOn(run: Run, host: string): Promise<readonly Difference[]> {
+  const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
+  const wanted = await askRoles(run, host, roles)
+  const resources = wanted.map(({ resource }) => resource).filter(({ kind }) => settingsKinds.includes(kind))
+  const answers = await ask(resources, { session: api => run.api(api) })
+  const silent = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')
+  if (silent && !run.options.check)
+    return [{ attribute: 'kubelet', before: 'cannot be read', after: "the inventory's" }]
+  return [...answers]
+    .flatMap(([resource, answer]) => (answer.is === 'present' ? resource.diff(answer, { change: () => false }) : []))
+    .filter(({ attribute }) => !/ (expiry|running)$/.test(attribute)) as readonly Difference[]
+}

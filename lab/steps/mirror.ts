@@ -1,0 +1,140 @@
+import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { playList } from '../../engine/play/play-roles.ts'
+import { inventoryView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { hasHosts } from '../../engine/play/run-parts.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { stopIfFailed } from '../../engine/play/stop.ts'
+import { counted } from '../../engine/report/text.ts'
+import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { buildsFor, type Workshop, workshopFact } from '../../kube/images/build.ts'
+import { ImageCache } from '../../kube/images/image-cache.ts'
+import { labRegistry } from '../../kube/registry/identity.ts'
+import { desiredVersion } from '../../kube/source.ts'
+import { stepsForBase } from '../../mirror/base-images.ts'
+import { buildMirror, expectedSeconds, expectedTime, stepsToBuild } from '../../mirror/build-mirror.ts'
+import { checkMachine } from '../../mirror/debian.ts'
+import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
+import { kernel } from '../../mirror/kernel.ts'
+import { patchSteps } from '../../mirror/other-kubernetes.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
+import { folderOf } from '../../mirror/step-key.ts'
+import { mirrorSteps } from '../../mirror/steps.ts'
+import { allImages } from '../../roles/images/role.ts'
+import { selectedApp } from '../../roles/systems/system.ts'
+
+/** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
+export function mirror(): Step {
+  const title = 'Build the mirror'
+  return {
+    title,
+    roles: [],
+    groups: [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      run.tell(workshopFact, workshopOf(run))
+      const steps = mirrorStepsFor(run)
+      if (steps.length === 0) return
+      const missing = await stepsToBuild(cacheFolder(), steps)
+      if (!run.options.check && missing.length > 0) await refuseInVain(run)
+      const isNew = !hasHosts(run)
+      if (run.options.playbook === 'up' && missing.length > 0)
+        run.emit({ type: 'notice', level: 'info', text: timeToBuild(run.lab, missing, availableParallelism(), isNew) })
+      const began = performance.now()
+      run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
+      await playList(run, title, sharedTarget, false, async () => [
+        { resource: builtMirror(run, steps), role: 'mirror' },
+      ])
+      run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+      stopIfFailed(run)
+    },
+  }
+}
+
+/** Reports problems with the build or the hosts before the build starts, because it takes long. */
+async function refuseInVain(run: Run): Promise<void> {
+  await refuseForeseen(run)
+  await checkMachine()
+}
+
+/** Below this time, another source is not suggested. */
+const leastSecondsSaved = 180
+
+/** Reports how long building the missing parts takes here, and for a new lab what is quicker. */
+export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], processors: number, isNew = true): string {
+  const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
+  const fewer = missing.filter(step => needed.includes(step))
+  const time = `${expectedTime(missing, processors)} with ${counted(processors, 'CPU')}, longer if the machine is busy`
+  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
+  const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
+  if (!isNew || saved < leastSecondsSaved) return estimate
+  const there = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
+  const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, processors)})`
+  return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`
+}
+
+const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab)
+
+/** Local hosts boot our own kernel and images, wherever their packages come from. */
+export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
+  const { provider, source, file, hosts } = lab
+  const packagesAndImages = [...forAnyHost, ...patchSteps(desiredVersion(inventoryView(lab, sharedTarget)))]
+  if (provider === 'local') {
+    const images = new Set(hosts.map(host => hostImageOf(lab, host)))
+    return [...(source === 'mirror' ? packagesAndImages : [kernel]), ...images]
+  }
+  if (source === 'upstream') return []
+  // The provider says whether its containers reach this machine.
+  if (provider === 'docker') return packagesAndImages.filter(step => step !== kernel)
+  throw usageError({
+    code: 'mirror-not-reached',
+    message: `Hosts of the provider ${provider} do not reach a mirror on this machine`,
+    place: file,
+    next: 'Set `source: upstream` in the inventory, or give --source upstream: this machine and the hosts then need to reach pkgs.k8s.io and download.docker.com, or a copy of them (docs/reference/inventory.md).',
+  })
+}
+
+/** Those of the inventory, and the base images that Dockerfiles name. `up --app` needs only the base images. */
+export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
+  const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
+  if (run.lab.source === 'upstream') return steps
+  const [host] = run.lab.groups.get(labRegistry.group) ?? []
+  const images = host === undefined ? [] : allImages(run.view(host))
+  const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
+  return [...new Set([...steps, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
+}
+
+/** How this run builds images: with base images of the mirror if that is the lab's source. */
+export const workshopOf = ({
+  lab,
+  emit,
+  signal,
+}: Pick<Run, 'emit' | 'signal'> & { readonly lab: Pick<LabHosts, 'source'> }): Workshop => ({
+  emit,
+  signal,
+  cache: new ImageCache(join(cacheFolder(), 'images', lab.source)),
+  layerFolder: join(cacheFolder(), 'layers', lab.source),
+  ...(lab.source === 'mirror' && {
+    async baseFolder({ reference }) {
+      const step = stepsForBase(reference).at(-1)
+      return step && folderOf(cacheFolder(), step)
+    },
+  }),
+})
+
+/** Names of the steps that are not built yet. */
+function builtMirror(run: Run, steps: readonly MirrorStep[]): Resource<readonly string[], undefined> {
+  return {
+    kind: 'mirror',
+    id: 'kernel, packages and images',
+    probe: onOperator(async () => present((await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name))),
+    diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: 'built' })),
+    apply: () => buildMirror({ cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }, steps),
+  }
+}

@@ -1,0 +1,29 @@
+// A file in the lab's folder exists from the first change of a restore until its cluster runs. In between, `up` would
+// found an empty cluster, or start pods on volumes that are half restored.
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+
+/** Contains the command that repeats the restore. */
+export const restoreMarker = (run: Run): string => join(run.stateFolder, 'unfinished-restore')
+
+/** Throws `restore-unfinished`. */
+export function refuseDuringRestore(run: Run): void {
+  const marker = restoreMarker(run)
+  if (!existsSync(marker)) return
+  throw new AndamioError({
+    code: 'restore-unfinished',
+    message: `A restore of the lab ${run.lab.name} has not finished; nothing was changed`,
+    place: marker,
+    next: `Complete it: ${readFileSync(marker, 'utf8').trim()}\nTo give it up and keep the lab as it is now, delete ${marker}.`,
+  })
+}
+
+export const needNoRestore = (): Step => ({
+  title: 'Look for an unfinished restore',
+  roles: [],
+  groups: [],
+  perform: async run => refuseDuringRestore(run),
+})

@@ -1,0 +1,110 @@
+import { usageError } from '../../engine/errors.ts'
+import { agrees } from '../../engine/play/confirm.ts'
+import { removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
+import { playList } from '../../engine/play/play-roles.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { stopIfFailed } from '../../engine/play/stop.ts'
+import type { OtherClients } from '../../engine/resources/nfs-export.ts'
+import { cluster } from '../../kube/api/cluster.ts'
+import { ApiUnreachable } from '../../kube/api/errors.ts'
+import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { onlyNodes, strayNodes } from '../../kube/kubeadm/only-nodes.ts'
+
+const title = 'Remove what has left the inventory'
+/** What this run may remove, because the user has confirmed it. */
+const agreed = new WeakMap<Run, ReadonlySet<string>>()
+
+/**
+ * Asks, before anything is done, whether to remove what the inventory no longer lists: the user need not wait for the
+ * question, and a run that cannot ask has changed nothing. Tells roles that nodes will leave; they are served until
+ * then.
+ */
+export function askToRetire(): Step {
+  return {
+    title: 'Ask before what has left the inventory is removed',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const leaving = [...new Set([...retiredHosts(run), ...(await earlyStrays(run))])]
+      if (leaving.length === 0) return
+      run.tell('nodes that leave', 'kept' satisfies OtherClients)
+      if (!run.limited) await confirm(run, leaving)
+    },
+  }
+}
+
+/**
+ * Drains and deletes nodes that the inventory no longer lists, performs `after`, then removes their hosts. Asks first
+ * if no earlier step has. Prints nothing if there are none.
+ */
+export function retire(after?: Step): Step {
+  return {
+    title,
+    roles: after?.roles ?? [],
+    groups: after?.groups ?? [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.limited) return
+      const began = performance.now()
+      run.emit({ type: 'play.start', play: title, hosts: [cluster.name] })
+      // In check mode, the resources around this play report an API that does not answer as unknown.
+      const nodes = await strays(run).catch(error =>
+        run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
+      )
+      const hosts = retiredHosts(run)
+      if (nodes.length + hosts.length > 0) await confirm(run, [...new Set([...nodes, ...hosts])])
+      if (nodes.length > 0) await removeNodes(run)
+      run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+      stopIfFailed(run)
+      if (nodes.length + hosts.length > 0) await after?.perform(run)
+      if (run.provider.hostsStay) for (const node of nodes) run.remind(staysAsItIs(node, run.options.check))
+      if (hosts.length > 0) await removeRetired(run, 'Remove hosts that have left the inventory')
+    },
+  }
+}
+
+/** The host is no longer a node but does not know it: we cannot reach hosts that the inventory no longer lists. */
+const staysAsItIs = (node: string, check: boolean): string =>
+  `${node} ${check ? 'would be' : 'was'} removed from the cluster, and the host itself left unchanged: the inventory no longer ` +
+  'says how to reach it. Its kubelet will register it as a node again at its next start: run kubeadm reset there to prevent that.'
+
+const removeNodes = (run: Run): Promise<void> =>
+  playList(run, title, cluster.name, false, async () => [
+    { resource: onlyNodes(run.lab.name, keptNodes(run)), role: 'worker' },
+  ])
+
+/**
+ * With other providers, hosts remain when they leave the cluster. An API that does not answer is not a failure here:
+ * the steps that need it report it.
+ */
+async function earlyStrays(run: Run): Promise<readonly string[]> {
+  return run.provider.hostsStay ? strays(run).catch(() => []) : []
+}
+
+async function strays(run: Run): Promise<readonly string[]> {
+  const session = await run.api(cluster)
+  if (session.is !== 'present') return []
+  return strayNodes(session.state.reader, run.lab.name, keptNodes(run))
+}
+
+/** A control plane that leaves has lost its node in an earlier play, also in the plan of check mode. */
+const keptNodes = (run: Run): readonly string[] => [
+  ...(run.lab.groups.get('cluster') ?? []),
+  ...(run.options.check ? surveyOf(run.view(cluster.name)).leavers.map(({ name }) => name) : []),
+]
+
+async function confirm(run: Run, hosts: readonly string[]): Promise<void> {
+  const leaving = hosts.filter(host => !agreed.get(run)?.has(host))
+  if (run.options.check || run.options.yes || leaving.length === 0) return
+  const question = `The inventory no longer lists ${leaving.join(', ')}. Drain, delete and remove? (yes/no) `
+  if (await agrees(question, run.signal)) {
+    agreed.set(run, new Set(hosts))
+    return
+  }
+  throw usageError({
+    code: 'not-confirmed',
+    message: `${leaving.join(', ')} were not removed`,
+    next: 'List them in the inventory again, or run up again and answer yes.',
+  })
+}

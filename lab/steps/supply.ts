@@ -1,0 +1,220 @@
+import { existingAuthority, openAuthority } from '../../engine/pki/authority.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { playList } from '../../engine/play/play-roles.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { stopIfFailed } from '../../engine/play/stop.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { dpkgProbe } from '../../engine/resources/dpkg-probe.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { upstreamVersion } from '../../kube/package-lists.ts'
+import { existingRegistryIdentity, labRegistry, openRegistryIdentity } from '../../kube/registry/identity.ts'
+import { desiredVersion } from '../../kube/source.ts'
+import { originsFrom, type Platform, upstreamOffer, upstreamSource, versionsFrom } from '../../kube/upstream.ts'
+import { minorOf, versions } from '../../kube/versions.ts'
+import {
+  mirrorSource,
+  mirrorState,
+  type ServeOptions,
+  servedState,
+  startMirror,
+  stopMirror,
+} from '../../mirror/serve.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
+
+const title = 'Supply packages and images'
+
+/** Ends the run before a host is created, and costs money, if this machine cannot reach upstream. */
+export function needUpstream(): Step {
+  return {
+    title: 'Check that upstream is reachable',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      const createsHosts = run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')
+      if (run.lab.source !== 'upstream' || run.options.check || !createsHosts) return
+      await refuseForeseen(run)
+      await tellUpstream(run)
+    },
+  }
+}
+
+async function tellUpstream(run: Run): Promise<void> {
+  if (run.view(sharedTarget).lab.fact('source').value !== undefined) return
+  const canBuildMirror = process.platform === 'linux' && process.arch === 'x64'
+  // Hosts of other providers do not reach a mirror on this machine.
+  const mirror = canBuildMirror && ['local', 'docker'].includes(run.lab.provider)
+  run.tell('source', await upstreamSource(run.signal, originsFrom(run.lab.vars.upstream), { mirror }))
+}
+
+/** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
+export function supply(): Step {
+  return {
+    title,
+    roles: [],
+    groups: [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.lab.source === 'upstream') {
+        // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
+        for (const { name } of run.lab.hosts) run.tell(`packages of ${name}`, undefined)
+        run.tell('upstream offer', undefined)
+        await tellUpstream(run)
+        await tellVersions(run, originsFrom(run.lab.vars.upstream))
+        // The architecture of a virtual machine is only certain once it runs.
+        await findPlatform(run)
+      } else await serve(run)
+      await tellRegistry(run)
+    },
+  }
+}
+
+/** Provides the versions that hosts without packages will get: `packages of HOST`. */
+async function tellVersions(run: Run, origins: ReturnType<typeof originsFrom>): Promise<void> {
+  const hosts = run.lab.hosts.map(({ name }) => name)
+  const [platforms, controlPlane] = await Promise.all([
+    Promise.all(hosts.map(async host => [host, await platformOf(run, host)] as const)),
+    controlPlaneVersion(run),
+  ])
+  const known = platforms.flatMap(([, platform]) => platform ?? [])
+  const offer = await upstreamOffer(origins, known, run.signal, desiredVersion(run.view(sharedTarget)))
+  run.tell('upstream offer', offer)
+  for (const [host, platform] of platforms)
+    run.tell(`packages of ${host}`, versionsFrom(offer, { platform, controlPlane }))
+  if (offer.unread.length > 0) {
+    const lists = offer.unread.join(', ')
+    const text = `Cannot read the package lists of upstream, so newer patches are not known here: ${lists}.`
+    run.emit({ type: 'notice', level: 'warning', text })
+  }
+}
+
+/** Undefined if the host does not run or refuses the login: its own plays report that. */
+async function platformOf(run: Run, host: string): Promise<Platform | undefined> {
+  if (run.found.get(host)?.is !== 'running' || run.failures.has(host) || !run.takesPart(host)) return undefined
+  const session = await run.session(host).catch(() => undefined)
+  return session?.facts.catch(() => undefined)
+}
+
+/** Kubernetes patch version of the control plane, if its minor version is the one tested here. */
+async function controlPlaneVersion(run: Run): Promise<Answer<string>> {
+  const answers = await Promise.all((run.lab.groups.get(controlPlaneGroup) ?? []).map(host => versionOn(run, host)))
+  return answers.find(({ is }) => is === 'present') ?? answers.find(({ is }) => is === 'unknown') ?? absent
+}
+
+async function versionOn(run: Run, host: string): Promise<Answer<string>> {
+  const { script, keys, parse } = dpkgProbe(['kubeadm', 'kubelet'])
+  const answer = await run
+    .reach()
+    .readOn(host, script(keys))
+    .catch((error: Error) => unknown(error.message))
+  // A run that changes hosts continues without it: no node joins then, and any patch may join later.
+  if (answer.is === 'unknown') return run.options.check ? answer : absent
+  const packages = answer.is === 'present' ? parse(answer.state) : answer
+  if (packages.is !== 'present') return packages
+  const found = packages.state.kubeadm ?? packages.state.kubelet
+  const version = found && upstreamVersion(found.version)
+  const isTested = version !== undefined && minorOf(version) === minorOf(versions.kubernetes.version)
+  return isTested ? present(version) : absent
+}
+
+/** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
+export function noSupply(): Step {
+  return {
+    title: 'Stop supplying packages and images',
+    roles: [],
+    groups: [],
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.limited) return
+      await playServer(run, noServer(run))
+    },
+  }
+}
+
+async function serve(run: Run): Promise<void> {
+  await playServer(run, server(run))
+  const options = await serveOptions(run)
+  if (options) run.tell('source', await mirrorSource(options).catch(unlessChecking(run)))
+}
+
+/** The mirror's keys are unknown until it is built: check mode then shows what depends on them as late. */
+const unlessChecking =
+  (run: Run) =>
+  (error: Error): undefined => {
+    if (!run.options.check) throw error
+    return undefined
+  }
+
+async function playServer(run: Run, resource: Resource<ServerState, undefined>): Promise<void> {
+  const began = performance.now()
+  run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
+  await playList(run, title, sharedTarget, false, async () => [{ resource, role: 'mirror' }])
+  run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+  stopIfFailed(run)
+}
+
+type ServerState = { readonly [server: string]: string }
+const identity = { kind: 'mirror-server', id: 'packages and images' } as const
+
+function server(run: Run): Resource<ServerState, undefined> {
+  return {
+    ...identity,
+    probe: onOperator(() => stateOf(run)),
+    diff: is =>
+      ['apt', 'registry'].flatMap(name => {
+        const before = is.is === 'present' ? (is.state[name] ?? null) : null
+        return before === 'running' ? [] : [{ attribute: name, before, after: 'running' }]
+      }),
+    async apply() {
+      const address = run.provider.operatorAddress()
+      if (address === undefined) throw new Error('the lab has no network for the mirror to listen on')
+      const authority = await openAuthority(run.stateFolder, run.lab.name)
+      await startMirror({ address, authority, ...contentOf(run) }, run.signal)
+    },
+  }
+}
+
+function noServer(run: Run): Resource<ServerState, undefined> {
+  return {
+    ...identity,
+    probe: onOperator(async () => present<ServerState>(await servedState(run.stateFolder))),
+    diff: is =>
+      Object.entries(is.is === 'present' ? is.state : {})
+        .filter(([, state]) => state !== 'stopped')
+        .map(([attribute, before]) => ({ attribute, before, after: 'stopped' })),
+    apply: () => stopMirror(run.stateFolder),
+  }
+}
+
+async function stateOf(run: Run) {
+  const options = await serveOptions(run)
+  return options ? present<ServerState>(await mirrorState(options)) : absent
+}
+
+/** Undefined if the lab has no network or authority yet: then nothing can have been served. */
+async function serveOptions(run: Run): Promise<ServeOptions | undefined> {
+  const address = run.provider.operatorAddress()
+  const authority = await existingAuthority(run.stateFolder)
+  if (address === undefined || authority === undefined) return undefined
+  return { address, authority, ...contentOf(run) }
+}
+
+const contentOf = (run: Run): Omit<ServeOptions, 'address' | 'authority'> => ({
+  stateFolder: run.stateFolder,
+  cacheFolder: cacheFolder(),
+  kubernetesVersion: desiredVersion(run.view(sharedTarget)),
+})
+
+/** Certificate and password of the lab's registry: created on the first run, only read in check mode. */
+async function tellRegistry(run: Run): Promise<void> {
+  const [host] = run.lab.groups.get(labRegistry.group) ?? []
+  const address = host && run.view(host).lab.addressOf(host).value
+  if (address === undefined) return
+  run.tell(
+    'registry',
+    run.options.check
+      ? await existingRegistryIdentity(run.stateFolder, address)
+      : await openRegistryIdentity(run.stateFolder, run.lab.name, address),
+  )
+}

@@ -1,0 +1,39 @@
+import { usageError } from '../../engine/errors.ts'
+import { askName } from '../../engine/play/confirm.ts'
+import { inOrder, play } from '../../engine/play/play.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
+import { refuseForeign } from '../../kube/kubeadm/wipe.ts'
+import { noNode, noSoftware } from '../../roles/uninstall/role.ts'
+import { refuseForeignEtcd } from './survey.ts'
+
+/** Asks, then removes what `up` has installed from hosts that existed before the lab. */
+export function uninstall(): Step {
+  const remove = inOrder(
+    // All nodes unmount the export before its server is removed.
+    play('Remove the cluster', { on: 'cluster', roles: [noNode] }),
+    play('Uninstall', { on: 'all', roles: [noSoftware] }),
+  )
+  return {
+    title: 'Uninstall the lab',
+    roles: [],
+    // Naming none lets `down` accept the groups of any inventory.
+    groups: [],
+    plays: remove.plays ?? [],
+    async perform(run: Run): Promise<void> {
+      if (!run.provider.hostsStay)
+        throw usageError({
+          message: `--uninstall is for existing hosts, and those of the provider ${run.provider.name} belong to the lab`,
+          next: 'Leave it out: down removes these hosts.',
+        })
+      const checkNode = (host: string) => refuseForeign(run.reach(), host, `Leave it out: --limit 'all,!${host}'.`)
+      await Promise.all(run.hostsIn('cluster').map(checkNode))
+      await refuseForeignEtcd(run)
+      const consequence = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
+      if (!run.options.check) await askName(run, consequence, 'nothing was removed')
+      if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [noNode] }).perform(run)
+      await remove.perform(run)
+    },
+  }
+}

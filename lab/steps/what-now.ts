@@ -1,0 +1,50 @@
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import { loopback } from '../../engine/play/ports.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import type { Service } from '../../kube/api/objects.ts'
+import { masterOf } from '../../kube/checks/scene.ts'
+import { clientPorts, listServices, usageHints } from '../inventory/client-ports.ts'
+import { hasCluster } from '../inventory/own-roles.ts'
+
+/** Prints, after a run that has changed something, the commands to start using the lab. */
+export const whatNow = (): Step => ({
+  title: 'Print the next commands',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
+    if (run.options.check || !changed || !hasCluster(run.lab)) return
+    if (run.limited) {
+      const text = `Next: ${commandFor(run.lab, 'up')} without --limit and --only, for what was left out, such as the NFS export.`
+      run.emit({ type: 'notice', level: 'info', text })
+      return
+    }
+    const lines = [
+      'Next:',
+      `${commandFor(run.lab, 'status')} for what is there`,
+      `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
+      ...(await reachableHints(run)),
+    ]
+    run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+  },
+})
+
+/** With the policy Local, a node without one of its pods drops outside requests, which would look like a firewall. */
+const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
+
+/** The systems' hints, with an address that works from this machine. */
+async function reachableHints(run: Run): Promise<readonly string[]> {
+  const address = run.ports.addressOf(masterOf(run))
+  if (address === undefined) return []
+  // The lab is complete by now: a hint must not fail the run.
+  const services = await listServices(run).catch(() => [])
+  const ports = clientPorts(run, services.filter(answersOnEveryNode))
+  const direct = await Promise.all(ports.map(({ target, port }) => run.ports.isDirect(target, port)))
+  if (direct.every(Boolean)) return usageHints(run, address)
+  return [
+    `${commandFor(run.lab, 'forward')} in another terminal, because this machine reaches the lab only by SSH`,
+    ...usageHints(run, loopback),
+  ]
+}

@@ -1,0 +1,185 @@
+// A lab for tests of `status` and of drills. Its hosts are folders in which the real script of `status` runs.
+import { execFile } from 'node:child_process'
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { onTestFinished } from 'vitest'
+import type { Run } from '../../engine/play/run.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import type { Event } from '../../engine/report/events.ts'
+import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { type AnyObject, keyOf, type ObjectRef, refOf } from '../../kube/api/objects.ts'
+import { recordedEtcd } from '../../kube/control-plane/testing/recorded.ts'
+import { addons } from '../../kube/kubeadm/addons.ts'
+import { components } from '../../kube/kubeadm/config.ts'
+import { write } from '../../kube/kubeadm/testing/node-root.ts'
+import { withField } from '../../kube/manifest/normalize.ts'
+import { ownerLabel } from '../../kube/manifest/ownership.ts'
+import { isMapping } from '../../kube/manifest/read/reading.ts'
+
+const ready = [{ type: 'Ready', status: 'True' }]
+
+const node = (name: string) => ({
+  apiVersion: 'v1',
+  kind: 'Node',
+  metadata: { name },
+  spec: {},
+  status: { conditions: ready },
+})
+
+function application(namespace: string, name: string, labels: Record<string, string>, nodeName: string) {
+  const containers = [
+    { name, ports: [{ name: 'http', containerPort: 8080 }], resources: { requests: { cpu: '100m' } } },
+  ]
+  const ports = [{ port: 80, targetPort: 8080, protocol: 'TCP' }]
+  const owner = namespace === 'default' ? { [ownerLabel]: 'test.web' } : {}
+  return [
+    {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { namespace, name, labels: owner },
+      spec: { selector: labels, ports },
+    },
+    {
+      ...{ apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name: `${name}-1`, labels } },
+      ...{ spec: { nodeName, containers }, status: { phase: 'Running', podIP: '10.244.1.2', conditions: ready } },
+    },
+    {
+      ...{
+        apiVersion: 'apps/v1',
+        kind: 'Deployment',
+        metadata: { namespace, name: name.replace('kube-dns', 'coredns') },
+      },
+      spec: { replicas: 1, template: { metadata: { labels }, spec: { containers } } },
+      status: { observedGeneration: 1, replicas: 1, updatedReplicas: 1, readyReplicas: 1, availableReplicas: 1 },
+    },
+  ]
+}
+
+/** RFC 7386. */
+const merge = (target: unknown, patch: unknown): unknown =>
+  isMapping(patch)
+    ? Object.entries(patch).reduce(
+        (sum, [key, value]) =>
+          withField(sum, [key], value === null ? undefined : (merge(Reflect.get(sum, key), value) as never)),
+        isMapping(target) ? target : {},
+      )
+    : patch
+
+export const haGroups = {
+  'control-plane': ['cp', 'cp2', 'cp3'],
+  workers: ['worker1', 'worker2'],
+  cluster: ['cp', 'cp2', 'cp3', 'worker1', 'worker2'],
+}
+
+export class FakeLab {
+  readonly folder = mkdtempSync(join(tmpdir(), 'andamio-fake-lab-'))
+  readonly events: Event[] = []
+  readonly objects = new Map<string, AnyObject>()
+  readonly found: Map<string, { is: string }>
+  /** The requests to the API, as `list Pod`. */
+  readonly requests: string[] = []
+  readonly interrupt = new AbortController()
+  etcd = recordedEtcd('healthy')
+  /** A hanging API never answers. */
+  isApiHanging = false
+  openPorts = [8080]
+  readonly #groups: Readonly<Record<string, readonly string[]>>
+
+  constructor(groups: Readonly<Record<string, readonly string[]>> = haGroups) {
+    onTestFinished(() => rmSync(this.folder, { recursive: true }))
+    this.#groups = groups
+    const { cluster = [], workers = [], 'control-plane': controlPlanes = [], etcd = controlPlanes } = groups
+    this.found = new Map(Object.values(groups).flatMap(hosts => hosts.map(host => [host, { is: 'running' }])))
+    for (const host of this.found.keys()) {
+      const own = components.filter(name => (name === 'etcd' ? etcd : controlPlanes).includes(host))
+      const files = own.flatMap(name => [`etc/kubernetes/manifests/${name}.yaml`, `running/${name}`])
+      if (own.includes('etcd')) files.push('var/lib/etcd/member/wal', 'etc/kubernetes/pki/etcd/ca.crt')
+      if (cluster.includes(host)) files.push('etc/kubernetes/pki/ca.crt')
+      for (const file of files) write(this.path(host, file))
+      write(this.path(host, 'proc/sys/net/ipv4/ip_forward'), '1\n')
+    }
+    const programs = {
+      pidof: '[ -e "$ROOT/running/$2" ]',
+      systemctl: 'cat "$ROOT/units/$2" 2>/dev/null || echo active',
+    }
+    for (const [name, script] of Object.entries(programs)) {
+      write(join(this.folder, 'bin', name), `#!/bin/sh\n${script}`)
+      chmodSync(join(this.folder, 'bin', name), 0o755)
+    }
+    const objects = [
+      ...Object.values(addons).flatMap(({ objects }) =>
+        objects.map(({ name, namespace, ...kind }) => ({ ...kind, metadata: { name, namespace }, status: {} })),
+      ),
+      ...cluster.map(node),
+      ...application('kube-system', 'kube-dns', { 'k8s-app': 'kube-dns' }, 'cp'),
+      ...application('default', 'web', { app: 'web' }, workers[0] ?? 'cp'),
+    ] as unknown as AnyObject[]
+    for (const object of objects) this.objects.set(keyOf(refOf(object)), object)
+  }
+
+  path = (host: string, file: string): string => join(this.folder, host, file)
+
+  /** Ends a component's process, and removes these files too. */
+  kill(host: string, name: string, ...files: readonly string[]): void {
+    for (const file of [`running/${name}`, ...files]) rmSync(this.path(host, file), { recursive: true })
+  }
+
+  edit(kind: string, name: string, patch: unknown): void {
+    for (const [key, object] of this.objects)
+      if (object.kind === kind && object.metadata.name === name)
+        this.objects.set(key, merge(object, patch) as AnyObject)
+  }
+
+  /** Everything that was printed. */
+  get text(): string {
+    return this.events.flatMap(event => (event.type === 'notice' ? [event.text] : [])).join('\n')
+  }
+
+  async #readOn(host: string, script: string) {
+    if (this.found.get(host)?.is !== 'running') return unknown(`${host} is stopped`)
+    if (script.includes('member list')) return present(this.etcd)
+    if (!script.includes('/var/lib/etcd/member')) return absent
+    const ROOT = this.path(host, '')
+    const inRoot = script.replace(/(?<=[ '])\/(etc|var|proc)\//g, `${ROOT}$&`)
+    const env = { ROOT, PATH: `${this.folder}/bin:${process.env.PATH}` }
+    return present((await promisify(execFile)('sh', ['-c', inRoot], { env })).stdout.replaceAll(ROOT, ''))
+  }
+
+  #answer<T>(request: string, answer: () => T): Promise<T> {
+    this.requests.push(request)
+    return this.isApiHanging ? new Promise(() => undefined) : Promise.resolve(answer())
+  }
+
+  run(options: Partial<Run['options']> = {}): Run {
+    const reader = {
+      list: ({ kind }: ObjectRef) =>
+        this.#answer(`list ${kind}`, () => [...this.objects.values()].filter(object => object.kind === kind)),
+      get: (ref: ObjectRef) => this.#answer(`get ${ref.kind}`, () => this.objects.get(keyOf(ref))),
+    }
+    const patch = (ref: ObjectRef, change: unknown) =>
+      this.#answer(`patch ${ref.kind}`, () => this.edit(ref.kind, ref.name, change))
+    const forward = async (_: string, port: number) => {
+      if (!this.openPorts.includes(port)) throw new Error('(SSH) Channel open failure: Connection refused')
+      return { destroy: () => true }
+    }
+    const reminders: string[] = []
+    const changed = new Set<string>()
+    return {
+      ...{
+        lab: labOf([...this.found.keys()], this.#groups),
+        found: this.found,
+        stateFolder: join(this.folder, 'state'),
+      },
+      ...{ options: { yes: true, check: false, ...options }, provider: {}, signal: this.interrupt.signal },
+      ...{ failures: new Map(), unlessDone: [], reminders, count: () => undefined, changedOn: () => changed },
+      remind: (text: string) => reminders.push(text),
+      emit: (event: Event) => this.events.push(event),
+      session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
+      api: async () => present({ reader, writerFor: () => ({ ...reader, patch }) }),
+      apiWriter: async () => undefined,
+      reach: () => ({ readOn: this.#readOn.bind(this), waiting: () => undefined }),
+    } as unknown as Run
+  }
+}

@@ -1,0 +1,59 @@
+import { vi } from 'vitest'
+import type { ExitCode } from '../../engine/errors.ts'
+import { readOptions } from '../../engine/play/read-options.mjs'
+import { Sink } from '../../engine/report/samples/sink.ts'
+import type { About } from '../program/about.ts'
+import { statusOf } from '../program/playbook.ts'
+import type { Steps } from '../program/steps.ts'
+
+export interface Ended {
+  readonly exit: ExitCode
+  readonly stdout: string
+  readonly stderr: string
+}
+
+type Written = readonly [name: string, about: About, steps: Steps]
+
+/**
+ * Runs a playbook in this process, with pipes: starting a process takes longer than most tests. `env` is set during the
+ * run; `instead` replaces the playbook's steps. programs.test.ts tests what only a process has; login.test.ts and
+ * others start one to test a run that waits.
+ */
+export async function inProcess(
+  playbook: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+  instead?: Steps,
+): Promise<Ended> {
+  const [name, about, steps] = await written(playbook)
+  const [stdout, stderr] = [new Sink(), new Sink()]
+  for (const [variable, value] of Object.entries({ SSH_AUTH_SOCK: undefined, GITHUB_ACTIONS: undefined, ...env }))
+    vi.stubEnv(variable, value)
+  try {
+    const argv = ['node', 'zx', `playbooks/${name}.mjs`, ...args]
+    const read = readOptions(name, args, about)
+    const exit = await statusOf(name, about, read, instead ?? steps, { argv, env: process.env, stdout, stderr })
+    return { exit, stdout: stdout.text, stderr: stderr.text }
+  } finally {
+    vi.unstubAllEnvs()
+  }
+}
+
+const known = new Map<string, Written>()
+
+/** Imports a playbook's file and returns its arguments for `playbook`. playbook.mjs, which would run it, is mocked. */
+async function written(playbook: string): Promise<Written> {
+  const before = known.get(playbook)
+  if (before) return before
+  const begin = vi.fn<(...call: Written) => void>()
+  vi.doMock('../../playbooks/lib/playbook.mjs', () => ({ playbook: begin }))
+  try {
+    await import(`../../playbooks/${playbook}.mjs`)
+  } finally {
+    vi.doUnmock('../../playbooks/lib/playbook.mjs')
+  }
+  const [call] = begin.mock.calls
+  if (call === undefined) throw new Error(`${playbook}.mjs does not call playbook()`)
+  known.set(playbook, call)
+  return call
+}

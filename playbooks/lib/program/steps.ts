@@ -1,9 +1,0 @@
-import type { Options } from '../../../engine/play/options.ts'
-import type { Step } from '../../../engine/play/step.ts'
-import type * as Vocabulary from './vocabulary.ts'
-
-/**
- * Steps that a playbook performs, in order. Its own roles are made with `defineRole` and `resources`; roles in
- * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
- */
-export type Steps = (words: typeof Vocabulary, options: Options) => readonly Step[] | Promise<readonly Step[]>
