@@ -19,8 +19,8 @@ import {
   service,
   withMetadata,
 } from '../kube/manifest/testing/objects.ts'
-import { appOf, Cluster, isolate } from '../test/e2e/manifests/cluster.ts'
-import { equal, figure, proof, prove, say } from '../test/e2e/proof.ts'
+import { appOf, Cluster, isolate } from '../test/support/manifests/cluster.ts'
+import { equal, figure, proof, prove, say } from '../test/support/proof.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { machineSeconds, processorSeconds } from './processor.ts'
 import { commitNow, keep, type Measured, medianSeconds, type Sample } from './results.ts'

@@ -13,8 +13,8 @@ import { labLayout } from '../engine/provider/lab/layout.ts'
 import { addressIn, operatorNumber, readRecord } from '../engine/provider/lab/subnet.ts'
 import { versions } from '../kube/versions.ts'
 import { startMirror } from '../mirror/serve.ts'
-import { compile, minor, UpgradeLab, workers } from '../test/e2e/control-plane/upgrade-lab.ts'
-import { equal, figure, holds, proof, prove, say } from '../test/e2e/proof.ts'
+import { compile, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
+import { equal, figure, holds, proof, prove, say } from '../test/support/proof.ts'
 import { runScript } from './by-hand/run-script.ts'
 
 const [folder = ''] = process.argv.slice(2)

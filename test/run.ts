@@ -3,16 +3,16 @@
  * npm run e2e [-- NAME [ARGUMENT...]]
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { didYouMean } from '../engine/suggest.ts'
 
 const suffix = '.e2e.ts'
-const pathOf = (name: string): string => join(import.meta.dirname, name + suffix)
-const names = readdirSync(import.meta.dirname)
-  .filter(file => file.endsWith(suffix))
-  .map(file => file.slice(0, -suffix.length))
-  .sort()
+const files = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' }).filter(file =>
+  file.endsWith(suffix),
+)
+const names = files.map(file => basename(file, suffix))
+const pathOf = (name: string): string => join(import.meta.dirname, files[names.indexOf(name)] ?? '')
 
 /** The first clause of a proof's first comment; a colon between backticks does not end it. */
 function summarize(name: string): string {

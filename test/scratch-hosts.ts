@@ -4,9 +4,9 @@
  */
 import { rm } from 'node:fs/promises'
 import type { SshEndpoint } from '../engine/connection/connection.ts'
-import { convergePlan } from './e2e/converge-plan.ts'
-import { say } from './e2e/proof.ts'
-import { scratchLab, scratchState } from './e2e/scratch-lab.ts'
+import { convergePlan } from './support/converge-plan.ts'
+import { say } from './support/proof.ts'
+import { scratchLab, scratchState } from './support/scratch-lab.ts'
 
 const [command, name = '', ...hosts] = process.argv.slice(2)
 if (!/^[a-z][a-z0-9-]{0,19}$/.test(name) || (command !== 'up' && command !== 'down')) {

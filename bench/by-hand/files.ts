@@ -8,7 +8,7 @@ import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import type { RegistryIdentity } from '../../kube/registry/identity.ts'
 import type { Source } from '../../kube/source.ts'
 import { images, minorOf, versions } from '../../kube/versions.ts'
-import { sshConfigEntry } from '../../test/e2e/system-ssh.ts'
+import { sshConfigEntry } from '../../test/support/system-ssh.ts'
 
 export interface Given {
   readonly hosts: ReadonlyMap<string, SshEndpoint>

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { equal, say } from '../../test/e2e/proof.ts'
+import { equal, say } from '../../test/support/proof.ts'
 
 /** Runs a script of this folder, prints its output, and returns its seconds. */
 export async function runScript(name: string, ...args: readonly string[]): Promise<number> {

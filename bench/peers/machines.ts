@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import type { Found } from '../../engine/provider/provider.ts'
-import { convergePlan } from '../../test/e2e/converge-plan.ts'
-import { type NativeHosts, startNativeHosts } from '../../test/e2e/native-host.ts'
-import { scratchLab } from '../../test/e2e/scratch-lab.ts'
+import { convergePlan } from '../../test/support/converge-plan.ts'
+import { type NativeHosts, startNativeHosts } from '../../test/support/native-host.ts'
+import { scratchLab } from '../../test/support/scratch-lab.ts'
 import { guestCpuSeconds } from '../guest-cpu.ts'
 
 /** The running hosts of one cell, of either kind. */

@@ -5,9 +5,9 @@ import { stringify } from 'yaml'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { type NativeHost, type NativeHosts, serveFolder } from '../../test/e2e/native-host.ts'
-import { say } from '../../test/e2e/proof.ts'
-import { project as checkout } from '../../test/e2e/run-playbook.ts'
+import { type NativeHost, type NativeHosts, serveFolder } from '../../test/support/native-host.ts'
+import { say } from '../../test/support/proof.ts'
+import { project as checkout } from '../../test/support/run-playbook.ts'
 
 const roles = ['nginx', 'docker', 'postgresql', 'node-exporter', 'ssh-hardening']
 

@@ -209,7 +209,7 @@ async function execLog(file: string | undefined): Promise<Wrap> {
   return openExecLog(file)
 }
 
-/** For test/pristine.e2e.ts: every probe's answer goes to a file, one JSON line each. */
+/** For test/hosts/pristine.e2e.ts: every probe's answer goes to a file, one JSON line each. */
 function recorder(file: string | undefined): { onAnswers?: OnAnswers } {
   if (!file) return {}
   return {

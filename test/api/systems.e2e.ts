@@ -1,0 +1,84 @@
+/**
+ * Every shipped system is planned, strictly validated, applied and removed without a lab. It must do what check
+ * predicts and change nothing at a second run. `--prune-data` must leave no object and no data of a `Delete` volume,
+ * and print where `Retain` data stays. The control plane is real, and kubelets are simulated. So is the volume
+ * provisioner, unless `--provisioner` compiles and runs ours, which takes Go some minutes: only then is there data.
+ * All are installed side by side; `--each` takes one at a time. Needs root and the mirror's programs.
+ * npm run e2e -- systems [--provisioner] [--each] [NAME...]
+ */
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { stringsAt } from '../../kube/manifest/references.ts'
+import { systems } from '../../lab/inventory/lab-systems.ts'
+import { Cluster, isolate, switchOn } from '../support/manifests/cluster.ts'
+import { buildProvisioner, runProvisioner } from '../support/manifests/provisioner.ts'
+import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+
+const options = { provisioner: { type: 'boolean' }, each: { type: 'boolean' } } as const
+const {
+  values: { provisioner, each },
+  positionals: names,
+} = parseArgs({ options, allowPositionals: true })
+await isolate(provisioner ? buildProvisioner : undefined)
+const chosen = systems.filter(({ name }) => names.length === 0 || names.includes(name))
+const disk = '/run/volumes'
+mkdirSync(disk)
+const cluster = await Cluster.start(provisioner ? { runPod: runProvisioner(disk) } : {})
+
+async function listVolumes(policy: 'Delete' | 'Retain') {
+  const volumes = await cluster.api.list({ apiVersion: 'v1', kind: 'PersistentVolume' })
+  return volumes.filter(volume => stringsAt(volume, 'spec.persistentVolumeReclaimPolicy')[0] === policy)
+}
+
+/** Claims that no pod uses are not waited for by `up`. */
+const awaitClaims = () =>
+  cluster.api.until('claims to be bound', 60, async () => {
+    const claims = await cluster.api.list({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' })
+    const pending = claims.filter(
+      claim =>
+        stringsAt(claim, 'status.phase')[0] !== 'Bound' &&
+        claim.metadata.annotations?.['volume.kubernetes.io/storage-provisioner'],
+    )
+    return pending.map(({ metadata }) => metadata.name).join(', ') || true
+  })
+
+await proof(
+  'the shipped systems, on and off',
+  async () => {
+    const empty = await cluster.listAll()
+    let removed = 0
+    for (const group of each ? chosen.map(system => [system]) : [chosen])
+      await prove(group.map(({ name }) => name).join(', '), async () => {
+        const objects = (await cluster.converge({ vars: Object.assign({}, ...group.map(switchOn)) })).filter(line =>
+          line.startsWith('manifest '),
+        )
+        for (const { name } of group)
+          holds(
+            objects.some(line => line.includes(`-> "${name}/`)),
+            `${name} is applied`,
+          )
+        await awaitClaims()
+        const [deleted, retained] = [await listVolumes('Delete'), await listVolumes('Retain')]
+        if (provisioner) equal(readdirSync(disk).length, deleted.length, 'folders of provisioned volumes')
+        for (const folder of readdirSync(disk)) writeFileSync(join(disk, folder, 'data'), 'written by a pod')
+
+        cluster.notices.length = 0
+        await cluster.converge({ pruneData: true })
+        await cluster.expectOnly(empty)
+        equal(readdirSync(disk), [], 'data of Delete volumes')
+        const paths = retained.flatMap(volume =>
+          stringsAt(volume, 'spec.nfs.path', 'spec.local.path', 'spec.hostPath.path'),
+        )
+        equal(
+          paths.filter(path => cluster.notices.some(text => text.endsWith(path))).length,
+          retained.length,
+          'printed paths',
+        )
+        say([`${objects.length} objects, ${deleted.length} volumes deleted`, ...cluster.notices].join('\n        '))
+        removed += group.length
+      })
+    figure('systems removed without leftovers', removed, { atLeast: names.length || systems.length }, '')
+  },
+  () => cluster.stop(),
+)

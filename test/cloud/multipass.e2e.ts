@@ -1,0 +1,108 @@
+import { readdir, readFile, writeFile } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { recordedName } from '../../engine/provider/multipass/instances.ts'
+import type { Event } from '../../engine/report/events.ts'
+import { GuestLab } from '../support/guests/guest-lab.ts'
+import { killHost } from '../support/local-lab.ts'
+import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { changedIds } from '../support/run-playbook.ts'
+import { openRealLab, realHome } from '../support/stand-ins/real-host.ts'
+import { runOn } from '../support/system-ssh.ts'
+
+/**
+ * The provider `multipass` over real SSH: check, two hosts created and prepared, a second run without changes, a
+ * suspended instance, a deleted one, down. A program simulates Multipass, with its output formats, and boots a real
+ * host with cloud-init for each instance. Boots two hosts; needs root. `npm run e2e -- multipass`.
+ */
+const bin = fileURLToPath(new URL('../support/stand-ins/bin', import.meta.url))
+const lab = await GuestLab.make('multipass', {}, { PATH: `${bin}${delimiter}${process.env.PATH}` })
+const hosts = ['cp', 'worker1']
+const instances = join(lab.folder, 'instances')
+const nameOf = (host: string) => recordedName(labLayout(lab.stateFolder).host(host)) ?? 'none'
+const calls = async () => (await readFile(join(lab.folder, 'calls'), 'utf8').catch(() => '')).trim().split('\n')
+
+/** Runs a command on a host with the provider's login. */
+async function on(host: string, script: string): Promise<string> {
+  const { address } = await addressOf(host)
+  const { loginKey, host: layoutOf } = labLayout(lab.stateFolder)
+  const endpoint = { address, port: 22, user: 'ubuntu', identityFiles: [loginKey], agent: false, jump: [] }
+  const known = { knownHostsFile: layoutOf(host).knownHosts, hostKeyAlias: host }
+  return runOn({ is: 'running', address, endpoint: { ...endpoint, ...known } }, script)
+}
+
+/** Changes an instance as a hypervisor could do it meanwhile. Unlike a power cut, this loses no written data. */
+async function turns(host: string, state: string): Promise<void> {
+  await on(host, 'sync')
+  await killHost(realHome(lab.folder), lab.name, nameOf(host))
+  const file = join(instances, `${nameOf(host)}.json`)
+  await writeFile(file, JSON.stringify({ ...JSON.parse(await readFile(file, 'utf8')), state, ipv4: [] }))
+}
+
+async function steps(): Promise<void> {
+  await openRealLab(lab.folder)
+  await prove('check predicts two instances, and launches none', async () => {
+    const { exit, ...checked } = await lab.prepare('--check')
+    equal(exit, 3, 'exit status')
+    const wanted = hosts.flatMap(host => [`${host} host-key ${host}`, `${host} multipass-instance ${host}`])
+    equal(changedIds({ exit, ...checked }), [...wanted, `lab login-key ${lab.name}`].sort(), 'would change')
+    equal(await calls(), ['version --format json', 'list --format json'], 'calls')
+  })
+
+  await prove('two instances are launched, reached with keys that were known before, and prepared', async () => {
+    const { exit, seconds, events } = await lab.prepare()
+    equal(exit, 0, 'exit status')
+    figure('create and prepare two hosts', seconds, { atMost: 900 }, 's')
+    equal(notices(events), [], 'warnings')
+    for (const host of hosts) {
+      const seen = await on(host, 'hostname; sudo -n id -u')
+      equal(seen.trim().split('\n'), [host, '0'], `${host} has its name, and the login can use sudo`)
+    }
+    const launched = (await calls()).filter(call => call.startsWith('launch'))
+    equal(launched.length, 2, 'launches')
+    holds(!(await calls()).join('\n').includes('PRIVATE'), 'no private key appears in a process list')
+  })
+
+  await prove('a second run changes nothing, and check predicts that', async () => {
+    for (const args of [[], ['--check']]) {
+      const { exit, seconds, ...run } = await lab.prepare(...args)
+      equal([exit, changedIds({ exit, seconds, ...run })], [0, []], 'exit status and changes')
+      figure(`a run without changes${args.length > 0 ? ', check' : ''}`, seconds, { atMost: 120 }, 's')
+    }
+  })
+
+  await prove('a suspended and a deleted instance are restored with their disks', async () => {
+    await turns('cp', 'Suspended')
+    await turns('worker1', 'Deleted')
+    const status = await lab.run('status')
+    equal(status.exit, 69, 'exit status of status')
+    holds(status.stderr.includes('stopped: it is suspended'), `status reports the state: ${status.stderr}`)
+    const checked = await lab.prepare('--check')
+    const wanted = hosts.map(host => `${host} multipass-instance ${host}`)
+    equal([checked.exit, changedIds(checked)], [3, wanted], 'exit status and changes of a check')
+    const run = await lab.prepare()
+    equal([run.exit, changedIds(run)], [0, wanted], 'exit status and changes')
+  })
+
+  await prove('down removes our instances, and keeps those of others', async () => {
+    const theirs = { state: 'Stopped', ipv4: [], release: '24.04' }
+    await writeFile(join(instances, `${lab.name}-cp.json`), JSON.stringify(theirs))
+    const { exit } = await lab.run('down', '--yes')
+    equal(exit, 0, 'exit status of down')
+    equal(await readdir(instances), [`${lab.name}-cp.json`], 'instances left')
+    equal(await lab.leftFiles(), [], 'files left of the lab')
+  })
+}
+
+async function addressOf(host: string): Promise<{ readonly address: string }> {
+  const { ipv4 } = JSON.parse(await readFile(join(instances, `${nameOf(host)}.json`), 'utf8')) as {
+    readonly ipv4: readonly string[]
+  }
+  return { address: ipv4[0] ?? '' }
+}
+
+const notices = (events: readonly Event[]): readonly string[] =>
+  events.flatMap(event => (event.type === 'notice' && event.level === 'warning' ? [event.text] : []))
+
+await proof('hosts in Multipass instances', steps, () => lab.end())

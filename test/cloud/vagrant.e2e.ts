@@ -1,0 +1,113 @@
+/**
+ * The provider `vagrant` over real SSH, with Vagrant itself (Debian's package, installed if missing): check, two hosts
+ * created and prepared, a second run without changes, a saved machine, a recreated one, down; then the operator's own
+ * Vagrantfile, and errors of Vagrant. A plugin simulates VirtualBox, and boots a real host for each machine. Boots two
+ * hosts; needs root. `npm run e2e -- vagrant`.
+ */
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { runHere } from '../../engine/provider/local/command.ts'
+import { GuestLab } from '../support/guests/guest-lab.ts'
+import { brokenVagrantfiles, ownVagrantfile } from '../support/guests/own-vagrantfile.ts'
+import { killHost } from '../support/local-lab.ts'
+import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { changedIds } from '../support/run-playbook.ts'
+import { realHome } from '../support/stand-ins/real-host.ts'
+
+const at = (path: string) => fileURLToPath(new URL(path, import.meta.url))
+const hosts = ['cp', 'worker1']
+const lab = await GuestLab.make(
+  'vagrant',
+  { vagrant: { hypervisor: 'standin', network: '10.58.77.0/24' } },
+  { STAND_IN_PROGRAM: at('../support/stand-ins/real-host-program') },
+)
+// Vagrant writes to its home folder, so it gets its own.
+const home = join(lab.folder, 'home')
+Object.assign(process.env, lab.env, { VAGRANT_HOME: home })
+const project = join(lab.stateFolder, 'vagrant')
+const vagrant = (words: string, folder = project) =>
+  runHere(`vagrant ${words}`, `cd '${folder}' && vagrant ${words}`, { timeoutSeconds: 300 })
+
+/** Changes a machine as a hypervisor could do it meanwhile. Unlike a power cut, this loses no written data. */
+async function turns(host: string, state: string): Promise<void> {
+  await vagrant(`ssh ${host} --no-tty -c sync`)
+  await killHost(realHome(lab.folder), lab.name, host)
+  const file = join(lab.folder, `${host}.json`)
+  await writeFile(file, JSON.stringify({ ...JSON.parse(await readFile(file, 'utf8')), state }))
+}
+
+async function steps(): Promise<void> {
+  await prove('Vagrant is installed', async () => {
+    const install = 'apt-get install -y -qq --no-install-recommends vagrant'
+    const there = await runHere('looking for vagrant', 'command -v vagrant || :')
+    if (there === '') {
+      say(`installing it: ${install}`)
+      await runHere(install, `${install} || { apt-get update -qq; ${install}; }`, { timeoutSeconds: 600 })
+    }
+    await runHere(
+      'creating a home folder for Vagrant',
+      `mkdir -p '${home}' && cp '${at('../support/stand-ins/vagrant-home/Vagrantfile')}' '${home}/'`,
+    )
+    say((await runHere('reading its version', 'vagrant --version')).trim())
+  })
+
+  await prove('check predicts two machines, and creates none', async () => {
+    const checked = await lab.prepare('--check')
+    const kinds = ['host-key', 'vagrant-file', 'vagrant-machine']
+    const wanted = hosts.flatMap(host => kinds.map(kind => `${host} ${kind} ${host}`))
+    const shared = [`lab vagrant-file Vagrantfile`, `lab vagrant-network ${lab.name}`]
+    equal([checked.exit, changedIds(checked)], [3, [...wanted, ...shared].sort()], 'exit status and changes')
+  })
+
+  await prove('our Vagrantfile creates two machines, and they are prepared', async () => {
+    const { exit, seconds } = await lab.prepare()
+    equal(exit, 0, 'exit status')
+    figure('create and prepare two hosts', seconds, { atMost: 900 }, 's')
+    holds((await vagrant('validate')).includes('validated successfully'), 'Vagrant accepts our Vagrantfile')
+    for (const host of hosts) {
+      const known = await readFile(labLayout(lab.stateFolder).host(host).knownHosts, 'utf8')
+      const layout = labLayout(join(realHome(lab.folder), 'andamio', lab.name)).host(host)
+      const [type, key] = (await readFile(`${layout.hostKey}.pub`, 'utf8')).split(' ')
+      equal(known, `${host} ${type} ${key}\n`, `host key of ${host}, as the simulated hypervisor knows it`)
+    }
+  })
+
+  await prove('a second run changes nothing, and check predicts that', async () => {
+    for (const args of [[], ['--check']]) {
+      const run = await lab.prepare(...args)
+      equal([run.exit, changedIds(run)], [0, []], 'exit status and changes')
+      figure(`a run without changes${args.length > 0 ? ', check' : ''}`, run.seconds, { atMost: 180 }, 's')
+    }
+  })
+
+  await prove('a saved machine is started, and the key of a recreated one is read again', async () => {
+    await turns('cp', 'saved')
+    await vagrant('destroy --force worker1')
+    const status = await lab.run('status')
+    holds(status.stderr.includes('stopped: it is saved'), `status reports the state: ${status.stderr}`)
+    const run = await lab.prepare()
+    const wanted = ['cp vagrant-machine cp', 'worker1 host-key worker1', 'worker1 vagrant-machine worker1']
+    const made = changedIds(run).filter(id => id.includes(' vagrant-') || id.includes(' host-key '))
+    equal([run.exit, made], [0, wanted], 'exit status and changes')
+  })
+
+  await prove('the operator’s own Vagrantfile is used: its machines are started, and never removed', () =>
+    ownVagrantfile(lab, project),
+  )
+
+  await prove('down removes the machines and the project', async () => {
+    const { exit } = await lab.run('down', '--yes')
+    equal(exit, 0, 'exit status of down')
+    const left = (await readdir(lab.folder)).filter(file => hosts.some(host => file === `${host}.json`))
+    equal([left, await lab.leftFiles()], [[], []], 'machines and files left')
+  })
+
+  await prove('errors of Vagrant are reported with a next step', () => brokenVagrantfiles(lab))
+}
+
+await proof('hosts in Vagrant machines', steps, async () => {
+  await lab.end()
+  await rm(home, { recursive: true, force: true })
+})

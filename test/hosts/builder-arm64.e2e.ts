@@ -1,0 +1,101 @@
+/**
+ * The default lab's images are built for arm64 hosts without a setting, and their programs start under qemu-user; mixed
+ * hosts are refused. Simulated: the host's `uname`, and the base images, which have Debian's arm64
+ * packages and a Go that cross-compiles. Needs root and qemu-user-static.
+ */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { runHere } from '../../engine/provider/local/command.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { bootstrapDebian } from '../../mirror/debian-image.ts'
+import { registryProgram } from '../../mirror/image-programs.ts'
+import { configOf, packLayer } from '../../mirror/images/image.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
+import { startHub } from '../support/builder/hub.ts'
+import { failureWith, makeOperator, startPrograms } from '../support/builder/operator.ts'
+import { startNativeHosts } from '../support/native-host.ts'
+import { equal, proof, prove } from '../support/proof.ts'
+import { changedIds } from '../support/run-playbook.ts'
+import { addStores, copyGo, goImage, nodeImage, storeImage } from '../support/second-upstream/docker-hub.ts'
+
+/** One image under both names. */
+const baseImages: MirrorStep = {
+  name: 'stand-in-arm64',
+  summary: 'Stand-ins for the arm64 images of Go and Node',
+  needs: [registryProgram],
+  debianPackages: ['mmdebstrap'],
+  coldSeconds: 60,
+  inputs: async () => ['revision 1'],
+  async build(work) {
+    const root = join(work.scratch, 'root')
+    await work.run('rm', ['-rf', root])
+    const options = [
+      '--variant=extract',
+      '--arch=arm64',
+      '--include=base-files,bash,coreutils,dash,findutils,grep,libc-bin,nodejs',
+    ]
+    await bootstrapDebian({ release: 'trixie', options, into: root }, work)
+    await copyGo(work, root)
+    await work.run('sh', [
+      '-ec',
+      sh`cd ${root}; cp usr/share/doc/nodejs/copyright usr/local/LICENSE; rm -rf usr/share/doc usr/share/locale dev/*`,
+    ])
+    const layers = [await packLayer(work, { root })]
+    const config = JSON.parse(configOf({ reference: '', layers: [], entrypoint: [] }, layers).toString())
+    config.config.Env.push('GOARCH=arm64')
+    for (const name of [goImage, nodeImage]) await storeImage(work, name, { ...config, architecture: 'arm64' }, layers)
+  },
+}
+
+const binfmt = '/proc/sys/fs/binfmt_misc'
+const hadEmulator = existsSync(`${binfmt}/qemu-aarch64`)
+const hadMount = existsSync(`${binfmt}/register`)
+const {
+  hosts: [host],
+  gateway,
+  sshConfig,
+  folder,
+  remove,
+} = await startNativeHosts(['arm', 'intel'], { volumes: ['/var/lib/andamio', '/var/lib/containers'] })
+await addStores(join(folder, 'hub'), cacheFolder(), [baseImages])
+const hub = await startHub(join(folder, 'hub'), gateway)
+const arm = { groups: ['registry', 'cluster'] }
+const { push } = await makeOperator(folder, { static: { sshConfig }, hosts: { arm } })
+const vars = { 'file-manager': { variant: 'advanced2' } }
+
+async function steps(): Promise<void> {
+  if (!hadMount) await runHere('mounting binfmt_misc', sh`mount -t binfmt_misc none ${binfmt}`)
+  if (!hadEmulator)
+    await runHere('registering qemu-user', sh`cat /usr/lib/binfmt.d/qemu-aarch64.conf > ${binfmt}/register`)
+  await host.sh(hub.hostScript)
+  await host.sh(sh`mv /usr/bin/uname /usr/bin/real-uname
+printf '#!/bin/sh\nreal-uname "$@" | sed s/x86_64/aarch64/\n' >/usr/bin/uname; chmod +x /usr/bin/uname`)
+
+  await prove('mixed architectures are refused before anything changes', async () => {
+    const refused = await push(vars, { hosts: { arm, intel: { groups: ['cluster'] } } })
+    equal(failureWith('architectures-mixed', refused).cause, 'arm: linux/arm64; intel: linux/amd64', 'cause')
+    equal(changedIds(refused), [], 'changes')
+  })
+
+  await prove('the images are built', async () => equal((await push(vars)).exit, 0, 'exit status'))
+
+  await prove('their programs start, and are for arm64', async () => {
+    // Unlike the official Node, Debian's loads some of its built-in modules from /usr/share.
+    const share = await host.sh('dirname /var/lib/andamio/builder/store/overlay/*/diff/usr/share/nodejs')
+    await startPrograms(host, ['--volume', `${share}:/usr/share:ro`])
+    // Byte 18 of an ELF file names the machine: 183 is AArch64.
+    const seen = await host.sh(`for container in $(buildah containers --quiet); do
+  program=$(find "$(buildah mount "$container")" -type f -name probe -o -type f -name node)
+  echo $(buildah inspect --format '{{.OCIv1.Architecture}}' "$container") $(od -An -tu1 -j18 -N1 "$program")
+done`)
+    equal(seen.split('\n'), Array(3).fill('arm64 183'), 'architectures of images and programs')
+  })
+}
+
+await proof('images for arm64', steps, async () => {
+  hub.stop()
+  await remove()
+  if (!hadEmulator) await runHere('unregistering qemu-user', sh`echo -1 > ${binfmt}/qemu-aarch64`)
+  if (!hadMount) await runHere('unmounting binfmt_misc', sh`umount ${binfmt}`)
+})

@@ -1,0 +1,108 @@
+/**
+ * Measures the longest fsync in a guest under network load, in three rounds. Without mirror/kernel/patches, one fsync
+ * in each round takes 16 to 24 s. Needs root; `npm run e2e -- kernel`.
+ */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Found } from '../../engine/provider/provider.ts'
+import { convergePlan } from '../support/converge-plan.ts'
+import { figure, holds, proof, prove } from '../support/proof.ts'
+import { scratchLab } from '../support/scratch-lab.ts'
+import { runOn } from '../support/system-ssh.ts'
+
+const port = 9000
+const roundSeconds = 20
+
+/** Transfers as much as possible over one connection, and repeatedly writes 64 KiB with an fsync. */
+const busyDisk = `
+import os, socket, threading, time
+listener = socket.create_server(('', ${port}))
+peer, _ = listener.accept()
+def take():
+    while peer.recv(1 << 16): pass
+def send():
+    try:
+        while True: peer.sendall(bytes(1 << 16))
+    except OSError: pass
+for work in (take, send): threading.Thread(target=work, daemon=True).start()
+block, worst, count = os.urandom(1 << 16), 0, 0
+file = os.open('/var/tmp/busy-disk', os.O_CREAT | os.O_RDWR)
+end = time.monotonic() + ${roundSeconds}
+while time.monotonic() < end:
+    began = time.monotonic()
+    os.pwrite(file, block, count % 64 << 16)
+    os.fsync(file)
+    worst, count = max(worst, time.monotonic() - began), count + 1
+print(worst, count)
+`
+
+const scratch = await mkdtemp(join(tmpdir(), 'kernel-'))
+const size = { memory: '1G', cpus: 1 }
+const lab = await scratchLab({ name: 'e2e-kernel', stateFolder: join(scratch, 'lab'), hosts: { guest: size } })
+
+/** Sends zeros to an address and reads what it gets, until the peer closes the connection. */
+async function flood(address: string): Promise<number> {
+  for (let attempt = 1; ; attempt++)
+    try {
+      return await exchange(address)
+    } catch (error) {
+      // The program in the guest does not listen yet, and nothing signals when it does.
+      if (attempt === 50 || (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED') throw error
+      await pause(200)
+    }
+}
+
+function exchange(address: string): Promise<number> {
+  const block = Buffer.alloc(1 << 16)
+  return new Promise((resolve, reject) => {
+    const socket = connect(port, address)
+    const send = () => {
+      while (socket.writable && socket.write(block));
+    }
+    socket.on('connect', send)
+    socket.on('drain', send)
+    socket.resume()
+    socket.on('error', error => ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? reject(error) : undefined))
+    socket.on('close', () => resolve(socket.bytesRead + socket.bytesWritten))
+  })
+}
+
+async function round(guest: Found | undefined): Promise<{ worst: number; count: number; bytes: number }> {
+  if (guest?.is !== 'running') throw new Error('the guest is not running')
+  const [out, bytes] = await Promise.all([
+    runOn(guest, `sudo python3 - <<'PROGRAM'\n${busyDisk}\nPROGRAM\n`),
+    flood(guest.endpoint.address),
+  ])
+  const [worst = Number.NaN, count = 0] = out.trim().split(' ').map(Number)
+  return { worst, count, bytes }
+}
+
+await proof(
+  'a kernel that loses no interrupts',
+  async () => {
+    await prove('the guest boots', async () => {
+      await convergePlan(lab.provider.create(), 'shared-first')
+    })
+    await prove('an fsync is fast under network load', async () => {
+      const guest = (await lab.provider.find()).get('guest')
+      for (const number of [1, 2, 3]) {
+        const { worst, count, bytes } = await round(guest)
+        holds(bytes > 50_000_000, `data was transferred (${(bytes / 1e6).toFixed(0)} MB)`)
+        holds(count > 100, `the disk was written (${count} times)`)
+        figure(
+          `longest fsync in round ${number} (${(bytes / 1e6).toFixed(0)} MB transferred)`,
+          worst,
+          { atMost: 2 },
+          's',
+        )
+      }
+    })
+  },
+  async () => {
+    await convergePlan(lab.provider.destroy(), 'hosts-first')
+    await rm(scratch, { recursive: true, force: true })
+  },
+)

@@ -1,0 +1,150 @@
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parse, stringify } from 'yaml'
+import { keyOf, withoutName } from '../../engine/provider/lab/image-record.ts'
+import { listedFolders, type Recorded, recordFile } from '../../engine/provider/local/pristine.ts'
+import type { Json } from '../../engine/report/events.ts'
+import { type Answer, present } from '../../engine/resource/resource.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { convergePlan } from '../support/converge-plan.ts'
+import { nameOfThisRun } from '../support/lab-name.ts'
+import { equal, holds, proof, prove, say } from '../support/proof.ts'
+import { project, runPlaybook } from '../support/run-playbook.ts'
+import { type ScratchLab, type ScratchSize, scratchLab } from '../support/scratch-lab.ts'
+import { runOn } from '../support/system-ssh.ts'
+
+/**
+ * Boots blank hosts and runs every probe of `up` on them. The answers must be the recorded ones, which --check uses for
+ * hosts that do not exist yet. `npm run e2e -- pristine`; with `-- --write` it records them, with `-- trixie` the hosts run
+ * Debian 13, whose answers are the same, with `-- base` they have the image without packages. Needs root.
+ */
+const release = process.argv.includes('trixie') ? 'trixie' : 'bookworm'
+const image = process.argv.includes('base') ? 'base' : 'lab'
+const record = recordFile(image)
+/** One host of each type; workers differ only in their names. */
+const sorts = ['cp', 'worker1', 'nfs']
+const name = nameOfThisRun('pristine')
+const scratch = await mkdtemp(join(tmpdir(), 'andamio-pristine-'))
+const env = {
+  XDG_STATE_HOME: join(scratch, 'state'),
+  XDG_CONFIG_HOME: join(scratch, 'config'),
+  ANDAMIO_RECORD_ANSWERS: join(scratch, 'answers'),
+}
+let lab: ScratchLab | undefined
+
+interface Line {
+  readonly target: string
+  readonly kind: string
+  readonly id: string
+  readonly answer: Answer<Json>
+}
+
+/** Their probes ask a target, which knows itself that a host does not exist. */
+const ofNodes = ['kubelet-settings', 'static-pods', 'cluster-settings', 'node-labels']
+
+/** Merges the answers of all hosts into one record. They must be equal except for the host's name. */
+function merge(lines: readonly Line[]): Recorded {
+  const record: Record<string, Answer<Json>> = {}
+  const providers = new Set([...(lab?.provider.create().hosts.values() ?? [])].flat().map(({ kind }) => kind))
+  for (const { target, kind, id, answer } of lines) {
+    // The provider's own resources belong to this machine and are not recorded.
+    if (!sorts.includes(target) || providers.has(kind) || ofNodes.includes(kind)) continue
+    const key = withoutName(keyOf(kind, id), target)
+    const general = withoutDebianVersions(forget(withoutName(answer, target)))
+    const before = record[key]
+    if (before && JSON.stringify(before) !== JSON.stringify(general)) {
+      equal(withoutHash(general), withoutHash(before), `${key} on ${target}, compared with earlier hosts`)
+    }
+    record[key] = before ? withoutHashUnlessEqual(before, general) : general
+  }
+  return record
+}
+
+const inOrder = (record: Recorded): Recorded =>
+  Object.fromEntries(Object.entries(record).sort(([a], [b]) => (a < b ? -1 : 1)))
+
+/** A file with its host's own name or address differs on each host, and no role declares such content. */
+const withoutHash = (answer: Answer<Json>): Answer<Json> =>
+  JSON.parse(JSON.stringify(answer).replaceAll(/"sha256:[0-9a-f]{64}"/g, '"sha256:another on every host"'))
+const withoutHashUnlessEqual = (one: Answer<Json>, other: Answer<Json>): Answer<Json> =>
+  JSON.stringify(one) === JSON.stringify(other) ? one : withoutHash(one)
+
+/** Lists the folders in which an inventory may choose paths; they must be equal on all hosts. */
+async function listings({ provider }: ScratchLab): Promise<Recorded> {
+  const listed: Record<string, Answer<Json>> = {}
+  for (const [host, found] of await provider.find()) {
+    for (const folder of listedFolders) {
+      const names = (await runOn(found, sh`ls -A1 ${folder}`)).split('\n').filter(Boolean).sort()
+      const key = keyOf('folder', folder)
+      equal(present(names), listed[key] ?? present(names), `${key} on ${host}, compared with earlier hosts`)
+      listed[key] = present(names)
+    }
+  }
+  return listed
+}
+
+/** Removes values that depend on the boot or the archive, and that no decision on a blank host needs. */
+const passing: Readonly<Record<string, Json>> = { machineId: 'blank', bootId: 'blank', invocation: 'blank', lists: [] }
+function forget(answer: Answer<Json>): Answer<Json> {
+  // What is missing at a path follows from the list of folders.
+  const { lacks: _, ...rest } = answer as Answer<Json> & { readonly lacks?: unknown }
+  return JSON.parse(JSON.stringify(rest, (field, inner) => (inner === null ? inner : (passing[field] ?? inner))))
+}
+
+/** Debian replaces its packages over time; the versions of the others are those of this release. */
+function withoutDebianVersions(answer: Answer<Json>): Answer<Json> {
+  if (answer.is !== 'present' || answer.state === null || typeof answer.state !== 'object') return answer
+  if (Array.isArray(answer.state)) return answer
+  const state = Object.entries(answer.state).map(([name, part]) => {
+    const isPackage = part !== null && typeof part === 'object' && 'version' in part && 'held' in part
+    return [name, isPackage && !/^(kube|containerd)/.test(name) ? { ...part, version: 'any' } : part] as const
+  })
+  return present(Object.fromEntries(state))
+}
+
+async function steps(): Promise<void> {
+  let found: Recorded = {}
+  await prove('blank hosts answer every probe', async () => {
+    const builtin = parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8'))
+    const size = ({ memory, cpus }: ScratchSize): ScratchSize => ({ memory, cpus, image })
+    const hosts = Object.fromEntries(sorts.map(host => [host, size(builtin.hosts[host])]))
+    const stateFolder = join(env.XDG_STATE_HOME, 'andamio', name)
+    lab = await scratchLab({ name, stateFolder, hosts, release })
+    await lab.provider.preflight()
+    await convergePlan(lab.provider.create(), 'shared-first')
+    const inventory = join(scratch, 'lab.yaml')
+    // Off by default. The first two lead to the ingress controller.
+    const roles = {
+      ingress: { installed: true },
+      'load-balancer': { installed: true },
+      'name-server': { installed: true },
+      'nfs-client': { iscsi: true },
+      'etcd-snapshots': { keep: 1 },
+    }
+    const vars = { ...builtin.vars, ...roles }
+    // Several control planes give every node the API proxy.
+    const all = { ...builtin.hosts, cp2: builtin.hosts.cp, cp3: builtin.hosts.cp }
+    await writeFile(inventory, stringify({ ...builtin, hosts: all, lab: name, local: { release }, vars }))
+    const look = await runPlaybook('up', ['--inventory', inventory, '--check', '--limit', sorts.join(',')], env)
+    holds(look.exit === 2 || look.exit === 3, `check finds changes (exit ${look.exit})`)
+    const lines = (await readFile(env.ANDAMIO_RECORD_ANSWERS, 'utf8')).split('\n').filter(Boolean)
+    found = inOrder({ ...merge(lines.map(line => JSON.parse(line) as Line)), ...(await listings(lab)) })
+    say(`${Object.keys(found).length} answers`)
+  })
+  if (process.argv.includes('--write')) {
+    await writeFile(record, `${JSON.stringify(found, undefined, 2)}\n`)
+    return
+  }
+  await prove('the answers are those on record', async () => {
+    const recorded = JSON.parse(await readFile(record, 'utf8')) as Recorded
+    for (const key of new Set([...Object.keys(found), ...Object.keys(recorded)])) equal(found[key], recorded[key], key)
+  })
+}
+
+async function cleanUp(): Promise<void> {
+  if (lab) await convergePlan(lab.provider.destroy(), 'hosts-first')
+  await rm(scratch, { recursive: true, force: true })
+}
+
+await proof('the recorded answers of blank hosts', steps, cleanUp)

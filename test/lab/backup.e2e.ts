@@ -1,0 +1,118 @@
+/**
+ * Backup and restore of a small lab: in place, and after `down` onto new hosts with other addresses.
+ * `npm run e2e -- backup [FOLDER [STEP...]]`: with a folder the lab is kept there, and steps can be repeated by name.
+ */
+
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { proveUninstall } from '../support/control-plane/uninstall.ts'
+import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
+import { SmallLab, smallHosts } from '../support/small-lab.ts'
+
+const [folder, ...chosen] = process.argv.slice(2)
+const inventory = (hasMoved: boolean) => ({
+  local: { subnet: hasMoved ? '10.55.78.0/24' : '10.55.77.0/24' },
+  vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'] }, 'etcd-snapshots': { keep: 2 } },
+})
+/** `new-hosts` has moved a kept lab. */
+const hasMoved = folder !== undefined && existsSync(join(folder, 'moved'))
+const lab = await SmallLab.make({ name: 'backup', folder, inventory: inventory(hasMoved) })
+const [archive, key] = [join(lab.folder, 'lab.tar.age'), join(lab.folder, 'backup.key')]
+
+const kubectl = (args: string) => lab.on('cp', `kubectl --kubeconfig /etc/kubernetes/admin.conf ${args}`)
+const restore = (...args: string[]) => lab.start('restore', archive, '--key', key, ...args)
+
+function succeeded(result: PlaybookResult): PlaybookResult {
+  equal(result.exit, 0, 'exit status')
+  say(`took ${result.seconds.toFixed(0)} s`)
+  return result
+}
+
+/** Objects that no manifest of the lab has, so that only the backup can bring them back. */
+const create = `create secret generic db --from-literal password=monday
+create configmap settings --from-literal day=monday
+label node worker1 rack=7`
+
+/** With the uids of all objects that nothing replaces by itself. */
+async function describe(): Promise<string> {
+  const kinds = 'namespaces,nodes,configmaps,secrets,services,serviceaccounts,deployments,daemonsets,pvc,pods'
+  const columns =
+    'KIND:.kind,NAME:.metadata.name,UID:.metadata.uid,DAY:.data.day,PASSWORD:.data.password,RACK:.metadata.labels.rack'
+  const objects = await kubectl(`get ${kinds} -A --no-headers -o custom-columns=${columns}`)
+  const lasting = objects.split('\n').filter(line => !/^Pod +(?!probe)|bootstrap-token/.test(line))
+  const files = [
+    await lab.on('nfs', 'cd /mnt/nfs-share; grep -r . data'),
+    await lab.on('worker1', 'grep -r . /srv/volumes'),
+  ]
+  return [...lasting.map(line => line.replace(/ +/g, ' ')), ...files].join('\n')
+}
+
+async function expectBackup(): Promise<void> {
+  const [saved, now] = [(await readFile(join(lab.folder, 'saved'), 'utf8')).split('\n'), (await describe()).split('\n')]
+  const differences = [saved.filter(line => !now.includes(line)), now.filter(line => !saved.includes(line))]
+  equal(differences, [[], []], `missing and additional ones of ${saved.length} objects and files`)
+  equal(changedIds(succeeded(await lab.up())), [], 'changes of the next up')
+  succeeded(await lab.start('verify', '--yes').done)
+}
+
+const steps: Readonly<Record<string, () => Promise<void>>> = {
+  async up() {
+    succeeded(await lab.up())
+    for (const command of create.split('\n')) await kubectl(command)
+    await lab.on('nfs', 'mkdir /mnt/nfs-share/data; echo monday >/mnt/nfs-share/data/day')
+    await lab.on('worker1', 'mkdir /srv/volumes; echo monday >/srv/volumes/day')
+  },
+
+  async timer() {
+    await lab.on('cp', 'systemctl start etcd-snapshot')
+    const listed = await lab.on('nfs', 'ls /var/backups/etcd-snapshots')
+    holds(/^etcd-\d{8}T\d{6}Z\.db$/m.test(listed), 'the storage host has a snapshot')
+  },
+
+  async backup() {
+    await Promise.all([archive, key].map(file => rm(file, { force: true })))
+    execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
+    await writeFile(join(lab.folder, 'saved'), await describe())
+    const { end } = succeeded(await lab.start('backup', '--out', archive, '--key', key).done)
+    figure('peak memory of backup', Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
+  },
+
+  async change() {
+    await kubectl('delete secret db')
+    await kubectl('create configmap newer')
+    await lab.on('nfs', 'echo tuesday >/mnt/nfs-share/data/day')
+    await lab.on('worker1', 'echo tuesday >/srv/volumes/newer')
+    const { exit, stderr } = await restore('--check').done
+    equal(exit, 2, 'exit status of --check')
+    for (const loss of ['ConfigMap default/newer', '1 newer file in /srv/volumes on worker1'])
+      holds(stderr.includes(loss), `--check names ${loss}`)
+  },
+
+  async 'in-place'() {
+    succeeded(await restore('--yes').done)
+    await expectBackup()
+  },
+
+  async 'new-hosts'() {
+    succeeded(await lab.start('down', '--yes').done)
+    await writeFile(join(lab.folder, 'moved'), '')
+    await lab.rewrite(inventory(true))
+    succeeded(await restore().done)
+    await expectBackup()
+  },
+
+  uninstall: () => proveUninstall(lab, smallHosts, '/mnt/nfs-share/data/day'),
+}
+
+async function proveChosen(): Promise<void> {
+  for (const name of chosen.length > 0 ? chosen : Object.keys(steps)) {
+    const step = steps[name]
+    holds(step !== undefined, `${name} is one of the steps ${Object.keys(steps).join(', ')}`)
+    await prove(name, step)
+  }
+}
+
+await proof('backup', proveChosen, () => lab.end())

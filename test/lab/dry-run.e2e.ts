@@ -1,0 +1,88 @@
+/**
+ * Measures how accurate a dry run is. Plain shell commands and API requests create random partial states; for each, the
+ * prediction of `--check` is compared with what the run then does, by host, resource, attribute, before and after.
+ * Prints the score and every difference.
+ * npm run e2e -- dry-run [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER] [--in FOLDER]
+ * Defaults: 180 and 20. The same seed repeats the same states; --only runs one state of a host. With a folder, the
+ * cluster is kept, and later runs reuse it. Needs root; two hosts of 1 GiB, then three.
+ * --application N sets the number of states of a native host with the resources for applications; default 20.
+ */
+import { parseArgs } from 'node:util'
+import { startApplicationBed } from '../support/dry-run/application.ts'
+import { applicationStates } from '../support/dry-run/application-states.ts'
+import { Bed, type Host } from '../support/dry-run/bed.ts'
+import { clusterStates } from '../support/dry-run/cluster-states.ts'
+import { hostState } from '../support/dry-run/host-states.ts'
+import { onlyLooks, plansAndDrift } from '../support/dry-run/looking.ts'
+import { Score } from '../support/dry-run/score.ts'
+import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { SmallLab } from '../support/small-lab.ts'
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { only: { type: 'string' }, in: { type: 'string' }, application: { type: 'string', default: '20' } },
+})
+const [ofHosts = 180, ofCluster = 20, seed = Date.now() % 100_000] = positionals.map(Number)
+holds(
+  [ofHosts, ofCluster, seed].every(number => Number.isSafeInteger(number) && number >= 0),
+  'the arguments are whole numbers: states of one host, states of a cluster, seed',
+)
+const hosts: readonly Host[] = ['worker1', 'nfs']
+const score = new Score()
+let bed: Bed | undefined
+let cluster: SmallLab | undefined
+
+/** Both hosts work at the same time, each on its own states. */
+async function walk(at: Bed): Promise<void> {
+  const numbers = values.only ? [Number(values.only)] : Array.from({ length: ofHosts }, (_, index) => index + 1)
+  await Promise.all(
+    hosts.map(async (host, lane) => {
+      const mine = numbers.filter(number => number % hosts.length === lane)
+      // The first states of a host are for a blank one.
+      if (values.only && mine.length > 0) await at.account(host, 'run')
+      for (const number of mine) await hostState(at, host, number, seed, score)
+    }),
+  )
+}
+
+async function steps(): Promise<void> {
+  if (Number(values.application) > 0 && !values.only)
+    await prove(`${values.application} states of an application`, async () => {
+      const native = await startApplicationBed()
+      await applicationStates(native, Number(values.application), seed).finally(native.remove)
+    })
+  if (ofHosts > 0) {
+    await prove(`${values.only ? `state ${values.only}` : `${ofHosts} states`} of one host`, async () => {
+      bed = await Bed.boot()
+      await walk(bed)
+    })
+    await bed?.end()
+    bed = undefined
+  }
+  if (ofCluster > 0 && !values.only) {
+    const lab = await SmallLab.make({ name: 'dry-run', folder: values.in })
+    cluster = lab
+    await prove('a complete cluster', async () => {
+      equal((await lab.up()).exit, 0, 'exit status of up')
+      equal((await lab.up('--check')).exit, 0, 'exit status of a check')
+    })
+    await prove('read-only playbooks change nothing', () => onlyLooks(lab))
+    await prove('a plan is applied, or refused if outdated; drift reports the same changes', () => plansAndDrift(lab))
+    await prove(`${ofCluster} states of a cluster`, () => clusterStates(lab, ofCluster, seed, score))
+  }
+  await prove('predictions match what happened', async () => {
+    for (const miss of score.misses) say(`miss: ${miss}`)
+    for (const fault of score.faults) say(`fault: ${fault}`)
+    say(`${score.changes} changes in ${score.states} states, seed ${seed}`)
+    figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
+    figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
+    figure('other faults', score.faults.length, { atMost: 0 }, '')
+    holds(score.changes >= score.states, 'the states differ from the complete one')
+  })
+}
+
+say(`seed ${seed}: ${ofHosts} states of one host, ${ofCluster} of a cluster`)
+await proof('accuracy of the dry run', steps, async () => {
+  await bed?.end()
+  await cluster?.end()
+})

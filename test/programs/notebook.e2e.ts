@@ -1,0 +1,247 @@
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { chmod, chown, cp, mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { Agent, request } from 'node:http'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { equal, holds, proof, prove, say } from '../support/proof.ts'
+import { project } from '../support/run-playbook.ts'
+
+/**
+ * The notebook of images/fullstack with a real PostgreSQL, started by the image's own script, and a real Valkey or Redis,
+ * all on loopback. Their programs must be in the PATH; `npm run e2e -- notebook`.
+ */
+const images = join(project, 'images/fullstack')
+const scratch = await mkdtemp(join(tmpdir(), 'andamio-notebook-'))
+const [databasePort, cachePort, onePort, otherPort] = await freePorts(4)
+/** PostgreSQL refuses to run as root. */
+const isRoot = process.getuid?.() === 0
+const nobody = 65534
+/** As in a container: the server is process 1, and all of its processes end with it. */
+const contained = [
+  ...['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'],
+  ...['setpriv', `--reuid=${nobody}`, `--regid=${nobody}`, '--clear-groups'],
+]
+const env = {
+  ...process.env,
+  ...{ PGHOST: '127.0.0.1', PGPORT: String(databasePort), PGDATABASE: 'notebook' },
+  ...{ PGUSER: 'notebook', PGPASSWORD: "it's secret", CACHE_PORT: String(cachePort) },
+}
+const running = new Set<ChildProcess>()
+
+function start(program: string, args: readonly string[], more: Readonly<Record<string, string>> = {}, options = {}) {
+  const child = spawn(program, args, { env: { ...env, ...more }, stdio: 'inherit', ...options })
+  running.add(child)
+  child.once('exit', () => running.delete(child))
+  return child
+}
+
+/** Ends a process, its whole group if it has one, and waits for it. */
+async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
+  if (!running.has(child)) return
+  const ended = once(child, 'exit')
+  try {
+    process.kill(-(child.pid ?? 0), signal)
+  } catch {
+    child.kill(signal)
+  }
+  await ended
+}
+
+const database = () => {
+  const [program = '', ...args] = [...(isRoot ? contained : []), join(images, 'postgres/start.sh')]
+  const settings = { PGDATA: join(scratch, 'data/database'), SETTINGS: join(images, 'postgres') }
+  return start(program, args, settings, { detached: true, stdio: 'ignore' })
+}
+const cache = () => start(cacheProgram, ['--port', String(cachePort), '--save', '', '--bind', '127.0.0.1'])
+const replica = (port = 0) =>
+  start(
+    process.execPath,
+    ['--import', join(project, 'node_modules/tsx/dist/loader.mjs'), 'server.ts'],
+    {
+      PORT: String(port),
+      DRAIN_SECONDS: '1',
+    },
+    { cwd: join(scratch, 'api') },
+  )
+
+interface Answer {
+  readonly status: number
+  readonly from: string | undefined
+  readonly text: string
+}
+
+const agent = new Agent({ keepAlive: true, maxSockets: 4 })
+
+async function ask(port = 0, method: string, path: string, body?: unknown): Promise<Answer> {
+  const question = request({ port, method, path, agent })
+  question.end(body && JSON.stringify(body))
+  const [answer] = await once(question, 'response')
+  let text = ''
+  for await (const chunk of answer) text += chunk
+  return { status: answer.statusCode, from: answer.headers['x-read-from'], text }
+}
+
+/** Waits for an answer with this status. */
+async function until(port = 0, path: string, status: number): Promise<void> {
+  const limit = performance.now() + 60_000
+  while ((await ask(port, 'GET', path).catch(() => undefined))?.status !== status) {
+    holds(performance.now() < limit, `${path} answers ${status} within a minute`)
+    await setTimeout(50)
+  }
+}
+
+const write = (port: number | undefined, text: string) => ask(port, 'POST', '/api/entries', { text, key: randomUUID() })
+
+async function texts(port: number | undefined, from?: string): Promise<readonly string[]> {
+  const answer = await ask(port, 'GET', '/api/entries')
+  if (from) equal(answer.from, from, 'source of the answer')
+  return JSON.parse(answer.text).entries.map(({ text }: { text: string }) => text)
+}
+
+/** Writes one entry after the other until `act` has ended. Returns the failures and the longest wait. */
+async function underLoad(port: number | undefined, act: () => Promise<void>) {
+  const acting = act().then(() => 'ended')
+  const acknowledged: number[] = []
+  let [failures, longest] = [0, 0]
+  while ((await Promise.race([acting, setTimeout(5, 'going on')])) !== 'ended') {
+    const began = performance.now()
+    const answer = await write(port, 'load').catch((error: Error) => ({ status: 0, text: error.message }))
+    longest = Math.max(longest, (performance.now() - began) / 1000)
+    if (answer.status === 201) acknowledged.push(JSON.parse(answer.text).number)
+    else failures++
+  }
+  return { acknowledged, failures, longest }
+}
+
+const inDatabase = async (sql: string): Promise<string> =>
+  (await promisify(execFile)('psql', ['-At', '-c', sql], { env })).stdout.trim()
+
+async function steps(): Promise<void> {
+  await prove('the packages of the lock file can be installed', async () => {
+    await cp(join(images, 'api'), join(scratch, 'api'), { recursive: true })
+    await promisify(execFile)('npm', ['ci', '--omit=dev'], { cwd: join(scratch, 'api') })
+  })
+
+  let server = database()
+  await prove('a first start that is killed again and again still creates the database', async () => {
+    for (let pause = 50; pause < 3000; pause *= 1.35) {
+      await setTimeout(pause)
+      await end(server, 'SIGKILL')
+      server = database()
+    }
+  })
+
+  let store = cache()
+  let one = replica(onePort)
+  const other = replica(otherPort)
+  await prove('two replicas share their pages by the cache', async () => {
+    await Promise.all([until(onePort, '/readyz', 200), until(otherPort, '/readyz', 200)])
+    equal((await write(onePort, 'first')).status, 201, 'status')
+    equal(await texts(otherPort, 'database'), ['first'], 'entries')
+    equal(await texts(onePort, 'cache'), ['first'], 'entries')
+    await write(otherPort, 'second')
+    equal(await texts(onePort, 'database'), ['second', 'first'], 'entries')
+  })
+
+  await prove('an entry that is sent twice is stored once', async () => {
+    const entry = { text: 'twice', key: randomUUID() }
+    const answers = [
+      await ask(onePort, 'POST', '/api/entries', entry),
+      await ask(otherPort, 'POST', '/api/entries', entry),
+    ]
+    equal(answers[1]?.text, answers[0]?.text, 'the second answer')
+    equal(await inDatabase("SELECT count(*) FROM entries WHERE text = 'twice'"), '1', 'entries')
+    await ask(onePort, 'DELETE', `/api/entries/${JSON.parse(answers[0]?.text ?? '').number}`)
+  })
+
+  await prove('answers stay right while the cache hangs, is killed, and comes back', async () => {
+    store.kill('SIGSTOP')
+    await write(onePort, 'third')
+    equal(await texts(otherPort, 'database'), ['third', 'second', 'first'], 'entries')
+    store.kill('SIGCONT')
+    equal(await texts(onePort), ['third', 'second', 'first'], 'entries')
+    equal(await texts(otherPort), ['third', 'second', 'first'], 'entries')
+    await end(store, 'SIGKILL')
+    await write(onePort, 'fourth')
+    equal((await texts(otherPort, 'database'))[0], 'fourth', 'newest entry')
+    store = cache()
+  })
+
+  await prove('no acknowledged entry is lost when the database is killed', async () => {
+    const { acknowledged, failures, longest } = await underLoad(onePort, async () => {
+      for (let round = 0; round < 3; round++) {
+        await setTimeout(1000)
+        await end(server, 'SIGKILL')
+        server = database()
+      }
+      await setTimeout(2000)
+    })
+    const kept = new Set((await inDatabase('SELECT number FROM entries')).split('\n').map(Number))
+    equal(
+      acknowledged.filter(number => !kept.has(number)),
+      [],
+      'lost entries',
+    )
+    equal(failures, 0, 'failed requests')
+    say(`${acknowledged.length} entries, the longest wait ${longest.toFixed(1)} s`)
+  })
+
+  await prove('a replica that ends still answers until load balancers have noticed', async () => {
+    const { acknowledged, failures } = await underLoad(otherPort, async () => {
+      other.kill('SIGTERM')
+      await until(otherPort, '/readyz', 503)
+      await setTimeout(500)
+    })
+    equal(failures, 0, 'failed requests')
+    holds(acknowledged.length > 0, 'requests were answered')
+    if (running.has(other)) await once(other, 'exit')
+    equal(other.exitCode, 0, 'exit status')
+  })
+
+  await prove('a backup is restored into an empty database', async () => {
+    const files = { ...env, BACKUPS: join(scratch, 'backups'), KEEP: '1' }
+    const script = (name: string) => promisify(execFile)(join(images, 'postgres', name), [], { env: files })
+    for (let count = 0; count < 2; count++) say((await script('backup.sh')).stdout.trim())
+    const { stdout } = await script('restore.sh')
+    equal(stdout.split(': ')[1]?.trim(), `${await inDatabase('SELECT count(*) FROM entries')} entries`, 'restored')
+  })
+
+  await prove('a changed password is valid after a restart', async () => {
+    await end(server, 'SIGINT')
+    env.PGPASSWORD = 'changed'
+    server = database()
+    await end(one, 'SIGTERM')
+    one = replica(onePort)
+    await until(onePort, '/readyz', 200)
+  })
+}
+
+async function cleanUp(): Promise<void> {
+  agent.destroy()
+  await Promise.all([...running].map(child => end(child, 'SIGKILL')))
+  await rm(scratch, { recursive: true, force: true })
+}
+
+async function freePorts(count: number): Promise<readonly number[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map(server => once(server, 'listening')))
+  const ports = servers.map(server => (server.address() as AddressInfo).port)
+  for (const server of servers) server.close()
+  return ports
+}
+
+const cacheProgram = await promisify(execFile)('valkey-server', ['--version']).then(
+  () => 'valkey-server',
+  () => 'redis-server',
+)
+await chmod(scratch, 0o755)
+for (const folder of ['data', 'backups']) {
+  await mkdir(join(scratch, folder))
+  if (isRoot) await chown(join(scratch, folder), nobody, nobody)
+}
+await proof('the notebook with PostgreSQL and a cache on loopback', steps, cleanUp)

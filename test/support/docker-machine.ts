@@ -1,0 +1,202 @@
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { docker, podman } from '../../engine/provider/docker/client.ts'
+import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { readRecord } from '../../engine/provider/lab/subnet.ts'
+import { sourcesFor } from '../../engine/provider/local/apt-sources.ts'
+import { runHere } from '../../engine/provider/local/command.ts'
+import { machineArchives } from '../../engine/provider/local/seed.ts'
+import { askTool } from '../../engine/provider/tool/call-tool.ts'
+import { sha256 } from '../../engine/resources/content.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { buildImage, type DebianImage, imageInputs } from '../../mirror/debian-image.ts'
+import { hostImages } from '../../mirror/host-image.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
+import { convergePlan } from './converge-plan.ts'
+import { nameOfThisRun } from './lab-name.ts'
+import { holds } from './proof.ts'
+import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
+import { type ScratchLab, type ScratchSize, scratchLab } from './scratch-lab.ts'
+import type { SecondUpstream } from './second-upstream/second-upstream.ts'
+import { runOn } from './system-ssh.ts'
+
+const withDocker: DebianImage = {
+  release: 'bookworm',
+  folders: [join(project, 'mirror/host-image'), join(project, 'test/support/docker-image')],
+}
+
+/** The base image of local hosts, with Docker. */
+const dockerDiskImage: MirrorStep = {
+  ...hostImages.bookworm.base,
+  name: 'stand-in-docker-machine',
+  summary: 'disk of a local host with Docker',
+  inputs: () => imageInputs(withDocker),
+  build: work => buildImage(withDocker, work),
+}
+
+/** The program that runs the containers, and the variable that tells its client where. */
+const engines = {
+  docker: { tool: docker, variable: 'DOCKER_HOST', start: startDocker, diskImage: dockerDiskImage },
+  podman: { tool: podman, variable: 'CONTAINER_HOST', start: startPodman, diskImage: undefined },
+} as const
+export type EngineName = keyof typeof engines
+
+type StandIn = Pick<SecondUpstream, 'address' | 'ca'>
+
+/** A local host for Docker or Podman, and a lab whose hosts are containers there. */
+export interface DockerMachine {
+  /** Of the lab in Docker. */
+  readonly name: string
+  /** The proof writes it once Docker runs. */
+  readonly inventory: string
+  readonly stateFolder: string
+  /** For programs that use the lab. `start` adds DOCKER_HOST or CONTAINER_HOST. */
+  readonly env: Readonly<Record<string, string>>
+  run(playbook: string, ...args: readonly string[]): Promise<PlaybookResult>
+  /** Starts the host, and returns its subnet. */
+  boot(): Promise<string>
+  /**
+   * Starts the engine with the image `debian:12`. Needs the program `docker` or `podman` on this machine. With
+   * `upstream`, containers use its DNS and trust its CA.
+   */
+  start(upstream?: StandIn): Promise<void>
+  /** Runs a script as root on the host. */
+  sh(script: string): Promise<string>
+  /** Removes the lab, if a failure has left it, and the host. */
+  remove(): Promise<void>
+}
+
+export async function dockerMachine(
+  name: string,
+  size: ScratchSize,
+  engine: EngineName = 'docker',
+): Promise<DockerMachine> {
+  const lab = nameOfThisRun(name)
+  const folder = await mkdtemp(join(tmpdir(), `andamio-${name}-`))
+  const inventory = join(folder, 'lab.yaml')
+  const host = await scratchLab({
+    name: lab,
+    stateFolder: join(folder, 'machine', 'andamio', 'machine'),
+    hosts: { dock: size },
+    diskImage: engines[engine].diskImage,
+    wrapKernel: kernel => maskFeatures(kernel, join(folder, 'kernel')),
+  })
+  const env: Record<string, string> = {
+    XDG_STATE_HOME: join(folder, 'state'),
+    XDG_CONFIG_HOME: join(folder, 'config'),
+    AWS_EC2_METADATA_DISABLED: 'true',
+  }
+  const run = (playbook: string, ...args: readonly string[]) =>
+    runPlaybook(playbook, ['--inventory', inventory, ...args], env)
+  return {
+    name: lab,
+    inventory,
+    stateFolder: join(folder, 'state', 'andamio', lab),
+    env,
+    run,
+    async boot() {
+      await host.provider.preflight()
+      await convergePlan(host.provider.create(), 'shared-first')
+      return readRecord(labLayout(host.stateFolder).network)?.subnet ?? ''
+    },
+    async start(upstream) {
+      env[engines[engine].variable] = await startEngine(engine, host, folder, upstream)
+    },
+    sh: async script => runOn((await host.provider.find()).get('dock'), sh`sudo -n sh -euc ${script}`, 600),
+    async remove() {
+      // Also ends the mirror's servers on this machine, which would be in the way of the next lab.
+      if (existsSync(inventory)) await run('down', '--yes')
+      await convergePlan(host.provider.destroy(), 'hosts-first')
+      await rm(folder, { recursive: true, force: true })
+    },
+  }
+}
+
+/** Makes the kernel as bare as a laptop's can be: no nfsd, no /proc/config.gz and no index of modules. */
+async function maskFeatures(kernel: string, folder: string): Promise<string> {
+  await mkdir(join(folder, 'modules', 'none'), { recursive: true })
+  const program = join(folder, 'linux')
+  await writeFile(
+    program,
+    sh`#!/bin/sh
+exec ${kernel} initcall_blacklist=init_nfsd,ikconfig_init "$@"`,
+    { mode: 0o755 },
+  )
+  return program
+}
+
+/** Returns the engine's address. The image is built here, because not every machine reaches Docker Hub. */
+async function startEngine(
+  engine: EngineName,
+  machine: ScratchLab,
+  scratch: string,
+  upstream?: StandIn,
+): Promise<string> {
+  const { tool, variable, start } = engines[engine]
+  const [found] = [...(await machine.provider.find()).values()]
+  holds(found?.is === 'running', 'the local host is running')
+  if (upstream) await runOn(found, sh`echo nameserver ${upstream.address} | sudo -n tee /etc/resolv.conf`)
+  const place = `tcp://${found.address}:2375`
+  const [root] = await Promise.all([
+    upstream ? debianTrusting(upstream.ca, scratch) : bootstrapDebian([]),
+    runOn(found, start(found.address), 1200),
+  ])
+  const args = ['import', root, 'docker.io/library/debian:12']
+  await askTool(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
+  return place
+}
+
+/** Returns the path of a cached root file system of Debian 12 with these packages. */
+async function bootstrapDebian(packages: readonly string[]): Promise<string> {
+  const sources = sourcesFor(await machineArchives(), 'bookworm')
+  const root = join(cacheFolder(), `debian-12-${sha256(sources + packages).slice(-12)}.tar`)
+  if (existsSync(root)) return root
+  const options = [
+    '--quiet',
+    '--variant=minbase',
+    '--dpkgopt=force-unsafe-io',
+    ...packages.map(name => `--include=${name}`),
+  ]
+  await writeFile(`${root}.sources`, sources)
+  const script = sh`unshare --mount mmdebstrap ${options} bookworm ${root}.new.tar ${root}.sources && mv ${root}.new.tar ${root}`
+  await runHere('building the image debian:12', script, { timeoutSeconds: 1200 })
+  return root
+}
+
+/** For a whole lab. It has the larger packages of the hosts' image already, which take minutes in a local host. */
+async function debianTrusting(ca: string, scratch: string): Promise<string> {
+  const cached = await bootstrapDebian([
+    ...['curl', 'dbus', 'gpg', 'iproute2', 'iptables', 'kmod', 'nfs-ganesha', 'nfs-ganesha-vfs'],
+    ...['openssh-server', 'procps', 'python3', 'sudo', 'systemd-sysv'],
+  ])
+  const [root, certificates] = [join(scratch, 'debian.tar'), 'usr/local/share/ca-certificates']
+  await mkdir(join(scratch, certificates), { recursive: true })
+  await writeFile(join(scratch, certificates, 'upstream.crt'), ca)
+  await runHere("adding the stand-in's CA", sh`cp ${cached} ${root} && tar -C ${scratch} -rf ${root} ./${certificates}`)
+  return root
+}
+
+function startDocker(address: string): string {
+  return sh`sudo -n sh -eu <<'end'
+mkdir -p /etc/systemd/system/docker.service.d
+cat >/etc/systemd/system/docker.service.d/tcp.conf <<unit
+[Service]
+ExecStart=
+ExecStart=/usr/sbin/dockerd -H fd:// -H tcp://${address}:2375 --containerd=/run/containerd/containerd.sock
+unit
+systemctl daemon-reload
+systemctl restart docker
+end`
+}
+
+function startPodman(address: string): string {
+  return sh`sudo -n sh -eu <<'end'
+export DEBIAN_FRONTEND=noninteractive
+apt-get update >/dev/null
+apt-get install -y podman >/dev/null
+systemd-run --quiet --unit podman-tcp podman system service --time 0 tcp://${address}:2375
+end`
+}

@@ -1,0 +1,11 @@
+/** Keeps native hosts running for trials by hand, until it is interrupted: `npx tsx test/support/native-hosts.ts NAME...`. */
+import { once } from 'node:events'
+import { startNativeHosts } from './native-host.ts'
+import { say } from './proof.ts'
+
+const volumes = ['/var/lib/docker', '/var/lib/containers']
+const { hosts, sshConfig, remove } = await startNativeHosts(process.argv.slice(2), { volumes })
+for (const { name, address } of hosts) say(`${address}: ssh -F ${sshConfig} ${name}`)
+say(`Ctrl-C or \`kill ${process.pid}\` removes them.`)
+await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+await remove()

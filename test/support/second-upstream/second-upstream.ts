@@ -1,0 +1,174 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { openSync } from 'node:fs'
+import { cp, mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
+import { runHere } from '../../../engine/provider/local/command.ts'
+import { labNames } from '../../../engine/provider/local/names.ts'
+import { hostResolver } from '../../../engine/provider/local/seed.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { versions } from '../../../kube/versions.ts'
+import { aptPaths } from '../../../mirror/apt.ts'
+import { mirrorArtifacts } from '../../../mirror/artifacts.ts'
+import { httpStatus } from '../../../mirror/serve/daemon.ts'
+import { project } from '../run-playbook.ts'
+import { addBaseImages, type StandIn } from './docker-hub.ts'
+import { packageHosts, registryHosts } from './names.ts'
+import { publishAs, published, retag } from './published.ts'
+
+export interface SecondUpstream {
+  /** Address of the DNS and package server. */
+  readonly address: string
+  /** PEM of the authority that has signed the servers' certificates. */
+  readonly ca: string
+  /** Variables of an inventory that selects this upstream instead of the real one. */
+  readonly variables: Readonly<Record<string, string>>
+  /** Requests for packages and images so far. */
+  requests(): Promise<readonly string[]>
+  end(): Promise<void>
+}
+
+interface Place {
+  readonly lab: string
+  readonly folder: string
+  readonly cacheFolder: string
+  /** Returns two free addresses in the lab's network; the first one is already in use in the namespace. */
+  readonly addresses: readonly [string, string]
+  /** Images of Docker Hub, besides those that the default lab is built on. */
+  readonly bases?: readonly StandIn[]
+}
+
+/** The newest version of Kubernetes that it has. */
+export const newestKubernetes = '1.36.6'
+
+/**
+ * A copy of upstream's package repositories and registries in a lab's namespace. It has the publishers' versions
+ * (published.ts) with the mirror's programs, signed by other keys, under upstream's own names, with certificates of
+ * another authority.
+ */
+export async function startSecondUpstream({
+  lab,
+  folder,
+  cacheFolder,
+  addresses,
+  bases,
+}: Place): Promise<SecondUpstream> {
+  const [address, registryAddress] = addresses
+  const { namespace } = labNames(lab)
+  await mkdir(folder, { recursive: true })
+  const authority = await makeAuthority('second upstream', 2)
+  const pair = await makeServer(authority, [...packageHosts, ...registryHosts, ...addresses], 2)
+  await writeFile(join(folder, 'server.crt'), pair.certificate)
+  await writeFile(join(folder, 'server.key'), pair.key, { mode: 0o600 })
+  const artifacts = await mirrorArtifacts(cacheFolder)
+  await cp(artifacts.aptRoot, folder, { recursive: true })
+  const pool = { kubernetes: 'amd64', docker: 'dists/bookworm/pool/stable/amd64' }
+  for (const vendor of ['kubernetes', 'docker'] as const)
+    for (const one of published[vendor]) await publishAs(join(folder, aptPaths[vendor], pool[vendor]), one)
+  await updateLists(join(folder, aptPaths.kubernetes), pool.kubernetes, '.', '.')
+  await updateLists(join(folder, aptPaths.docker), pool.docker, 'dists/bookworm', 'stable/binary-amd64')
+  const kubernetes = await signWithNewKey(folder, aptPaths.kubernetes, '.', 'Release.key')
+  const docker = await signWithNewKey(folder, aptPaths.docker, 'dists/bookworm', 'gpg')
+  const images = join(folder, 'images')
+  await retag(artifacts.registryRoot, images, versions.kubernetes.version, newestKubernetes)
+  await addBaseImages(images, cacheFolder, bases)
+
+  await runHere(
+    'adding an address for the registry',
+    sh`ip -n ${namespace} addr replace ${`${registryAddress}/24`} dev switch`,
+  )
+  const settings = join(folder, 'registry.json')
+  const tls = { certificate: join(folder, 'server.crt'), key: join(folder, 'server.key') }
+  const storage = {
+    filesystem: { rootdirectory: images },
+    maintenance: { readonly: { enabled: true } },
+  }
+  const http = { addr: `${registryAddress}:443`, secret: 'read-only', tls }
+  await writeFile(settings, JSON.stringify({ version: '0.1', log: { level: 'info' }, storage, http }))
+
+  const inside = (name: string, command: readonly string[]): ChildProcess => {
+    const log = openSync(join(folder, `${name}.log`), 'a')
+    const line = ['setpriv', '--pdeathsig', 'KILL', 'ip', 'netns', 'exec', namespace, ...command]
+    return spawn(line[0] ?? '', line.slice(1), { stdio: ['ignore', 'pipe', log], cwd: project })
+  }
+  const beyond = /^nameserver (\S+)$/m.exec(await hostResolver())?.[1] ?? ''
+  const program = fileURLToPath(new URL('./server.ts', import.meta.url))
+  const servers = [
+    inside('packages', [process.execPath, '--import', 'tsx', program, folder, address, registryAddress, beyond]),
+    inside('registry', [artifacts.registryProgram, 'serve', settings]),
+  ]
+  const lines: string[] = []
+  for (const server of servers)
+    if (server.stdout) createInterface({ input: server.stdout }).on('line', line => lines.push(line))
+  await until(() => lines.includes('ready'), 'the package server', servers)
+  await until(async () => (await httpStatus(`https://${registryAddress}/v2/`)) === 200, 'the registry', servers)
+
+  const byAddress = (path: string): string => `https://${address}/${path}`
+  return {
+    address,
+    ca: authority.certificate,
+    variables: {
+      kubernetesKeyUrl: byAddress(`${aptPaths.kubernetes}/Release.key`),
+      kubernetesFingerprint: kubernetes,
+      dockerKeyUrl: byAddress(`${aptPaths.docker}/gpg`),
+      dockerFingerprint: docker,
+    },
+    requests: async () => lines,
+    async end() {
+      for (const server of servers) {
+        const closed = server.exitCode === null && server.signalCode === null ? once(server, 'close') : undefined
+        server.kill('SIGKILL')
+        await closed
+      }
+    },
+  }
+}
+
+/** Updates a repository's package lists and its Release file. */
+async function updateLists(root: string, pool: string, release: string, lists: string): Promise<void> {
+  const script = sh`
+cd ${root}
+dpkg-scanpackages --multiversion ${pool} 2>/dev/null > ${join(release, lists, 'Packages')}
+cd ${release}
+gzip -kf ${join(lists, 'Packages')}
+sed -i '/^SHA256:/,$d' Release
+{ echo 'SHA256:'
+  for list in ${join(lists, 'Packages')} ${join(lists, 'Packages.gz')}; do
+    printf ' %s %s %s\n' "$(sha256sum "$list" | cut -d' ' -f1)" "$(stat -c %s "$list")" "$list"
+  done; } >>Release`
+  await runHere(`listing the packages of ${root}`, script, { timeoutSeconds: 120 })
+}
+
+/** Signs a repository with a new key, which replaces upstream's key file. Returns its fingerprint. */
+async function signWithNewKey(root: string, repository: string, release: string, keyName: string): Promise<string> {
+  const folder = join(root, repository)
+  const script = sh`
+export GNUPGHOME=$(mktemp -d)
+trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
+gpg() { command gpg --batch --yes --quiet --no-tty --pinentry-mode loopback --passphrase '' "$@"; }
+gpg --quick-generate-key ${`second upstream, ${repository}`} ed25519 sign 2d 2>/dev/null
+cd ${join(folder, release)}
+rm -f InRelease Release.gpg
+gpg --output InRelease --clearsign Release
+gpg --armor --output Release.gpg --detach-sign Release
+rm -f ${join(folder, keyName)}
+gpg --armor --output ${join(folder, keyName)} --export
+gpg --list-keys --with-colons | sed -n 's/^fpr:*\([0-9A-F]*\):$/\1/p'`
+  const fingerprint = (await runHere(`signing ${repository} with a new key`, script, { timeoutSeconds: 60 })).trim()
+  if (!/^[0-9A-F]{40}$/.test(fingerprint)) throw new Error(`no fingerprint of ${repository}: ${fingerprint}`)
+  return fingerprint
+}
+
+async function until(
+  holds: () => boolean | Promise<boolean>,
+  what: string,
+  servers: readonly ChildProcess[],
+): Promise<void> {
+  for (const end = performance.now() + 30_000; !(await holds()); await new Promise(done => setTimeout(done, 50))) {
+    const ended = servers.some(({ exitCode }) => exitCode !== null)
+    if (ended || performance.now() > end) throw new Error(`${what} does not answer`)
+  }
+}

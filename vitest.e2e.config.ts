@@ -1,0 +1,15 @@
+import { defineConfig } from 'vitest/config'
+
+// End-to-end tests: `npm run e2e -- NAME`. They share the machine's CPUs and its one lab, so files run one at a time.
+export default defineConfig({
+  test: {
+    include: ['test/*/*.e2e.ts'],
+    fileParallelism: false,
+    disableConsoleIntercept: true,
+    reporters: ['verbose'],
+    testTimeout: 15 * 60_000,
+    hookTimeout: 15 * 60_000,
+    expect: { poll: { timeout: 60_000, interval: 250 } },
+    env: { AWS_EC2_METADATA_DISABLED: 'true' },
+  },
+})
