@@ -1,15 +1,17 @@
+import assert from 'node:assert'
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { parse } from 'yaml'
 import { openAuthority } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { openRegistryIdentity } from '../kube/registry/identity.ts'
 import { mirrorSource, startMirror } from '../mirror/serve.ts'
 import { convergePlan } from '../test/support/converge-plan.ts'
-import { equal, figure, holds, proof, prove, say } from '../test/support/proof.ts'
+import { TestLab } from '../test/support/lab.ts'
+import { figure, say } from '../test/support/log.ts'
 import { project } from '../test/support/run-playbook.ts'
 import { type ScratchLab, scratchLab } from '../test/support/scratch-lab.ts'
-import { SmallLab } from '../test/support/small-lab.ts'
 import { writeFiles } from './by-hand/files.ts'
 import { runScript } from './by-hand/run-script.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
@@ -24,17 +26,17 @@ const { hosts } = parse(await readFile(process.argv[3] ?? join(project, 'invento
 const sizes: Readonly<Record<string, { groups: string[]; memory: string; cpus: number }>> = hosts
 const workers = Object.keys(sizes).filter(name => sizes[name]?.groups.includes('workers'))
 
-type Contender = (lab: SmallLab, blank: ScratchLab) => Promise<number>
+type Contender = (lab: TestLab, blank: ScratchLab) => Promise<number>
 
 const ours: Contender = async lab => {
   const { exit, seconds } = await lab.up()
-  equal(exit, 0, 'exit status of up')
+  expect(exit, 'exit status of up').toBe(0)
   return seconds
 }
 
 const byHand: Contender = async (lab, { provider }) => {
   const address = provider.operatorAddress()
-  holds(address !== undefined, 'the lab has a network')
+  assert(address !== undefined, 'the lab has a network')
   const { stateFolder } = lab
   const options = {
     address,
@@ -58,10 +60,10 @@ const byHand: Contender = async (lab, { provider }) => {
 const seconds = { ours: [] as number[], byHand: [] as number[] }
 const cpuSeconds = { ours: [] as number[], byHand: [] as number[] }
 const total = (list: readonly number[]): number => list.reduce((sum, one) => sum + one, 0)
-let lab: SmallLab | undefined
+let lab: TestLab | undefined
 
 async function compete(name: keyof typeof seconds, contender: Contender): Promise<void> {
-  lab = await SmallLab.make({ name: 'bench', inventory: { hosts } })
+  lab = new TestLab({ name: 'bench', inventory: { hosts } })
   const blank = await scratchLab({ name: lab.name, stateFolder: lab.stateFolder, hosts: sizes })
   await convergePlan(blank.provider.create(), 'shared-first')
   const before = await guestCpuSeconds(lab.stateFolder, Object.keys(sizes))
@@ -74,10 +76,10 @@ async function compete(name: keyof typeof seconds, contender: Contender): Promis
   lab = undefined
 }
 
-async function steps(): Promise<void> {
+try {
   for (let round = 1; round <= rounds; round++) {
-    await prove(`andamio, round ${round}`, () => compete('ours', ours))
-    await prove(`scripts, round ${round}`, () => compete('byHand', byHand))
+    await compete('ours', ours)
+    await compete('byHand', byHand)
   }
   say(
     `seconds of andamio: ${seconds.ours.map(Math.round).join(', ')}; of the scripts: ${seconds.byHand.map(Math.round).join(', ')}`,
@@ -85,6 +87,6 @@ async function steps(): Promise<void> {
   const cpuRatio = total(cpuSeconds.ours) / total(cpuSeconds.byHand)
   say(`processor time of the hosts, andamio relative to the scripts: ${cpuRatio.toFixed(2)}`)
   figure('first up, relative to the scripts', total(seconds.ours) / total(seconds.byHand), { atMost: 1.3 }, 'times')
+} finally {
+  await lab?.end()
 }
-
-await proof('the first up compared with hand-written scripts', steps, async () => lab?.end())

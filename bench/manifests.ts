@@ -4,10 +4,12 @@
  * mirror's programs.
  * npx tsx bench/manifests.ts [ROUNDS]
  */
+
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { readManifests } from '../kube/manifest/read/sources.ts'
 import {
@@ -19,8 +21,9 @@ import {
   service,
   withMetadata,
 } from '../kube/manifest/testing/objects.ts'
-import { appOf, Cluster, isolate } from '../test/support/manifests/cluster.ts'
-import { equal, figure, proof, prove, say } from '../test/support/proof.ts'
+import { isolate } from '../test/support/isolate.ts'
+import { figure, say } from '../test/support/log.ts'
+import { appOf, Cluster } from '../test/support/manifests/cluster.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { machineSeconds, processorSeconds } from './processor.ts'
 import { commitNow, keep, type Measured, medianSeconds, type Sample } from './results.ts'
@@ -71,7 +74,9 @@ async function sample(work: () => Promise<unknown>): Promise<Sample> {
 const tools = {
   async andamio(path: string, name: string, changes: number) {
     const { objects } = await readManifests([path])
-    equal((await cluster.up({ systems: [appOf('shop', objects, { namespace: name })] })).length, changes, 'changes')
+    expect((await cluster.up({ systems: [appOf('shop', objects, { namespace: name })] })).length, 'changes').toEqual(
+      changes,
+    )
   },
   kubectl: (path: string, name: string) =>
     promisify(execFile)(program('kubectl'), [
@@ -121,8 +126,4 @@ async function compare(): Promise<void> {
   await writePerformancePage()
 }
 
-await proof(
-  'manifests beside kubectl',
-  () => prove('all objects are applied once', compare),
-  () => cluster.stop(),
-)
+await compare().finally(() => cluster.stop())

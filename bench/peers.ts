@@ -11,7 +11,7 @@
  *   npm run bench -- --hosts 5 --rounds 1 native-20     a variation, which is not saved
  */
 import { parseArgs } from 'node:util'
-import { say } from '../test/support/proof.ts'
+import { say } from '../test/support/log.ts'
 import {
   type Cell,
   type CellName,

@@ -2,11 +2,14 @@
  * Compares an upgrade to the next minor with kubeadm's own steps in a script (by-hand/upgrade.sh), each on a lab of its
  * own and under the same load. Needs root; about 27 minutes. andamio's lab is built first, and removed here:
  *
- * npm run e2e -- upgrade build --in FOLDER
+ * KEEP_LAB=FOLDER npm run e2e -- upgrade -t build:
  * npm run bench:upgrade -- FOLDER
  */
+
+import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { openAuthority } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/provider/lab/layout.ts'
@@ -14,27 +17,28 @@ import { addressIn, operatorNumber, readRecord } from '../engine/provider/lab/su
 import { versions } from '../kube/versions.ts'
 import { startMirror } from '../mirror/serve.ts'
 import { compile, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
-import { equal, figure, holds, proof, prove, say } from '../test/support/proof.ts'
+import { TestLab } from '../test/support/lab.ts'
+import { figure, say } from '../test/support/log.ts'
 import { runScript } from './by-hand/run-script.ts'
 
-const [folder = ''] = process.argv.slice(2)
+const folder = join(process.argv[2] ?? '', 'upgrade')
 let cluster: UpgradeLab | undefined
 const seconds = { ours: 0, byHand: 0 }
 
 async function upgradeWithAndamio(): Promise<void> {
-  cluster = await UpgradeLab.make(folder)
+  cluster = new UpgradeLab(new TestLab({ name: 'upgrade', folder }))
   seconds.ours = await cluster.upgradeAsPredicted(minor)
   await cluster.expectConverged(minor)
-  equal((await cluster.lab.start('down', '--yes').done).exit, 0, 'exit status of down')
+  expect((await cluster.lab.start('down', '--yes').done).exit, 'exit status of down').toBe(0)
 }
 
 async function upgradeByHand(): Promise<void> {
-  cluster = await UpgradeLab.make()
+  cluster = new UpgradeLab(new TestLab({ name: 'upgrade' }))
   await cluster.build()
   const { lab } = cluster
   const { stateFolder } = lab
   const network = readRecord(labLayout(stateFolder).network)
-  holds(network !== undefined, 'the lab has a network')
+  assert(network !== undefined, 'the lab has a network')
   const address = addressIn(network.subnet, operatorNumber)
   const authority = await openAuthority(stateFolder, lab.name)
   const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority, kubernetesVersion: minor }
@@ -47,12 +51,17 @@ async function upgradeByHand(): Promise<void> {
   await cluster.expectVersion(minor)
 }
 
-async function steps(): Promise<void> {
-  holds(existsSync(join(folder, 'lab.yaml')), 'the argument is the FOLDER of e2e -- upgrade build --in FOLDER')
+try {
+  assert(
+    existsSync(join(folder, 'lab.yaml')),
+    'the argument is the FOLDER of KEEP_LAB=FOLDER npm run e2e -- upgrade -t build:',
+  )
   await compile(minor)
-  await prove(`andamio upgrades ${versions.kubernetes.version} to ${minor}`, upgradeWithAndamio)
-  await prove("a script does the same with kubeadm's steps", upgradeByHand)
+  say(`andamio upgrades ${versions.kubernetes.version} to ${minor}`)
+  await upgradeWithAndamio()
+  say("a script does the same with kubeadm's steps")
+  await upgradeByHand()
   figure('upgrade, relative to the script', seconds.ours / seconds.byHand, { atMost: 1.2 }, 'times')
+} finally {
+  await cluster?.lab.end()
 }
-
-await proof("an upgrade compared with kubeadm's steps", steps, async () => cluster?.lab.end())

@@ -1,35 +1,70 @@
-/**
- * Lists and runs the end-to-end proofs, test/NAME.e2e.ts.
- * npm run e2e [-- NAME [ARGUMENT...]]
- */
-import { readdirSync, readFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+/** Lists the end-to-end tests, or gives each selected file to vitest, in the namespaces that its level needs. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Command } from 'commander'
 import { didYouMean } from '../engine/suggest.ts'
+import { levels, type Result, recordResult, summarize, type TestFile, testFiles } from './support/catalog.ts'
+import { project } from './support/run-playbook.ts'
 
-const suffix = '.e2e.ts'
-const files = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' }).filter(file =>
-  file.endsWith(suffix),
-)
-const names = files.map(file => basename(file, suffix))
-const pathOf = (name: string): string => join(import.meta.dirname, files[names.indexOf(name)] ?? '')
+const list = levels.flatMap(level => [
+  `\n${level}/`,
+  ...testFiles.filter(file => file.level === level).map(file => `  ${file.name.padEnd(20)} ${summarize(file)}`),
+])
+const command = new Command('npm run e2e --')
+  .argument('[names]', 'tests or levels, such as manifests,hosts/')
+  .argument('[arguments...]', "passed on; the test's first comment explains them")
+  .option('-t, --title <pattern>', 'run only the cases whose title matches')
+  .option('--record', 'write the result into docs/testing.md')
+  .allowUnknownOption()
+  .addHelpText('after', list.join('\n'))
+  .parse()
+const [names = command.help(), ...args] = command.args
+const { title, record } = command.opts<{ title?: string; record?: boolean }>()
 
-/** The first clause of a proof's first comment; a colon between backticks does not end it. */
-function summarize(name: string): string {
-  const comment = /^\/\*\*[\s\S]*?\*\/|^(\/\/.*\n)+/m.exec(readFileSync(pathOf(name), 'utf8'))?.[0] ?? ''
-  const text = comment.replace(/\s*(^\/\*\*|^ \*\/|^ \*|^\/\/|\*\/$)/gm, '').trim()
-  return /^(`[^`]*`|.)*?(?=[.:;](\s|$))/.exec(text)?.[0] ?? text
+function select(name: string): readonly TestFile[] {
+  const found = testFiles.filter(file => name === file.name || name === `${file.level}/`)
+  const known = testFiles.map(file => file.name)
+  if (found.length === 0)
+    command.error(`There is no test ${name}: ${didYouMean(name, known, 'there are')}`, { exitCode: 64 })
+  return found
 }
 
-const [name, ...args] = process.argv.slice(2)
-if (name === undefined) {
-  const width = Math.max(...names.map(({ length }) => length))
-  console.log('Usage: npm run e2e -- NAME [ARGUMENT...]\n')
-  for (const name of names) console.log(`  ${name.padEnd(width)}  ${summarize(name)}`)
-} else if (names.includes(name)) {
-  process.argv = [process.execPath, pathOf(name), ...args]
-  await import(pathToFileURL(pathOf(name)).href)
-} else {
-  console.error(`There is no proof ${name}: ${didYouMean(name, names, 'there are')}`)
-  process.exitCode = 64
+/** Tests of the level `api` have no network. What they must download or build is in NAME.prepare.ts. */
+async function prepare({ level, path }: TestFile): Promise<readonly string[]> {
+  if (level !== 'api') return []
+  const preparation = path.replace(/e2e\.ts$/, 'prepare.ts')
+  if (existsSync(preparation)) await import(preparation)
+  return (await import('./support/isolate.ts')).prepareIsolation()
 }
+
+async function run(file: TestFile, sharedFolder: string): Promise<Result> {
+  const report = join(project, 'reports', `${file.name}.xml`)
+  rmSync(report, { force: true })
+  const filter = title === undefined ? [] : ['-t', title]
+  const vitest = ['node_modules/.bin/vitest', 'run', '-c', 'vitest.e2e.config.ts', `--outputFile.junit=${report}`]
+  const words = [...(await prepare(file)), ...vitest, ...filter, file.path]
+  const env = { ...process.env, ANDAMIO_E2E_ARGS: JSON.stringify(args), ANDAMIO_E2E_FOLDER: sharedFolder }
+  const began = performance.now()
+  const { status } = spawnSync('env', words, { cwd: project, env, stdio: 'inherit' })
+  const junit = existsSync(report) ? readFileSync(report, 'utf8') : ''
+  const count = (name: string) => Number(new RegExp(`<testsuite .* ${name}="(\\d+)"`).exec(junit)?.[1] ?? 0)
+  const [failed, skipped] = [count('failures'), count('skipped')]
+  const passed = count('tests') - failed - skipped
+  // For vitest, a run in which every test is skipped is a success.
+  const isSuccess = status === 0 && passed > 0 && (skipped === 0 || title !== undefined)
+  return { args: [...args, ...filter], isSuccess, passed, failed, skipped, seconds: (performance.now() - began) / 1000 }
+}
+
+const files = names.split(',').flatMap(select)
+const sharedFolder = mkdtempSync(join(tmpdir(), 'andamio-e2e-'))
+const summary: string[] = []
+for (const file of files) {
+  const result = await run(file, sharedFolder)
+  if (record) recordResult(file, result)
+  if (!result.isSuccess) process.exitCode = 1
+  summary.push(`${file.name}: ${result.passed} passed, ${result.failed} failed, ${result.skipped} skipped`)
+}
+rmSync(sharedFolder, { recursive: true })
+console.log(summary.join('\n'))

@@ -5,7 +5,7 @@
 import { rm } from 'node:fs/promises'
 import type { SshEndpoint } from '../engine/connection/connection.ts'
 import { convergePlan } from './support/converge-plan.ts'
-import { say } from './support/proof.ts'
+import { say } from './support/log.ts'
 import { scratchLab, scratchState } from './support/scratch-lab.ts'
 
 const [command, name = '', ...hosts] = process.argv.slice(2)

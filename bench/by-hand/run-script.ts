@@ -2,7 +2,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { equal, say } from '../../test/support/proof.ts'
+import { expect } from 'vitest'
+import { say } from '../../test/support/log.ts'
 
 /** Runs a script of this folder, prints its output, and returns its seconds. */
 export async function runScript(name: string, ...args: readonly string[]): Promise<number> {
@@ -12,6 +13,6 @@ export async function runScript(name: string, ...args: readonly string[]): Promi
   for (const stream of [child.stdout, child.stderr])
     createInterface({ input: stream }).on('line', line => say(`  by hand: ${line}`))
   const [code] = (await once(child, 'close')) as [number | null]
-  equal(code, 0, `exit status of ${name}`)
+  expect(code, `exit status of ${name}`).toBe(0)
   return (performance.now() - began) / 1000
 }

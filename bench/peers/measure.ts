@@ -1,4 +1,4 @@
-import { say } from '../../test/support/proof.ts'
+import { say } from '../../test/support/log.ts'
 import { machineSeconds } from '../processor.ts'
 import type { Measured, Sample } from '../results.ts'
 import { installRoles, servicesWork } from '../roles/install.ts'

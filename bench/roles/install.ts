@@ -5,8 +5,8 @@ import { stringify } from 'yaml'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { say } from '../../test/support/log.ts'
 import { type NativeHost, type NativeHosts, serveFolder } from '../../test/support/native-host.ts'
-import { say } from '../../test/support/proof.ts'
 import { project as checkout } from '../../test/support/run-playbook.ts'
 
 const roles = ['nginx', 'docker', 'postgresql', 'node-exporter', 'ssh-hardening']

@@ -3,7 +3,9 @@
  * tokens, draining, kubeadm's addons, an unhealthy control plane, a restart of the API, changed credentials. Needs the
  * mirror's programs; `npm run e2e -- api`.
  */
+
 import { setFlagsFromString } from 'node:v8'
+import { afterAll, beforeAll } from 'vitest'
 import { addonsOf } from '../support/api/addons.ts'
 import { controlPlaneOf } from '../support/api/control-plane.ts'
 import { fileManager } from '../support/api/file-manager.ts'
@@ -13,31 +15,33 @@ import { own } from '../support/api/own-manifests.ts'
 import { pruning } from '../support/api/pruning.ts'
 import { begin, end, session } from '../support/api/stage.ts'
 import { trouble } from '../support/api/trouble.ts'
-import { figure, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
+import { step } from '../support/step.ts'
 
 // The same small heap as playbooks; with a larger one, the memory figure would be higher.
 setFlagsFromString('--optimize-for-size')
 
-await proof(
-  'kube/ against a real API server',
-  async () => {
-    await begin()
-    await prove('the API server starts', () =>
-      session.writer.until(
-        'the API',
-        60,
-        async () => (await session.reader.readiness()).ready || 'the API server is ready',
-      ),
-    )
-    await manifests()
-    await pruning()
-    await nodes()
-    await controlPlaneOf()
-    await own()
-    await fileManager()
-    await addonsOf()
-    await trouble()
-    figure('memory', process.memoryUsage().rss / 1e6, { atMost: 150 }, 'MB')
-  },
-  end,
+beforeAll(async () => {
+  await begin()
+})
+
+step('the API server starts', () =>
+  session.writer.until(
+    'the API',
+    60,
+    async () => (await session.reader.readiness()).ready || 'the API server is ready',
+  ),
 )
+manifests()
+pruning()
+nodes()
+controlPlaneOf()
+own()
+fileManager()
+addonsOf()
+trouble()
+step('all of that takes little memory', async () =>
+  figure('memory', process.memoryUsage().rss / 1e6, { atMost: 150 }, 'MB'),
+)
+
+afterAll(end)

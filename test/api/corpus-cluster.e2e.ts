@@ -4,16 +4,16 @@
  * Runs without a route to other machines. Needs root, the mirror's programs, and Helm and kustomize in the PATH.
  * npm run e2e -- corpus-cluster FOLDER [PATTERN]; support/corpus.ts describes the folder.
  */
+import { afterAll, expect, test } from 'vitest'
 import { builtInKind } from '../../kube/api/kinds.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../../kube/api/objects.ts'
 import { podSpecOf, referencesOf, valuesAt } from '../../kube/manifest/references.ts'
 import { explain, labWith, listFolders, listInstalls, nameOf, readWithKubectl } from '../support/corpus.ts'
-import { Cluster, isolate } from '../support/manifests/cluster.ts'
-import { equal, figure, proof, prove, say } from '../support/proof.ts'
+import { say } from '../support/log.ts'
+import { Cluster } from '../support/manifests/cluster.ts'
 
 const sampleSize = 30
 
-await isolate()
 const cluster = await Cluster.start()
 // An init container of Argo CD creates this Secret, and simulated pods run nothing. No file names it, so it stays.
 await cluster.api.create({ apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'argocd-redis' } })
@@ -42,7 +42,7 @@ async function installAndRemove(path: string): Promise<void> {
   try {
     const changes = await cluster.converge(await labWith(path))
     // A chart generates other passwords at each reading.
-    equal(await cluster.check(await labWith(path)), [], 'changes after the files are read again')
+    expect(await cluster.check(await labWith(path)), 'changes after the files are read again').toEqual([])
     say(`${changes.length} changes, as predicted`)
   } catch (error) {
     throw new Error(explain(error))
@@ -52,28 +52,22 @@ async function installAndRemove(path: string): Promise<void> {
   }
 }
 
-/** The trials are independent, and `prove` counts a failure. */
-const passes = (path: string): Promise<boolean> =>
-  prove(nameOf(path), () => installAndRemove(path)).then(
-    () => true,
-    () => false,
-  )
+const installs = listInstalls()
+const sample: string[] = []
+for (const folder of listFolders()) {
+  if (sample.length === sampleSize) break
+  const objects = await readWithKubectl(cluster, folder)
+  const obstacle = objects ? findObstacle(objects) : 'kubectl refuses it'
+  if (obstacle) say(`not in the sample: ${nameOf(folder)}: ${obstacle}`)
+  else sample.push(folder)
+}
 
-await proof(
-  'public applications on a control plane',
-  async () => {
-    let installed = 0
-    for (const path of listInstalls()) if (await passes(path)) installed++
-    figure('install files and charts installed and removed', installed, { atLeast: 2 }, '')
-    const results: boolean[] = []
-    for (const folder of listFolders()) {
-      if (results.length === sampleSize) break
-      const objects = await readWithKubectl(cluster, folder)
-      const obstacle = objects ? findObstacle(objects) : 'kubectl refuses it'
-      if (obstacle) say(`not in the sample: ${nameOf(folder)}: ${obstacle}`)
-      else results.push(await passes(folder))
-    }
-    figure('folders installed and removed', results.filter(Boolean).length, { atLeast: sampleSize }, '')
-  },
-  () => cluster.stop(),
-)
+for (const path of [...installs, ...sample])
+  test(`${nameOf(path)} is installed and removed`, () => installAndRemove(path))
+
+test('the corpus is large enough', () => {
+  expect(installs.length, 'install files and charts').toBeGreaterThanOrEqual(2)
+  expect(sample, 'folders').toHaveLength(sampleSize)
+})
+
+afterAll(() => cluster.stop())

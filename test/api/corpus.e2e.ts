@@ -3,15 +3,18 @@
  * server, without a route to other machines. Needs root, the mirror's programs, and kustomize or kubectl in the PATH.
  * npm run e2e -- corpus FOLDER [PATTERN]; support/corpus.ts describes the folder.
  */
+
+import assert from 'node:assert'
 import { dirname } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { afterAll, test } from 'vitest'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { readManifests } from '../../kube/manifest/read/sources.ts'
 import { explain, labWith, listFolders, nameOf, readWithKubectl } from '../support/corpus.ts'
-import { Cluster, isolate } from '../support/manifests/cluster.ts'
-import { figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
+import { Cluster } from '../support/manifests/cluster.ts'
+import { minutes } from '../support/step.ts'
 
-await isolate()
 const cluster = await Cluster.start()
 
 async function countDifferences(folder: string, expected: readonly AnyObject[]): Promise<number> {
@@ -27,7 +30,7 @@ async function isPlanned(folder: string, expected: readonly AnyObject[], project
     const plan = await cluster.check(await labWith(folder, project))
     for (const { kind, metadata } of expected) {
       const isListed = plan.some(line => line.startsWith(`manifest ${kind} `) && line.includes(`${metadata.name}: `))
-      holds(isListed, `the plan has ${kind} ${metadata.name}`)
+      assert(isListed, `the plan has ${kind} ${metadata.name}`)
     }
     return true
   } catch (error) {
@@ -60,8 +63,6 @@ async function measure(): Promise<void> {
   figure(`objects that differ from kubectl's reading, of ${count.objects}`, count.different, { atMost: 0 }, '')
 }
 
-await proof(
-  'public folders of manifests',
-  () => prove('every folder is read and planned', measure),
-  () => cluster.stop(),
-)
+test('every folder is read and planned', measure, minutes(60))
+
+afterAll(() => cluster.stop())

@@ -4,16 +4,16 @@
  * The API server is real; no controller runs, so nothing is waited for. Needs root and the mirror's programs.
  * npm run e2e -- edits [SEQUENCES [FIRST_SEED]]
  */
+import { afterAll, afterEach, expect, test } from 'vitest'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { differences } from '../../kube/manifest/differences.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { crd, documentsOf, namespace, objectOf } from '../../kube/manifest/testing/objects.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
-import { appOf, Cluster, isolate, type Lab, viewOfLab } from '../support/manifests/cluster.ts'
+import { say } from '../support/log.ts'
+import { appOf, Cluster, type Lab, viewOfLab } from '../support/manifests/cluster.ts'
 import { noteGroup, Project } from '../support/manifests/edits.ts'
-import { equal, figure, proof, prove, say } from '../support/proof.ts'
 
-await isolate()
 const [sequences = 200, firstSeed = 1] = process.argv.slice(2).map(Number)
 const [runs, editsPerRun, sideBySide] = [4, 4, 50]
 const cluster = await Cluster.start({ controllers: false })
@@ -44,11 +44,10 @@ async function convergeEdits(lab: Lab): Promise<readonly string[]> {
   const [before, changes, after] = [await readUids(), await cluster.converge(lab), await readUids()]
   const isReplaced = (id: string) => changes.includes(`manifest ${id}: object "applied" -> "replaced"`)
   const lost = objects.filter(({ id }, index) => before[index] && before[index] !== after[index] && !isReplaced(id))
-  equal(
+  expect(
     lost.map(({ id }) => id),
-    [],
     'deleted objects',
-  )
+  ).toEqual([])
   return changes
 }
 
@@ -64,10 +63,10 @@ async function runSequences(seeds: readonly number[]): Promise<readonly string[]
   }
   const edited = await snapshot(lab())
   await cluster.up({ systems: [base] })
-  equal([...(await snapshot({})).keys()], [], 'objects before the fresh install')
+  expect([...(await snapshot({})).keys()], 'objects before the fresh install').toEqual([])
   await cluster.up(lab())
   const fresh = await snapshot(lab())
-  equal([...edited.keys()].sort(), [...fresh.keys()].sort(), 'objects')
+  expect([...edited.keys()].sort(), 'objects').toEqual([...fresh.keys()].sort())
   return [...edited].flatMap(([name, object]) =>
     differences(object, fresh.get(name) as AnyObject)
       .filter(({ attribute }) => !incidental.test(attribute))
@@ -75,23 +74,12 @@ async function runSequences(seeds: readonly number[]): Promise<readonly string[]
   )
 }
 
-await proof(
-  'random edits',
-  async () => {
-    let equalToFresh = 0
-    for (let done = 0; done < sequences; done += sideBySide) {
-      const seeds = Array.from(
-        { length: Math.min(sideBySide, sequences - done) },
-        (_, index) => firstSeed + done + index,
-      )
-      await prove(`seeds ${seeds[0]} to ${seeds.at(-1)} converge`, async () => {
-        const differing = await runSequences(seeds)
-        for (const line of differing) say(`differs from a fresh install: ${line}`)
-        equalToFresh += seeds.filter(seed => !differing.some(line => line.includes(`seed${seed}-`))).length
-      }).catch(() => undefined) // counted as failed; the next seeds do not depend on these
-      await cluster.up({ systems: [base] })
-    }
-    figure('sequences that equal a fresh install', equalToFresh, { atLeast: sequences }, '')
-  },
-  () => cluster.stop(),
-)
+for (let done = 0; done < sequences; done += sideBySide) {
+  const seeds = Array.from({ length: Math.min(sideBySide, sequences - done) }, (_, index) => firstSeed + done + index)
+  test(`seeds ${seeds[0]} to ${seeds.at(-1)} converge`, async () => {
+    expect(await runSequences(seeds), 'differences from a fresh install').toEqual([])
+  })
+}
+
+afterEach(() => cluster.up({ systems: [base] }))
+afterAll(() => cluster.stop())

@@ -4,9 +4,12 @@
  * and the mirror's programs.
  * npm run e2e -- production
  */
+
+import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { afterAll, expect } from 'vitest'
 import type { AnyRole } from '../../engine/play/role.ts'
 import { type AnyResource, absent, flatResources, present } from '../../engine/resource/resource.ts'
 import { ApiClient } from '../../kube/api/client.ts'
@@ -18,12 +21,11 @@ import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { verifyLab } from '../../lab/commands/verify/verify.ts'
 import hardening from '../../playbooks/hardening/role.mjs'
 import { viewOf } from '../../roles/role-fixture.ts'
-import { isolate } from '../support/manifests/cluster.ts'
+import { say } from '../support/log.ts'
 import { runWithoutHosts } from '../support/monitoring/run.ts'
-import { equal, holds, proof, prove, say } from '../support/proof.ts'
 import { startControlPlane } from '../support/real-control-plane.ts'
+import { step } from '../support/step.ts'
 
-await isolate()
 const ids = ['CIS-audit', 'CIS-admission', 'CIS-pod-security']
 /** Stands for the root of the control plane's host. */
 const root = '/run/host'
@@ -56,7 +58,7 @@ async function report(reader: ClusterWriter) {
   const { run, events } = runWithoutHosts({ reader, lab: {}, folder: root, controlPlanes: ['cp'], readOn })
   await verifyLab({ production: true, disturb: false, ids })
     .perform(run)
-    .catch(error => holds(events.length > 0, `the report ran: ${error.stack}`))
+    .catch(error => assert(events.length > 0, `the report ran: ${error.stack}`))
   const lines = events.filter(event => event.type === 'check.end')
   for (const { id, passed, saw } of lines) say(`${passed ? 'met' : 'not met'}  ${id}: ${saw}`)
   return {
@@ -77,32 +79,30 @@ function writeFilesOfRole(exemptNamespaces: readonly string[]): void {
   }
 }
 
-await proof(
-  'the flags and files of the production report',
-  async () => {
-    let values: unknown
-    await prove("with kubeadm's defaults, the lines fail and name their values", async () => {
-      const api = await startApi([])
-      await api.create(podOf('default', 'old'))
-      const before = await report(api)
-      equal(before.results, [false, false, false], 'results')
-      values = before.values
-    })
-    await prove('with those values they pass, and the API server does what they promise', async () => {
-      writeFilesOfRole(stringsAt(values, 'vars.hardening.exemptNamespaces'))
-      const flags = Object.entries(valuesAt(values, 'vars.control-plane.apiServerFlags')[0] ?? {})
-      const api = await startApi(flags.map(([name, value]) => `--${name}=${value}`))
-      equal(await report(api), { results: [true, true, true] }, 'the report')
+let values: unknown
+step("with kubeadm's defaults, the lines fail and name their values", async () => {
+  const api = await startApi([])
+  await api.create(podOf('default', 'old'))
+  const before = await report(api)
+  expect(before.results, 'results').toEqual([false, false, false])
+  values = before.values
+})
+step('with those values they pass, and the API server does what they promise', async () => {
+  writeFilesOfRole(stringsAt(values, 'vars.hardening.exemptNamespaces'))
+  const flags = Object.entries(valuesAt(values, 'vars.control-plane.apiServerFlags')[0] ?? {})
+  const api = await startApi(flags.map(([name, value]) => `--${name}=${value}`))
+  expect(await report(api), 'the report').toEqual({ results: [true, true, true] })
 
-      await api.create(podOf('default', 'old'))
-      const exempt = await api.get({ apiVersion: 'v1', kind: 'Pod', namespace: 'default', name: 'old' })
-      equal(stringsAt(exempt, 'spec.containers.imagePullPolicy'), ['Always'], 'the pull policy in an exempt namespace')
-      const metadata = { namespace: 'default', name: 'audited' }
-      await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData: { password: 'open sesame' } })
-      const readLog = () => readFileSync(join(root, 'var/log/kubernetes/audit.log'), 'utf8')
-      await api.until('the audit log', 30, async () => readLog().includes('"name":"audited"') || 'it lacks the Secret')
-      holds(!/sesame|b3BlbiBzZXNhbWU/.test(readLog()), "the audit log lacks the Secret's value")
-    })
-  },
-  () => stop(),
-)
+  await api.create(podOf('default', 'old'))
+  const exempt = await api.get({ apiVersion: 'v1', kind: 'Pod', namespace: 'default', name: 'old' })
+  expect(stringsAt(exempt, 'spec.containers.imagePullPolicy'), 'the pull policy in an exempt namespace').toEqual([
+    'Always',
+  ])
+  const metadata = { namespace: 'default', name: 'audited' }
+  await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData: { password: 'open sesame' } })
+  const readLog = () => readFileSync(join(root, 'var/log/kubernetes/audit.log'), 'utf8')
+  await api.until('the audit log', 30, async () => readLog().includes('"name":"audited"') || 'it lacks the Secret')
+  assert(!/sesame|b3BlbiBzZXNhbWU/.test(readLog()), "the audit log lacks the Secret's value")
+})
+
+afterAll(() => stop())

@@ -6,21 +6,24 @@
  * All are installed side by side; `--each` takes one at a time. Needs root and the mirror's programs.
  * npm run e2e -- systems [--provisioner] [--each] [NAME...]
  */
+
+import assert from 'node:assert'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, expect } from 'vitest'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { systems } from '../../lab/inventory/lab-systems.ts'
-import { Cluster, isolate, switchOn } from '../support/manifests/cluster.ts'
-import { buildProvisioner, runProvisioner } from '../support/manifests/provisioner.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { say } from '../support/log.ts'
+import { Cluster, switchOn } from '../support/manifests/cluster.ts'
+import { runProvisioner } from '../support/manifests/provisioner.ts'
+import { step } from '../support/step.ts'
 
 const options = { provisioner: { type: 'boolean' }, each: { type: 'boolean' } } as const
 const {
   values: { provisioner, each },
   positionals: names,
 } = parseArgs({ options, allowPositionals: true })
-await isolate(provisioner ? buildProvisioner : undefined)
 const chosen = systems.filter(({ name }) => names.length === 0 || names.includes(name))
 const disk = '/run/volumes'
 mkdirSync(disk)
@@ -43,42 +46,35 @@ const awaitClaims = () =>
     return pending.map(({ metadata }) => metadata.name).join(', ') || true
   })
 
-await proof(
-  'the shipped systems, on and off',
-  async () => {
-    const empty = await cluster.listAll()
-    let removed = 0
-    for (const group of each ? chosen.map(system => [system]) : [chosen])
-      await prove(group.map(({ name }) => name).join(', '), async () => {
-        const objects = (await cluster.converge({ vars: Object.assign({}, ...group.map(switchOn)) })).filter(line =>
-          line.startsWith('manifest '),
-        )
-        for (const { name } of group)
-          holds(
-            objects.some(line => line.includes(`-> "${name}/`)),
-            `${name} is applied`,
-          )
-        await awaitClaims()
-        const [deleted, retained] = [await listVolumes('Delete'), await listVolumes('Retain')]
-        if (provisioner) equal(readdirSync(disk).length, deleted.length, 'folders of provisioned volumes')
-        for (const folder of readdirSync(disk)) writeFileSync(join(disk, folder, 'data'), 'written by a pod')
+const empty = await cluster.listAll()
+expect(chosen, 'systems with these names').toHaveLength(names.length || systems.length)
 
-        cluster.notices.length = 0
-        await cluster.converge({ pruneData: true })
-        await cluster.expectOnly(empty)
-        equal(readdirSync(disk), [], 'data of Delete volumes')
-        const paths = retained.flatMap(volume =>
-          stringsAt(volume, 'spec.nfs.path', 'spec.local.path', 'spec.hostPath.path'),
-        )
-        equal(
-          paths.filter(path => cluster.notices.some(text => text.endsWith(path))).length,
-          retained.length,
-          'printed paths',
-        )
-        say([`${objects.length} objects, ${deleted.length} volumes deleted`, ...cluster.notices].join('\n        '))
-        removed += group.length
-      })
-    figure('systems removed without leftovers', removed, { atLeast: names.length || systems.length }, '')
-  },
-  () => cluster.stop(),
-)
+for (const group of each ? chosen.map(system => [system]) : [chosen])
+  step(group.map(({ name }) => name).join(', '), async () => {
+    const objects = (await cluster.converge({ vars: Object.assign({}, ...group.map(switchOn)) })).filter(line =>
+      line.startsWith('manifest '),
+    )
+    for (const { name } of group)
+      assert(
+        objects.some(line => line.includes(`-> "${name}/`)),
+        `${name} is applied`,
+      )
+    await awaitClaims()
+    const [deleted, retained] = [await listVolumes('Delete'), await listVolumes('Retain')]
+    if (provisioner) expect(readdirSync(disk).length, 'folders of provisioned volumes').toEqual(deleted.length)
+    for (const folder of readdirSync(disk)) writeFileSync(join(disk, folder, 'data'), 'written by a pod')
+
+    cluster.notices.length = 0
+    await cluster.converge({ pruneData: true })
+    await cluster.expectOnly(empty)
+    expect(readdirSync(disk), 'data of Delete volumes').toEqual([])
+    const paths = retained.flatMap(volume =>
+      stringsAt(volume, 'spec.nfs.path', 'spec.local.path', 'spec.hostPath.path'),
+    )
+    expect(paths.filter(path => cluster.notices.some(text => text.endsWith(path))).length, 'printed paths').toEqual(
+      retained.length,
+    )
+    say([`${objects.length} objects, ${deleted.length} volumes deleted`, ...cluster.notices].join('\n        '))
+  })
+
+afterAll(() => cluster.stop())

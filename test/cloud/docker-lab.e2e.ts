@@ -5,10 +5,13 @@
  *
  * With `--small`, Docker has 4 GiB. With `--pause`, it waits for an answer after a failed step and before `down`.
  */
+
+import assert from 'node:assert'
 import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { addressIn, switchNumber } from '../../engine/provider/lab/subnet.ts'
 import { labNames } from '../../engine/provider/local/names.ts'
@@ -16,7 +19,7 @@ import { buildMirror } from '../../mirror/build-mirror.ts'
 import { dockerMachine } from '../support/docker-machine.ts'
 import { Laptop } from '../support/laptop.ts'
 import { countMispredicted, laptopSteps } from '../support/laptop-steps.ts'
-import { equal, figure, holds, proof, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
 import { type SecondUpstream, startSecondUpstream } from '../support/second-upstream/second-upstream.ts'
 
@@ -55,83 +58,86 @@ async function openLaptop(): Promise<Laptop> {
   })
 }
 
-async function steps(): Promise<void> {
-  const laptop = await openLaptop()
-  const lab = { inventory, lab: inventory, pause: options.pause ?? false }
-  const { run, step, pause, transfer, verify } = laptopSteps(laptop, lab)
-  const listCreated = () =>
-    machine.sh('for kind in "ps -a" "volume ls" "network ls"; do docker $kind -qf label=andamio.lab; done')
-  const built = new Set<string>()
-  let firstPlan: PlaybookResult
+const laptop = await openLaptop().catch(async error => {
+  await cleanUp()
+  throw error
+})
+const lab = { inventory, lab: inventory, pause: options.pause ?? false }
+const { run, step, pause, transfer, verify } = laptopSteps(laptop, lab)
+const listCreated = () =>
+  machine.sh('for kind in "ps -a" "volume ls" "network ls"; do docker $kind -qf label=andamio.lab; done')
+const built = new Set<string>()
+let firstPlan: PlaybookResult
 
-  await step('the kernel has no nfsd, no configuration and no index of modules', async () => {
-    const script = 'grep nfsd /proc/filesystems || :; ls -d /proc/config.gz /boot/config* /lib/modules/*/* || :'
-    equal(await machine.sh(script), '', 'found')
-  })
+step('the kernel has no nfsd, no configuration and no index of modules', async () => {
+  const script = 'grep nfsd /proc/filesystems || :; ls -d /proc/config.gz /boot/config* /lib/modules/*/* || :'
+  expect(await machine.sh(script), 'found').toBe('')
+})
 
-  await step('check shows a plan, and creates nothing', async () => {
-    firstPlan = await run(3, 'up', '--check')
-    equal(await listCreated(), '', 'created by check')
-  })
+step('check shows a plan, and creates nothing', async () => {
+  firstPlan = await run(3, 'up', '--check')
+  expect(await listCreated(), 'created by check').toBe('')
+})
 
-  await step('a plain up builds the lab in Docker, and prints addresses that work', async () => {
-    const up = await laptop.run('up')
-    for (const id of changedIds(up)) built.add(id)
-    figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
-    equal(up.exit, 0, 'exit status')
-    countMispredicted('the first up', firstPlan, built)
-    const hints = up.events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
-    holds(hints.includes(`clienteFileManager --lab ${inventory} 127.0.0.1`), `up names the forwarded address: ${hints}`)
-  })
+step('a plain up builds the lab in Docker, and prints addresses that work', async () => {
+  const up = await laptop.run('up')
+  for (const id of changedIds(up)) built.add(id)
+  figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
+  expect(up.exit, 'exit status').toBe(0)
+  countMispredicted('the first up', firstPlan, built)
+  const hints = up.events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
+  assert(hints.includes(`clienteFileManager --lab ${inventory} 127.0.0.1`), `up names the forwarded address: ${hints}`)
+})
 
-  await step('the client uploads and downloads', async () => {
-    await transfer('upload')
-    await transfer('download')
-  })
+step('the client uploads and downloads', async () => {
+  await transfer('upload')
+  await transfer('download')
+})
 
-  await step('a plain kubectl finds the lab, and applies a file of the laptop', async () => {
-    const kubectl = (...args: readonly string[]) => laptop.exec('andamio', 'kubectl', ...args)
-    equal((await kubectl('get', 'nodes')).match(/ Ready /g)?.length, nodes, 'ready nodes')
-    await writeFile(join(laptop.home, 'my map.yaml'), 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: mine }\n')
-    equal(await kubectl('apply', '-f', 'my map.yaml', '-o', 'name'), 'configmap/mine\n', 'applied')
-  })
+step('a plain kubectl finds the lab, and applies a file of the laptop', async () => {
+  const kubectl = (...args: readonly string[]) => laptop.exec('andamio', 'kubectl', ...args)
+  expect((await kubectl('get', 'nodes')).match(/ Ready /g)?.length, 'ready nodes').toEqual(nodes)
+  await writeFile(join(laptop.home, 'my map.yaml'), 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: mine }\n')
+  expect(await kubectl('apply', '-f', 'my map.yaml', '-o', 'name'), 'applied').toBe('configmap/mine\n')
+})
 
-  await step('verify passes', async () => {
-    await verify()
-    const usedKiB = await machine.sh("awk '/MemTotal/ { all = $2 } /MemAvailable/ { print all - $2 }' /proc/meminfo")
-    figure("memory in use on Docker's machine", Number(usedKiB) / 2 ** 20, { atMost: expectedGiB }, 'GiB')
-  })
+step('verify passes', async () => {
+  await verify()
+  const usedKiB = await machine.sh("awk '/MemTotal/ { all = $2 } /MemAvailable/ { print all - $2 }' /proc/meminfo")
+  figure("memory in use on Docker's machine", Number(usedKiB) / 2 ** 20, { atMost: expectedGiB }, 'GiB')
+})
 
-  await step('a second up changes nothing', async () => {
-    figure('changes of a second up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
-  })
+step('a second up changes nothing', async () => {
+  figure('changes of a second up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
+})
 
-  await step('stop shuts all hosts down', async () => {
-    const plan = await run(2, 'stop', '--check')
-    countMispredicted('stop', plan, new Set(changedIds(await run(0, 'stop'))))
-    equal(await machine.sh('docker ps --quiet'), '', 'running containers')
-  })
+step('stop shuts all hosts down', async () => {
+  const plan = await run(2, 'stop', '--check')
+  countMispredicted('stop', plan, new Set(changedIds(await run(0, 'stop'))))
+  expect(await machine.sh('docker ps --quiet'), 'running containers').toBe('')
+})
 
-  await step('up starts the lab, and the file is still there', async () => {
-    await run(0, 'up')
-    await transfer('download')
-    figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
-  })
+step('up starts the lab, and the file is still there', async () => {
+  await run(0, 'up')
+  await transfer('download')
+  figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
+})
 
-  if (options.pause) await pause('Press Enter to remove it')
+if (options.pause) step('the lab is kept for a look', () => pause('Press Enter to remove it'))
 
-  await step('down leaves nothing', async () => {
-    await run(0, 'down', '--yes')
-    equal(await listCreated(), '', 'left in Docker')
-  })
+step('down leaves nothing', async () => {
+  await run(0, 'down', '--yes')
+  expect(await listCreated(), 'left in Docker').toBe('')
+})
 
-  await step('for an image that was used before, the plan has no unknowns', async () => {
-    countMispredicted('the first up, with a known image', await run(2, 'up', '--check'), built)
-  })
-}
+step('for an image that was used before, the plan has no unknowns', async () => {
+  countMispredicted('the first up, with a known image', await run(2, 'up', '--check'), built)
+})
 
-await proof("the lab in Docker, from a student's laptop", steps, async () => {
+afterAll(cleanUp)
+
+async function cleanUp(): Promise<void> {
   await upstream?.end()
   await machine.remove()
   await rm(folder, { recursive: true, force: true })
-})
+}

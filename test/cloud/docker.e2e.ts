@@ -1,10 +1,13 @@
+import assert from 'node:assert'
 import { readdir, writeFile } from 'node:fs/promises'
+import { afterAll, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { docker, podman } from '../../engine/provider/docker/client.ts'
 import { callTool } from '../../engine/provider/tool/call-tool.ts'
 import { dockerMachine } from '../support/docker-machine.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { changedIds } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 /**
  * The provider `docker` with a real Docker: check, two hosts created and prepared, a second run without changes, a
@@ -23,7 +26,7 @@ const prepare = 'test/support/guests/prepare.mjs'
 /** Returns the output of a docker command as lines. */
 async function ask(...args: readonly string[]): Promise<readonly string[]> {
   const { code, stdout, stderr } = await callTool(tool, { args, env: lab.env, limitSeconds: 1200 })
-  equal([code, stderr], [0, ''], `${engine} ${args.join(' ')}`)
+  expect([code, stderr], `${engine} ${args.join(' ')}`).toEqual([0, ''])
   return stdout.toString().trim().split('\n').filter(Boolean)
 }
 
@@ -43,79 +46,76 @@ const labelled = async (): Promise<readonly string[]> => {
   return [...found.flat(), ...(given ? [] : await ask('image', 'ls', '--quiet', 'andamio-host'))]
 }
 
-async function steps(): Promise<void> {
-  await prove(`${engine} runs in a local host, with the image debian:12`, async () => {
-    if (given) return
-    await lab.boot()
-    await lab.start()
-  })
-  await writeFile(
-    lab.inventory,
-    stringify({
-      ...{ lab: lab.name, provider: 'docker', source: 'upstream', docker: { engine } },
-      hosts: {
-        cp: { groups: ['control-plane'], memory: '1G', cpus: 1 },
-        worker1: { groups: ['workers'], memory: '1G', publish: ['8080:80'] },
-      },
-      groups: { cluster: { children: ['control-plane', 'workers'] } },
-    }),
-  )
+step(`${engine} runs in a local host, with the image debian:12`, async () => {
+  if (given) return
+  await lab.boot()
+  await lab.start()
+})
+await writeFile(
+  lab.inventory,
+  stringify({
+    ...{ lab: lab.name, provider: 'docker', source: 'upstream', docker: { engine } },
+    hosts: {
+      cp: { groups: ['control-plane'], memory: '1G', cpus: 1 },
+      worker1: { groups: ['workers'], memory: '1G', publish: ['8080:80'] },
+    },
+    groups: { cluster: { children: ['control-plane', 'workers'] } },
+  }),
+)
 
-  const made = hosts.flatMap(host => [`${host} docker-host ${host}`, `${host} host-key ${host}`])
-  await prove('check predicts two hosts, and creates nothing', async () => {
-    const checked = await lab.run(prepare, '--check')
-    // An earlier run may have recorded the image: then nothing is unknown.
-    holds(checked.exit === 2 || checked.exit === 3, `the exit status of check is 2 or 3, not ${checked.exit}`)
-    for (const id of [...made, `lab docker-network ${lab.name}`])
-      holds(changedIds(checked).includes(id), `${id} is in the plan: ${changedIds(checked).join(', ')}`)
-    equal(await labelled(), [], 'containers, networks and images')
-  })
+const made = hosts.flatMap(host => [`${host} docker-host ${host}`, `${host} host-key ${host}`])
+step('check predicts two hosts, and creates nothing', async () => {
+  const checked = await lab.run(prepare, '--check')
+  // An earlier run may have recorded the image: then nothing is unknown.
+  assert(checked.exit === 2 || checked.exit === 3, `the exit status of check is 2 or 3, not ${checked.exit}`)
+  for (const id of [...made, `lab docker-network ${lab.name}`])
+    assert(changedIds(checked).includes(id), `${id} is in the plan: ${changedIds(checked).join(', ')}`)
+  expect(await labelled(), 'containers, networks and images').toEqual([])
+})
 
-  await prove('two containers become hosts and are prepared', async () => {
-    const { exit, seconds } = await lab.run(prepare)
-    equal(exit, 0, 'exit status')
-    figure('build the image, create and prepare two hosts', seconds, { atMost: 1800 }, 's')
-  })
+step('two containers become hosts and are prepared', async () => {
+  const { exit, seconds } = await lab.run(prepare)
+  expect(exit, 'exit status').toBe(0)
+  figure('build the image, create and prepare two hosts', seconds, { atMost: 1800 }, 's')
+})
 
-  await prove('a second run changes nothing, and check predicts that', async () => {
-    for (const args of [[], ['--check']]) {
-      const again = await lab.run(prepare, ...args)
-      equal([again.exit, changedIds(again)], [0, []], 'exit status and changes')
-    }
-  })
+step('a second run changes nothing, and check predicts that', async () => {
+  for (const args of [[], ['--check']]) {
+    const again = await lab.run(prepare, ...args)
+    expect([again.exit, changedIds(again)], 'exit status and changes').toEqual([0, []])
+  }
+})
 
-  const on = (host: string, script: string) => ask('exec', `andamio-${lab.name}-${host}`, 'sh', '-euc', script)
+const on = (host: string, script: string) => ask('exec', `andamio-${lab.name}-${host}`, 'sh', '-euc', script)
 
-  await prove("a network namespace like a pod's reaches the name server of its host", async () => {
-    const script = `ip netns add pod; ip link add pod type veth peer eth0 netns pod
+step("a network namespace like a pod's reaches the name server of its host", async () => {
+  const script = `ip netns add pod; ip link add pod type veth peer eth0 netns pod
 ip address add 10.244.0.1/24 dev pod; ip link set pod up
 ip -n pod address add 10.244.0.2/24 dev eth0; ip -n pod link set eth0 up; ip -n pod route add default via 10.244.0.1
 iptables -t nat -A POSTROUTING -s 10.244.0.0/24 -j MASQUERADE
 ip netns exec pod getent ahostsv4 andamio-${lab.name}-worker1.`
-    holds((await on('cp', script)).length > 0, 'the name of another container has an address')
-  })
+  assert((await on('cp', script)).length > 0, 'the name of another container has an address')
+})
 
-  await prove('a stopped host is started again, and keeps its files', async () => {
-    const bootId = async () => String(await on('cp', 'cat /proc/sys/kernel/random/boot_id'))
-    const before = await bootId()
-    equal(changedIds(await lab.run('stop', '--limit', 'cp')), ['cp docker-host cp'], 'changes of stop')
-    const status = await lab.run('status')
-    holds(status.stderr.includes('its container is exited'), `status reports it as stopped: ${status.stderr}`)
-    const started = await lab.run(prepare)
-    equal([started.exit, changedIds(started)], [0, ['cp docker-host cp']], 'exit status and changes')
-    holds((await bootId()) !== before, 'it has a new boot id')
-  })
+step('a stopped host is started again, and keeps its files', async () => {
+  const bootId = async () => String(await on('cp', 'cat /proc/sys/kernel/random/boot_id'))
+  const before = await bootId()
+  expect(changedIds(await lab.run('stop', '--limit', 'cp')), 'changes of stop').toEqual(['cp docker-host cp'])
+  const status = await lab.run('status')
+  assert(status.stderr.includes('its container is exited'), `status reports it as stopped: ${status.stderr}`)
+  const started = await lab.run(prepare)
+  expect([started.exit, changedIds(started)], 'exit status and changes').toEqual([0, ['cp docker-host cp']])
+  assert((await bootId()) !== before, 'it has a new boot id')
+})
 
-  await prove('down leaves nothing', async () => {
-    equal((await lab.run('down', '--yes')).exit, 0, 'exit status of down')
-    equal(await labelled(), [], 'containers, networks and images')
-    const state = await readdir(lab.stateFolder).catch(() => [])
-    equal(
-      state.filter(name => !name.startsWith('lock')),
-      [],
-      'files left of the lab',
-    )
-  })
-}
+step('down leaves nothing', async () => {
+  expect((await lab.run('down', '--yes')).exit, 'exit status of down').toBe(0)
+  expect(await labelled(), 'containers, networks and images').toEqual([])
+  const state = await readdir(lab.stateFolder).catch(() => [])
+  expect(
+    state.filter(name => !name.startsWith('lock')),
+    'files left of the lab',
+  ).toEqual([])
+})
 
-await proof('hosts in Docker containers', steps, () => lab.remove())
+afterAll(() => lab.remove())

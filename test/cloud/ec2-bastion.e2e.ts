@@ -1,6 +1,8 @@
+import assert from 'node:assert'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
 import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { freePort, startSshd } from '../../engine/connection/testing/sshd.ts'
@@ -14,8 +16,9 @@ import { Internet } from '../support/ec2/internet.ts'
 import { LocalMachines } from '../support/ec2/machines.ts'
 import { startMoto } from '../support/ec2/moto.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { changedIds, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 /**
  * A host of EC2 behind the user's jump host: the operator's machine reaches only the jump host, and the instance, a
@@ -82,53 +85,48 @@ async function onHost(script: string): Promise<string> {
   return output
 }
 
-await proof(
-  'a host of EC2 behind a jump host',
-  async () => {
-    await prove('up creates the host, logs in through the jump host, and prepares it', async () => {
-      const up = await run(prepare)
-      equal(up.exit, 0, 'exit status of up')
-      const { Reservations = [] } = await account.describeInstances({})
-      const [instance] = Reservations.flatMap(({ Instances = [] }) => Instances)
-      equal(instance?.PublicIpAddress, undefined, 'its public address')
-    })
-    await prove('its host key is the one that it has created itself', async () => {
-      const shown = await onHost('cat /etc/ssh/ssh_host_ed25519_key.pub; cat /var/lib/cloud/instance/user-data.txt')
-      const [key = ''] = /^ssh-ed25519 \S+/.exec(shown) ?? []
-      equal(await readFile(layout.host('cp').knownHosts, 'utf8'), `cp ${key}\n`, 'known_hosts')
-      holds(shown.includes('#cloud-config') && !shown.includes('PRIVATE'), 'the user data has no private key')
-      // If known_hosts is lost, the key is read again from the console.
-      await writeFile(layout.host('cp').knownHosts, '')
-      const again = await run(prepare)
-      equal([again.exit, changedIds(again)], [0, ['cp ec2-running cp']], 'exit status and changes')
-      equal(await readFile(layout.host('cp').knownHosts, 'utf8'), `cp ${key}\n`, 'known_hosts')
-    })
-    await prove('the host is reachable only through the jump host', async () => {
-      equal(await internet.reaches(gateway, bastion.port), true, 'the operator reaches the jump host')
-      equal(
-        await internet.reaches(machines.network.addresses.cp ?? '', 22),
-        false,
-        'the operator reaches the host directly',
-      )
-    })
-    await prove('a second up changes nothing', async () => {
-      const again = await run(prepare)
-      equal(again.exit, 0, 'exit status')
-      figure('changes of a second up', changedIds(again).length, { atMost: 0 }, 'changes')
-    })
-    await prove('down does not need the jump host, and leaves nothing', async () => {
-      await bastion.close()
-      equal((await run('down', '--yes')).exit, 0, 'exit status of down')
-      equal((await accountState(account)).tagged, [], 'things in the account with our tags')
-      equal((await machines.found('cp'))?.is, 'absent', 'the machine')
-    })
-  },
-  async () => {
-    await bastion.close()
-    await proxy.stop()
-    await internet.close()
-    await machines.remove()
-    await moto.stop()
-    await rm(folder, { recursive: true, force: true })
-  },
-)
+step('up creates the host, logs in through the jump host, and prepares it', async () => {
+  const up = await run(prepare)
+  expect(up.exit, 'exit status of up').toBe(0)
+  const { Reservations = [] } = await account.describeInstances({})
+  const [instance] = Reservations.flatMap(({ Instances = [] }) => Instances)
+  expect(instance?.PublicIpAddress, 'its public address').toEqual(undefined)
+})
+step('its host key is the one that it has created itself', async () => {
+  const shown = await onHost('cat /etc/ssh/ssh_host_ed25519_key.pub; cat /var/lib/cloud/instance/user-data.txt')
+  const [key = ''] = /^ssh-ed25519 \S+/.exec(shown) ?? []
+  expect(await readFile(layout.host('cp').knownHosts, 'utf8'), 'known_hosts').toBe(`cp ${key}\n`)
+  assert(shown.includes('#cloud-config') && !shown.includes('PRIVATE'), 'the user data has no private key')
+  // If known_hosts is lost, the key is read again from the console.
+  await writeFile(layout.host('cp').knownHosts, '')
+  const again = await run(prepare)
+  expect([again.exit, changedIds(again)], 'exit status and changes').toEqual([0, ['cp ec2-running cp']])
+  expect(await readFile(layout.host('cp').knownHosts, 'utf8'), 'known_hosts').toBe(`cp ${key}\n`)
+})
+step('the host is reachable only through the jump host', async () => {
+  expect(await internet.reaches(gateway, bastion.port), 'the operator reaches the jump host').toBe(true)
+  expect(
+    await internet.reaches(machines.network.addresses.cp ?? '', 22),
+    'the operator reaches the host directly',
+  ).toBe(false)
+})
+step('a second up changes nothing', async () => {
+  const again = await run(prepare)
+  expect(again.exit, 'exit status').toBe(0)
+  figure('changes of a second up', changedIds(again).length, { atMost: 0 }, 'changes')
+})
+step('down does not need the jump host, and leaves nothing', async () => {
+  await bastion.close()
+  expect((await run('down', '--yes')).exit, 'exit status of down').toBe(0)
+  expect((await accountState(account)).tagged, 'things in the account with our tags').toEqual([])
+  expect((await machines.found('cp'))?.is, 'the machine').toBe('absent')
+})
+
+afterAll(async () => {
+  await bastion.close()
+  await proxy.stop()
+  await internet.close()
+  await machines.remove()
+  await moto.stop()
+  await rm(folder, { recursive: true, force: true })
+})

@@ -2,9 +2,12 @@
  * The provider `ec2` with local hosts in place of instances: created, stopped, terminated and removed. Needs root.
  * npm run e2e -- ec2-hosts
  */
+
+import assert from 'node:assert'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
 import { realClock } from '../../engine/provider/ec2/retry.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { accountState } from '../support/ec2/account-state.ts'
@@ -12,8 +15,9 @@ import { clientAt, environmentAt, region } from '../support/ec2/client.ts'
 import { FaultProxy } from '../support/ec2/fault-proxy.ts'
 import { LocalMachines } from '../support/ec2/machines.ts'
 import { startMoto } from '../support/ec2/moto.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { changedIds, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 const name = 'ec2hosts'
 const prepare = 'test/support/bad-input/prepare.mjs'
@@ -59,69 +63,65 @@ async function idOf(host: string): Promise<string> {
   return Reservations[0]?.Instances?.[0]?.InstanceId ?? ''
 }
 
-await proof(
-  'a lab on EC2 whose instances are local hosts',
-  async () => {
-    await prove('up creates the instances, logs in, and prepares the hosts', async () => {
-      const up = await run(prepare)
-      equal(up.exit, 0, 'exit status of up')
-      const changed = changedIds(up)
-      made = changed
-      for (const host of ['cp', 'nfs'])
-        for (const id of [`ec2-instance ${host}`, `own-host-key ${host}`])
-          holds(changed.includes(`${host} ${id}`), `${host} ${id} has changed`)
-      const there = await machines.reach('cp')
-      equal(await there.sh('hostname'), 'cp', 'host name')
-      const shown = (await there.sh('cat /etc/ssh/ssh_host_ed25519_key.pub')).split(' ').slice(0, 2).join(' ')
-      equal(await there.sh('systemctl is-active andamio-ends.timer'), 'active', 'expiry on the host')
-      equal(await readFile(layout.host('cp').knownHosts, 'utf8'), `cp ${shown}\n`, 'known_hosts')
-      const delivered = await there.sh('cat /var/lib/cloud/instance/user-data.txt')
-      holds(delivered.includes('ssh_keys'), 'the first host key came with the user data')
-      holds(!delivered.includes(shown), 'the host has replaced that key')
-      await there.connection.close()
-    })
-    await prove('a second up changes nothing', async () => {
-      const before = proxy.calls.length
-      const again = await run(prepare)
-      equal([again.exit, changedIds(again)], [0, []], 'exit status and changes')
-      figure('API calls of a second up', proxy.calls.length - before, { atMost: 6 }, 'calls')
-      equal((await run(prepare, '--check')).exit, 0, 'exit status of a check')
-    })
-    await prove('a stopped instance is started, and remains the same host', async () => {
-      const [id, boot] = [await idOf('nfs'), await bootId('nfs')]
-      await clientAt(proxy.url).stopInstances({ InstanceIds: [id] })
-      equal((await machines.found('nfs'))?.is, 'stopped', 'the machine')
-      const started = await run(prepare)
-      equal([started.exit, await idOf('nfs')], [0, id], 'exit status and instance')
-      equal(changedIds(started), ['nfs ec2-running nfs'], 'changes when it is started')
-      holds((await bootId('nfs')) !== boot, 'it has booted again')
-    })
-    await prove('a terminated instance is replaced by one with another host key', async () => {
-      const [id, key] = [await idOf('nfs'), await readFile(layout.host('nfs').knownHosts, 'utf8')]
-      await clientAt(proxy.url).terminateInstances({ InstanceIds: [id] })
-      equal((await machines.found('nfs'))?.is, 'absent', 'the machine')
-      equal((await run(prepare)).exit, 0, 'exit status of up')
-      holds((await readFile(layout.host('nfs').knownHosts, 'utf8')) !== key, 'the host key is a new one')
-      await (await machines.reach('nfs')).connection.close()
-    })
-    await prove('down leaves nothing in the account and on this machine', async () => {
-      const down = await run('down', '--yes')
-      equal(down.exit, 0, 'exit status of down')
-      equal((await accountState(account)).tagged, [], 'things in the account with our tags')
-      for (const host of ['cp', 'nfs']) equal((await machines.found(host))?.is, 'absent', `machine ${host}`)
-    })
-    await prove('check predicts a complete plan for an image that was used before', async () => {
-      const look = await run(prepare, '--check')
-      equal([look.exit, changedIds(look)], [2, made], 'exit status, and what would change')
-    })
-  },
-  async () => {
-    await machines.remove()
-    await proxy.stop()
-    await moto.stop()
-    await rm(folder, { recursive: true, force: true })
-  },
-)
+step('up creates the instances, logs in, and prepares the hosts', async () => {
+  const up = await run(prepare)
+  expect(up.exit, 'exit status of up').toBe(0)
+  const changed = changedIds(up)
+  made = changed
+  for (const host of ['cp', 'nfs'])
+    for (const id of [`ec2-instance ${host}`, `own-host-key ${host}`])
+      assert(changed.includes(`${host} ${id}`), `${host} ${id} has changed`)
+  const there = await machines.reach('cp')
+  expect(await there.sh('hostname'), 'host name').toBe('cp')
+  const shown = (await there.sh('cat /etc/ssh/ssh_host_ed25519_key.pub')).split(' ').slice(0, 2).join(' ')
+  expect(await there.sh('systemctl is-active andamio-ends.timer'), 'expiry on the host').toBe('active')
+  expect(await readFile(layout.host('cp').knownHosts, 'utf8'), 'known_hosts').toBe(`cp ${shown}\n`)
+  const delivered = await there.sh('cat /var/lib/cloud/instance/user-data.txt')
+  assert(delivered.includes('ssh_keys'), 'the first host key came with the user data')
+  assert(!delivered.includes(shown), 'the host has replaced that key')
+  await there.connection.close()
+})
+step('a second up changes nothing', async () => {
+  const before = proxy.calls.length
+  const again = await run(prepare)
+  expect([again.exit, changedIds(again)], 'exit status and changes').toEqual([0, []])
+  figure('API calls of a second up', proxy.calls.length - before, { atMost: 6 }, 'calls')
+  expect((await run(prepare, '--check')).exit, 'exit status of a check').toBe(0)
+})
+step('a stopped instance is started, and remains the same host', async () => {
+  const [id, boot] = [await idOf('nfs'), await bootId('nfs')]
+  await clientAt(proxy.url).stopInstances({ InstanceIds: [id] })
+  expect((await machines.found('nfs'))?.is, 'the machine').toBe('stopped')
+  const started = await run(prepare)
+  expect([started.exit, await idOf('nfs')], 'exit status and instance').toEqual([0, id])
+  expect(changedIds(started), 'changes when it is started').toEqual(['nfs ec2-running nfs'])
+  assert((await bootId('nfs')) !== boot, 'it has booted again')
+})
+step('a terminated instance is replaced by one with another host key', async () => {
+  const [id, key] = [await idOf('nfs'), await readFile(layout.host('nfs').knownHosts, 'utf8')]
+  await clientAt(proxy.url).terminateInstances({ InstanceIds: [id] })
+  expect((await machines.found('nfs'))?.is, 'the machine').toBe('absent')
+  expect((await run(prepare)).exit, 'exit status of up').toBe(0)
+  assert((await readFile(layout.host('nfs').knownHosts, 'utf8')) !== key, 'the host key is a new one')
+  await (await machines.reach('nfs')).connection.close()
+})
+step('down leaves nothing in the account and on this machine', async () => {
+  const down = await run('down', '--yes')
+  expect(down.exit, 'exit status of down').toBe(0)
+  expect((await accountState(account)).tagged, 'things in the account with our tags').toEqual([])
+  for (const host of ['cp', 'nfs']) expect((await machines.found(host))?.is, `machine ${host}`).toBe('absent')
+})
+step('check predicts a complete plan for an image that was used before', async () => {
+  const look = await run(prepare, '--check')
+  expect([look.exit, changedIds(look)], 'exit status, and what would change').toEqual([2, made])
+})
+
+afterAll(async () => {
+  await machines.remove()
+  await proxy.stop()
+  await moto.stop()
+  await rm(folder, { recursive: true, force: true })
+})
 
 async function bootId(host: string): Promise<string> {
   const there = await machines.reach(host)

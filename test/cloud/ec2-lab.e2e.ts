@@ -3,18 +3,24 @@
  * left. Each instance is a local host. The operator uses another machine and connects to the instances' public
  * addresses, which change at each start; the security groups are enforced. Needs root; `npm run e2e -- ec2-lab`.
  */
+
+import assert from 'node:assert'
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, expect, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { accountState } from '../support/ec2/account-state.ts'
 import { region } from '../support/ec2/client.ts'
 import { openCloud } from '../support/ec2/cloud.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
+import { figure, say } from '../support/log.ts'
 import { leftOfLab } from '../support/machine-state.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
 import { changedIds, type PlaybookResult, project, runPlaybook } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 const name = nameOfThisRun('ec2lab')
 const folder = await mkdtemp(join(tmpdir(), 'andamio-ec2-lab-'))
@@ -52,101 +58,96 @@ async function instanceOf(host: string): Promise<{ readonly id: string; readonly
 let predicted: readonly string[] = []
 let actual: readonly string[] = []
 
-async function steps(): Promise<void> {
-  await prove('check on an empty account shows a plan, and creates nothing', async () => {
-    const look = await run('up', '--check')
-    equal(look.exit, 3, 'exit status')
-    predicted = changedIds(look)
-    holds(predicted.length > 50, `check shows a complete plan (${predicted.length} changes)`)
-    equal((await accountState(cloud.account)).tagged, [], 'things that check created')
-  })
+step('check on an empty account shows a plan, and creates nothing', async () => {
+  const look = await run('up', '--check')
+  expect(look.exit, 'exit status').toBe(3)
+  predicted = changedIds(look)
+  assert(predicted.length > 50, `check shows a complete plan (${predicted.length} changes)`)
+  expect((await accountState(cloud.account)).tagged, 'things that check created').toEqual([])
+})
 
-  await prove('up builds the whole lab on five instances', async () => {
-    const up = await run('up')
-    equal(up.exit, 0, 'exit status')
-    figure('up on five instances', up.seconds / 60, { atMost: 20 }, 'min')
-    equal((await accountState(cloud.account)).hosts, Object.keys(hosts).sort(), 'hosts')
-    actual = changedIds(up)
-    const never = predicted.filter(id => !actual.includes(id))
-    for (const id of never) say(`  predicted, but did not happen: ${id}`)
-    figure('predicted changes that did not happen', never.length, { atMost: 0 }, 'ids')
-    say(`  ${actual.length} changes, ${predicted.length} of them predicted`)
-  })
+step('up builds the whole lab on five instances', async () => {
+  const up = await run('up')
+  expect(up.exit, 'exit status').toBe(0)
+  figure('up on five instances', up.seconds / 60, { atMost: 20 }, 'min')
+  expect((await accountState(cloud.account)).hosts, 'hosts').toEqual(Object.keys(hosts).sort())
+  actual = changedIds(up)
+  const never = predicted.filter(id => !actual.includes(id))
+  for (const id of never) say(`  predicted, but did not happen: ${id}`)
+  figure('predicted changes that did not happen', never.length, { atMost: 0 }, 'ids')
+  say(`  ${actual.length} changes, ${predicted.length} of them predicted`)
+})
 
-  await prove('verify passes from the internet', async () => {
-    const verified = await run('verify')
-    equal(verified.exit, 0, 'exit status')
-    const checks = verified.events.filter(event => event.type === 'check.end')
-    figure('checks that passed', checks.filter(({ passed }) => passed).length, { atLeast: checks.length }, 'checks')
-    holds(checks.length > 5, `verify ran all checks (${checks.length})`)
-  })
+step('verify passes from the internet', async () => {
+  const verified = await run('verify')
+  expect(verified.exit, 'exit status').toBe(0)
+  const checks = verified.events.filter(event => event.type === 'check.end')
+  figure('checks that passed', checks.filter(({ passed }) => passed).length, { atLeast: checks.length }, 'checks')
+  assert(checks.length > 5, `verify ran all checks (${checks.length})`)
+})
 
-  await prove('ports that no rule allows are closed', async () => {
-    const { outside } = await instanceOf('nfs')
-    equal(
-      [await cloud.internet.reaches(outside, 22), await cloud.internet.reaches(outside, 2049)],
-      [true, false],
-      'ports open from the internet: SSH, NFS',
-    )
-    equal(
-      await cloud.internet.reaches(cloud.machines.network.addresses.nfs ?? '', 22),
-      false,
-      'the host has an internal address',
-    )
-    const refused = await cloud.firewall.refused()
-    holds(
-      refused.some(line => line.endsWith('tcp 2049')),
-      'the firewall dropped NFS',
-    )
-    for (const line of refused) say(`  refused: ${line}`)
-  })
-
-  await prove('a second up changes nothing', async () => {
-    const before = cloud.proxy.calls.length
-    const again = await run('up')
-    equal(again.exit, 0, 'exit status')
-    figure('changes of a second up', changedIds(again).length, { atMost: 0 }, 'changes')
-    figure('API calls of a second up', cloud.proxy.calls.length - before, { atMost: 6 }, 'calls')
-  })
-
-  await prove(
-    'up starts a stopped instance, which gets another public address, and the lab is complete again',
-    async () => {
-      const before = await instanceOf('worker2')
-      await cloud.otherUser.stopInstances({ InstanceIds: [before.id] })
-      equal((await cloud.machines.found('worker2'))?.is, 'stopped', 'the machine')
-      const started = await run('up')
-      equal(started.exit, 0, 'exit status')
-      holds(changedIds(started).includes('worker2 ec2-running worker2'), 'the instance was started')
-      const after = await instanceOf('worker2')
-      equal(after.id, before.id, 'the instance')
-      holds(after.outside !== before.outside, `its public address has changed: ${after.outside}`)
-      figure('changes of the next up', changedIds(await run('up')).length, { atMost: 0 }, 'changes')
-      equal((await run('verify')).exit, 0, 'exit status of verify')
-    },
+step('ports that no rule allows are closed', async () => {
+  const { outside } = await instanceOf('nfs')
+  expect(
+    [await cloud.internet.reaches(outside, 22), await cloud.internet.reaches(outside, 2049)],
+    'ports open from the internet: SSH, NFS',
+  ).toEqual([true, false])
+  expect(
+    await cloud.internet.reaches(cloud.machines.network.addresses.nfs ?? '', 22),
+    'the host has an internal address',
+  ).toBe(false)
+  const refused = await cloud.firewall.refused()
+  assert(
+    refused.some(line => line.endsWith('tcp 2049')),
+    'the firewall dropped NFS',
   )
+  for (const line of refused) say(`  refused: ${line}`)
+})
 
-  await prove('down leaves nothing in the account and on this machine', async () => {
-    equal((await run('down', '--yes')).exit, 0, 'exit status')
-    figure('things in the account with our tags', (await accountState(cloud.account)).tagged.length, { atMost: 0 }, '')
-    for (const host of Object.keys(hosts)) equal((await cloud.machines.found(host))?.is, 'absent', `machine ${host}`)
-    const kept = (await readdir(layout.hosts, { recursive: true }).catch(() => [])).map(file => `hosts/${file}`)
-    equal(kept, [], 'files left of its hosts')
-  })
+step('a second up changes nothing', async () => {
+  const before = cloud.proxy.calls.length
+  const again = await run('up')
+  expect(again.exit, 'exit status').toBe(0)
+  figure('changes of a second up', changedIds(again).length, { atMost: 0 }, 'changes')
+  figure('API calls of a second up', cloud.proxy.calls.length - before, { atMost: 6 }, 'calls')
+})
 
-  await prove('check predicts a complete plan for an image that was used before', async () => {
-    const look = await run('up', '--check')
-    equal(look.exit, 2, 'exit status')
-    const plan = changedIds(look)
-    const differ = [...plan.filter(id => !actual.includes(id)), ...actual.filter(id => !plan.includes(id))]
-    for (const id of differ) say(`  differs: ${id}`)
-    figure('predicted changes that differ from those of the first up', differ.length, { atMost: 0 }, 'ids')
-  })
-}
+step('up starts a stopped instance, which gets another public address, and the lab is complete again', async () => {
+  const before = await instanceOf('worker2')
+  await cloud.otherUser.stopInstances({ InstanceIds: [before.id] })
+  expect((await cloud.machines.found('worker2'))?.is, 'the machine').toBe('stopped')
+  const started = await run('up')
+  expect(started.exit, 'exit status').toBe(0)
+  assert(changedIds(started).includes('worker2 ec2-running worker2'), 'the instance was started')
+  const after = await instanceOf('worker2')
+  expect(after.id, 'the instance').toEqual(before.id)
+  assert(after.outside !== before.outside, `its public address has changed: ${after.outside}`)
+  figure('changes of the next up', changedIds(await run('up')).length, { atMost: 0 }, 'changes')
+  expect((await run('verify')).exit, 'exit status of verify').toBe(0)
+})
+
+step('down leaves nothing in the account and on this machine', async () => {
+  expect((await run('down', '--yes')).exit, 'exit status').toBe(0)
+  figure('things in the account with our tags', (await accountState(cloud.account)).tagged.length, { atMost: 0 }, '')
+  for (const host of Object.keys(hosts))
+    expect((await cloud.machines.found(host))?.is, `machine ${host}`).toBe('absent')
+  const kept = (await readdir(layout.hosts, { recursive: true }).catch(() => [])).map(file => `hosts/${file}`)
+  expect(kept, 'files left of its hosts').toEqual([])
+})
+
+step('check predicts a complete plan for an image that was used before', async () => {
+  const look = await run('up', '--check')
+  expect(look.exit, 'exit status').toBe(2)
+  const plan = changedIds(look)
+  const differ = [...plan.filter(id => !actual.includes(id)), ...actual.filter(id => !plan.includes(id))]
+  for (const id of differ) say(`  differs: ${id}`)
+  figure('predicted changes that differ from those of the first up', differ.length, { atMost: 0 }, 'ids')
+})
 
 await writeInventory()
-await proof('a whole lab on EC2, with local hosts as instances', steps, async () => {
+
+afterAll(async () => {
   await cloud.close()
-  equal(await leftOfLab(name), [], 'left by the local hosts')
+  expect(await leftOfLab(name), 'left by the local hosts').toEqual([])
   await rm(folder, { recursive: true, force: true })
 })

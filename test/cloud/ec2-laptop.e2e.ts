@@ -6,10 +6,13 @@
  * With `--pause`, it waits for an answer after a failed step, and before it removes the lab. `--base NAME[=LIKE]` adds
  * a base image to the stand-in for Docker Hub, for trying applications on the paused lab.
  */
+
+import assert from 'node:assert'
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, expect } from 'vitest'
 import { hostTag, readTags } from '../../engine/provider/ec2/seen.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { accountState } from '../support/ec2/account-state.ts'
@@ -20,8 +23,8 @@ import { freePlan } from '../support/ec2/faults.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { homeIn, Laptop } from '../support/laptop.ts'
 import { countMispredicted, laptopSteps } from '../support/laptop-steps.ts'
+import { figure, say } from '../support/log.ts'
 import { leftOfLab } from '../support/machine-state.ts'
-import { equal, figure, holds, proof, say } from '../support/proof.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
 
 const { values: options } = parseArgs({
@@ -71,97 +74,94 @@ async function findInstance(host: string) {
   return { id: instance?.InstanceId, type: instance?.InstanceType, address: instance?.PublicIpAddress ?? '' }
 }
 
-async function steps(): Promise<void> {
-  let firstPlan: PlaybookResult
-  const built = new Set<string>()
+let firstPlan: PlaybookResult
+const built = new Set<string>()
 
-  await step('check shows a plan, and creates nothing', async () => {
-    firstPlan = await run(3, 'up', '--check')
-    equal((await accountState(cloud.account)).tagged, [], 'created by check')
-  })
+step('check shows a plan, and creates nothing', async () => {
+  firstPlan = await run(3, 'up', '--check')
+  expect((await accountState(cloud.account)).tagged, 'created by check').toEqual([])
+})
 
-  await step('up builds the lab', async () => {
-    const up = await laptop.run('up', '--inventory', 'ec2')
-    for (const id of changedIds(up)) built.add(id)
-    figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
-    equal(up.exit, 0, 'exit status')
-    countMispredicted('the first up', firstPlan, built)
-    const { type, address } = await findInstance('cp')
-    equal(type, 'c7i-flex.large', 'type of cp on the free plan')
-    const open = await Promise.all([22, 6443, 32002].map(port => cloud.internet.reaches(address, port)))
-    equal(open, [true, false, false], 'reachable from the laptop: SSH, API, NodePort')
-  })
+step('up builds the lab', async () => {
+  const up = await laptop.run('up', '--inventory', 'ec2')
+  for (const id of changedIds(up)) built.add(id)
+  figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
+  expect(up.exit, 'exit status').toBe(0)
+  countMispredicted('the first up', firstPlan, built)
+  const { type, address } = await findInstance('cp')
+  expect(type, 'type of cp on the free plan').toBe('c7i-flex.large')
+  const open = await Promise.all([22, 6443, 32002].map(port => cloud.internet.reaches(address, port)))
+  expect(open, 'reachable from the laptop: SSH, API, NodePort').toEqual([true, false, false])
+})
 
-  await step('the client uploads and downloads', async () => {
-    await transfer('upload')
-    await transfer('download')
-  })
+step('the client uploads and downloads', async () => {
+  await transfer('upload')
+  await transfer('download')
+})
 
-  await step('kubectl works without being installed', async () => {
-    const nodes = await laptop.exec('andamio', 'kubectl', '--inventory', 'ec2', 'get', 'nodes')
-    equal(nodes.match(/ Ready /g)?.length, 4, 'ready nodes')
-    await laptop.exec('andamio', 'kubeconfig', '--inventory', 'ec2')
-  })
+step('kubectl works without being installed', async () => {
+  const nodes = await laptop.exec('andamio', 'kubectl', '--inventory', 'ec2', 'get', 'nodes')
+  expect(nodes.match(/ Ready /g)?.length, 'ready nodes').toBe(4)
+  await laptop.exec('andamio', 'kubeconfig', '--inventory', 'ec2')
+})
 
-  await step('verify passes', verify)
+step('verify passes', verify)
 
-  await step('a second up changes nothing', async () => {
-    figure('changes of a second up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
-  })
+step('a second up changes nothing', async () => {
+  figure('changes of a second up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
+})
 
-  const before = await findInstance('cp')
-  await step('stop shuts all hosts down, the storage last', async () => {
-    const plan = await run(2, 'stop', '--check')
-    const stop = await run(0, 'stop')
-    countMispredicted('stop', plan, new Set(changedIds(stop)))
-    const order = stop.events.flatMap(event =>
-      event.type === 'resource.end' && event.role === 'ec2' ? event.host : [],
-    )
-    equal(order.at(-1), 'nfs', 'the last host')
-    for (const host of Object.keys(hosts)) equal((await cloud.machines.found(host))?.is, 'stopped', host)
-  })
+let before: Awaited<ReturnType<typeof findInstance>>
+step('stop shuts all hosts down, the storage last', async () => {
+  before = await findInstance('cp')
+  const plan = await run(2, 'stop', '--check')
+  const stop = await run(0, 'stop')
+  countMispredicted('stop', plan, new Set(changedIds(stop)))
+  const order = stop.events.flatMap(event => (event.type === 'resource.end' && event.role === 'ec2' ? event.host : []))
+  expect(order.at(-1), 'the last host').toBe('nfs')
+  for (const host of Object.keys(hosts)) expect((await cloud.machines.found(host))?.is, host).toBe('stopped')
+})
 
-  await step('up starts the lab from another network, and the file is still there', async () => {
-    await cloud.internet.moveOperator()
-    await run(0, 'up')
-    const after = await findInstance('cp')
-    holds(after.id === before.id && after.address !== before.address, 'cp is the same instance at a new address')
-    const kubeconfig = await readFile(join(stateFolder, 'kubeconfig'), 'utf8')
-    holds(!kubeconfig.includes(`${before.address}:`), 'the kubeconfig has lost the old address')
-    await transfer('download')
-    figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
-  })
+step('up starts the lab from another network, and the file is still there', async () => {
+  await cloud.internet.moveOperator()
+  await run(0, 'up')
+  const after = await findInstance('cp')
+  assert(after.id === before.id && after.address !== before.address, 'cp is the same instance at a new address')
+  const kubeconfig = await readFile(join(stateFolder, 'kubeconfig'), 'utf8')
+  assert(!kubeconfig.includes(`${before.address}:`), 'the kubeconfig has lost the old address')
+  await transfer('download')
+  figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
+})
 
-  await step('up follows an operator who moves while the lab runs', async () => {
-    await cloud.internet.moveOperator()
-    const kinds = changedIds(await run(0, 'up')).map(id => id.split(' ')[1])
-    equal([...new Set(kinds)], ['ec2-rules'], 'changed kinds')
-  })
+step('up follows an operator who moves while the lab runs', async () => {
+  await cloud.internet.moveOperator()
+  const kinds = changedIds(await run(0, 'up')).map(id => id.split(' ')[1])
+  expect([...new Set(kinds)], 'changed kinds').toEqual(['ec2-rules'])
+})
 
-  if (options.pause) await pause('Press Enter to remove it')
+if (options.pause) step('the lab is kept for a look', () => pause('Press Enter to remove it'))
 
-  await step('down leaves nothing', async () => {
-    await run(0, 'down', '--yes')
-    equal((await accountState(cloud.account)).tagged, [], 'left in the account')
-    for (const host of Object.keys(hosts)) equal((await cloud.machines.found(host))?.is, 'absent', host)
-  })
+step('down leaves nothing', async () => {
+  await run(0, 'down', '--yes')
+  expect((await accountState(cloud.account)).tagged, 'left in the account').toEqual([])
+  for (const host of Object.keys(hosts)) expect((await cloud.machines.found(host))?.is, host).toBe('absent')
+})
 
-  await step('for an image that was used before, the plan has no unknowns', async () => {
-    countMispredicted('the first up, with a known image', await run(2, 'up', '--check'), built)
-  })
+step('for an image that was used before, the plan has no unknowns', async () => {
+  countMispredicted('the first up, with a known image', await run(2, 'up', '--check'), built)
+})
 
-  await step('only programs that a Mac has were started', async () => {
-    const started = await laptop.listStartedPrograms()
-    say(`  started or looked for: ${started.join(', ')}`)
-    holds(started.includes('ssh'), 'the log of programs works')
-    const others = started.filter(program => !['esbuild', 'kubectl', 'node', 'ssh'].includes(program))
-    figure('Linux-only programs', others.length, { atMost: 0 }, '')
-  })
-}
+step('only programs that a Mac has were started', async () => {
+  const started = await laptop.listStartedPrograms()
+  say(`  started or looked for: ${started.join(', ')}`)
+  assert(started.includes('ssh'), 'the log of programs works')
+  const others = started.filter(program => !['esbuild', 'kubectl', 'node', 'ssh'].includes(program))
+  figure('Linux-only programs', others.length, { atMost: 0 }, '')
+})
 
-await proof("the lab on EC2, from a student's laptop", steps, async () => {
+afterAll(async () => {
   checkip.close()
   await cloud.close()
-  equal(await leftOfLab(name), [], 'left by the local hosts')
+  expect(await leftOfLab(name), 'left by the local hosts').toEqual([])
   await rm(folder, { recursive: true, force: true })
 })

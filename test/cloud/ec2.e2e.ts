@@ -2,6 +2,7 @@
  * The provider `ec2` against moto, behind a proxy that adds the faults of AWS. Boots no host.
  * npm run e2e -- ec2 [SEEDS [FIRST]]
  */
+import { afterAll } from 'vitest'
 import { badInput } from '../support/ec2/bad-input.ts'
 import { bastion } from '../support/ec2/bastion.ts'
 import { endedEarly } from '../support/ec2/ended-early.ts'
@@ -15,33 +16,29 @@ import { simpleLife } from '../support/ec2/simple-life.ts'
 import { atAcademy, expiringCredentials, onFreePlan } from '../support/ec2/student-accounts.ts'
 import { stopAndStart, timeToLive } from '../support/ec2/time-to-live.ts'
 import { growsFromRelease, killedWhileSpreading, spreadOverZones, withFewerZones } from '../support/ec2/zones.ts'
-import { proof, prove } from '../support/proof.ts'
+import { minutes, step } from '../support/step.ts'
 
 const [seeds = '500', from = '1'] = process.argv.slice(2)
 const rig = await Rig.start()
 
-await proof(
-  'labs on EC2, with moto behind a proxy that adds the faults of AWS',
-  async () => {
-    await prove('a lab is planned, created, left unchanged, and removed', () => simpleLife(rig))
-    await prove('an interrupted run reports what it leaves', () => endedEarly(rig))
-    await prove('hosts expire by themselves', () => timeToLive(rig))
-    await prove('a stopped lab starts again, also after its expiry', () => stopAndStart(rig))
-    await prove("an account on AWS's free plan", () => onFreePlan(rig))
-    await prove('an account of AWS Academy', () => atAcademy(rig))
-    await prove('credentials that expire during a run', () => expiringCredentials(rig))
-    await prove('a lab with a network of its own', () => ownNetwork(rig, Math.ceil(Number(seeds) / 5), 20))
-    await prove('control planes are spread over zones', () => spreadOverZones(rig))
-    await prove('fewer zones than control planes', () => withFewerZones(rig))
-    await prove('a growth over zones that is killed', () => killedWhileSpreading(rig))
-    for (const commit of ['f7dc5fe', 'c265968'])
-      await prove(`a lab of ${commit} grows over zones`, () => growsFromRelease(rig, commit))
-    await prove('hosts behind a jump host', () => bastion(rig))
-    await prove('bad input', () => badInput(rig))
-    await prove("resources of others with the lab's name", () => foreignThings(rig))
-    await prove(`${seeds} runs with random faults`, () => seededRuns(rig, Number(from), Number(seeds)))
-    await prove('down removes random partial states', () => partialStates(rig, 50))
-    await prove('every inventory gives secure hosts', () => posture(rig, 100))
-  },
-  () => rig.stop(),
-)
+step('a lab is planned, created, left unchanged, and removed', () => simpleLife(rig))
+step('an interrupted run reports what it leaves', () => endedEarly(rig))
+step('hosts expire by themselves', () => timeToLive(rig))
+step('a stopped lab starts again, also after its expiry', () => stopAndStart(rig))
+step("an account on AWS's free plan", () => onFreePlan(rig))
+step('an account of AWS Academy', () => atAcademy(rig))
+step('credentials that expire during a run', () => expiringCredentials(rig))
+step('a lab with a network of its own', () => ownNetwork(rig, Math.ceil(Number(seeds) / 5), 20))
+step('control planes are spread over zones', () => spreadOverZones(rig))
+step('fewer zones than control planes', () => withFewerZones(rig))
+step('a growth over zones that is killed', () => killedWhileSpreading(rig))
+for (const commit of ['f7dc5fe', 'c265968'])
+  step(`a lab of ${commit} grows over zones`, () => growsFromRelease(rig, commit))
+step('hosts behind a jump host', () => bastion(rig))
+step('bad input', () => badInput(rig))
+step("resources of others with the lab's name", () => foreignThings(rig))
+step(`${seeds} runs with random faults`, () => seededRuns(rig, Number(from), Number(seeds)), minutes(60))
+step('down removes random partial states', () => partialStates(rig, 50))
+step('every inventory gives secure hosts', () => posture(rig, 100))
+
+afterAll(() => rig.stop())

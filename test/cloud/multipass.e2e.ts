@@ -1,14 +1,17 @@
+import assert from 'node:assert'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { recordedName } from '../../engine/provider/multipass/instances.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { GuestLab } from '../support/guests/guest-lab.ts'
 import { killHost } from '../support/local-lab.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { changedIds } from '../support/run-playbook.ts'
 import { openRealLab, realHome } from '../support/stand-ins/real-host.ts'
+import { step } from '../support/step.ts'
 import { runOn } from '../support/system-ssh.ts'
 
 /**
@@ -40,60 +43,61 @@ async function turns(host: string, state: string): Promise<void> {
   await writeFile(file, JSON.stringify({ ...JSON.parse(await readFile(file, 'utf8')), state, ipv4: [] }))
 }
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   await openRealLab(lab.folder)
-  await prove('check predicts two instances, and launches none', async () => {
-    const { exit, ...checked } = await lab.prepare('--check')
-    equal(exit, 3, 'exit status')
-    const wanted = hosts.flatMap(host => [`${host} host-key ${host}`, `${host} multipass-instance ${host}`])
-    equal(changedIds({ exit, ...checked }), [...wanted, `lab login-key ${lab.name}`].sort(), 'would change')
-    equal(await calls(), ['version --format json', 'list --format json'], 'calls')
-  })
+})
 
-  await prove('two instances are launched, reached with keys that were known before, and prepared', async () => {
-    const { exit, seconds, events } = await lab.prepare()
-    equal(exit, 0, 'exit status')
-    figure('create and prepare two hosts', seconds, { atMost: 900 }, 's')
-    equal(notices(events), [], 'warnings')
-    for (const host of hosts) {
-      const seen = await on(host, 'hostname; sudo -n id -u')
-      equal(seen.trim().split('\n'), [host, '0'], `${host} has its name, and the login can use sudo`)
-    }
-    const launched = (await calls()).filter(call => call.startsWith('launch'))
-    equal(launched.length, 2, 'launches')
-    holds(!(await calls()).join('\n').includes('PRIVATE'), 'no private key appears in a process list')
-  })
+step('check predicts two instances, and launches none', async () => {
+  const { exit, ...checked } = await lab.prepare('--check')
+  expect(exit, 'exit status').toBe(3)
+  const wanted = hosts.flatMap(host => [`${host} host-key ${host}`, `${host} multipass-instance ${host}`])
+  expect(changedIds({ exit, ...checked }), 'would change').toEqual([...wanted, `lab login-key ${lab.name}`].sort())
+  expect(await calls(), 'calls').toEqual(['version --format json', 'list --format json'])
+})
 
-  await prove('a second run changes nothing, and check predicts that', async () => {
-    for (const args of [[], ['--check']]) {
-      const { exit, seconds, ...run } = await lab.prepare(...args)
-      equal([exit, changedIds({ exit, seconds, ...run })], [0, []], 'exit status and changes')
-      figure(`a run without changes${args.length > 0 ? ', check' : ''}`, seconds, { atMost: 120 }, 's')
-    }
-  })
+step('two instances are launched, reached with keys that were known before, and prepared', async () => {
+  const { exit, seconds, events } = await lab.prepare()
+  expect(exit, 'exit status').toBe(0)
+  figure('create and prepare two hosts', seconds, { atMost: 900 }, 's')
+  expect(notices(events), 'warnings').toEqual([])
+  for (const host of hosts) {
+    const seen = await on(host, 'hostname; sudo -n id -u')
+    expect(seen.trim().split('\n'), `${host} has its name, and the login can use sudo`).toEqual([host, '0'])
+  }
+  const launched = (await calls()).filter(call => call.startsWith('launch'))
+  expect(launched.length, 'launches').toBe(2)
+  assert(!(await calls()).join('\n').includes('PRIVATE'), 'no private key appears in a process list')
+})
 
-  await prove('a suspended and a deleted instance are restored with their disks', async () => {
-    await turns('cp', 'Suspended')
-    await turns('worker1', 'Deleted')
-    const status = await lab.run('status')
-    equal(status.exit, 69, 'exit status of status')
-    holds(status.stderr.includes('stopped: it is suspended'), `status reports the state: ${status.stderr}`)
-    const checked = await lab.prepare('--check')
-    const wanted = hosts.map(host => `${host} multipass-instance ${host}`)
-    equal([checked.exit, changedIds(checked)], [3, wanted], 'exit status and changes of a check')
-    const run = await lab.prepare()
-    equal([run.exit, changedIds(run)], [0, wanted], 'exit status and changes')
-  })
+step('a second run changes nothing, and check predicts that', async () => {
+  for (const args of [[], ['--check']]) {
+    const { exit, seconds, ...run } = await lab.prepare(...args)
+    expect([exit, changedIds({ exit, seconds, ...run })], 'exit status and changes').toEqual([0, []])
+    figure(`a run without changes${args.length > 0 ? ', check' : ''}`, seconds, { atMost: 120 }, 's')
+  }
+})
 
-  await prove('down removes our instances, and keeps those of others', async () => {
-    const theirs = { state: 'Stopped', ipv4: [], release: '24.04' }
-    await writeFile(join(instances, `${lab.name}-cp.json`), JSON.stringify(theirs))
-    const { exit } = await lab.run('down', '--yes')
-    equal(exit, 0, 'exit status of down')
-    equal(await readdir(instances), [`${lab.name}-cp.json`], 'instances left')
-    equal(await lab.leftFiles(), [], 'files left of the lab')
-  })
-}
+step('a suspended and a deleted instance are restored with their disks', async () => {
+  await turns('cp', 'Suspended')
+  await turns('worker1', 'Deleted')
+  const status = await lab.run('status')
+  expect(status.exit, 'exit status of status').toBe(69)
+  assert(status.stderr.includes('stopped: it is suspended'), `status reports the state: ${status.stderr}`)
+  const checked = await lab.prepare('--check')
+  const wanted = hosts.map(host => `${host} multipass-instance ${host}`)
+  expect([checked.exit, changedIds(checked)], 'exit status and changes of a check').toEqual([3, wanted])
+  const run = await lab.prepare()
+  expect([run.exit, changedIds(run)], 'exit status and changes').toEqual([0, wanted])
+})
+
+step('down removes our instances, and keeps those of others', async () => {
+  const theirs = { state: 'Stopped', ipv4: [], release: '24.04' }
+  await writeFile(join(instances, `${lab.name}-cp.json`), JSON.stringify(theirs))
+  const { exit } = await lab.run('down', '--yes')
+  expect(exit, 'exit status of down').toBe(0)
+  expect(await readdir(instances), 'instances left').toEqual([`${lab.name}-cp.json`])
+  expect(await lab.leftFiles(), 'files left of the lab').toEqual([])
+})
 
 async function addressOf(host: string): Promise<{ readonly address: string }> {
   const { ipv4 } = JSON.parse(await readFile(join(instances, `${nameOf(host)}.json`), 'utf8')) as {
@@ -105,4 +109,4 @@ async function addressOf(host: string): Promise<{ readonly address: string }> {
 const notices = (events: readonly Event[]): readonly string[] =>
   events.flatMap(event => (event.type === 'notice' && event.level === 'warning' ? [event.text] : []))
 
-await proof('hosts in Multipass instances', steps, () => lab.end())
+afterAll(() => lab.end())

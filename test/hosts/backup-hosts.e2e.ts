@@ -3,18 +3,23 @@
  * These hosts cannot run a kubelet: etcd is a unit, and a stand-in for `ctr` runs etcdutl. test/lab/backup.e2e.ts has a
  * cluster. `npm run e2e -- backup-hosts [MiB]`
  */
+
+import { beforeAll } from 'vitest'
+import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { afterAll, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
 import { images, versions } from '../../kube/versions.ts'
+import { figure, say } from '../support/log.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
 import { findPrograms } from '../support/real-control-plane.ts'
 import { changedIds, type PlaybookResult, project, startPlaybook } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 const mebibytes = Number(process.argv[2] ?? 1024)
 const programs = ['etcd', 'etcdctl', 'etcdutl', 'kubeadm'].map(await findPrograms())
@@ -32,7 +37,7 @@ const files = () => nfs.sh('cd /mnt/nfs-share; find . -type f -exec cksum {} + |
 const megabytes = ({ end }: PlaybookResult): number => Math.round((end?.memoryBytes ?? Number.NaN) / 1e6)
 
 function refused(result: PlaybookResult, code: string): void {
-  equal([result.end?.failure?.code, changedIds(result)], [code, []], 'error and changes')
+  expect([result.end?.failure?.code, changedIds(result)], 'error and changes').toEqual([code, []])
 }
 
 async function writeInventory(differing: object = {}): Promise<void> {
@@ -81,21 +86,23 @@ head -c 20M /dev/urandom >large; seq 2000 | split -l 1 -a 3 - small/`)
 }
 
 async function backups(): Promise<void> {
-  await prove('a full disk is refused, and leaves no file', async () => {
+  step('a full disk is refused, and leaves no file', async () => {
     await mkdir(at('small'))
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'none', at('small')])
     try {
       refused(await run('backup', '--out', at('small/own.tar.age')), 'disk-full')
-      equal(await readdir(at('small')), [], 'files')
+      expect(await readdir(at('small')), 'files').toEqual([])
     } finally {
       execFileSync('umount', [at('small')])
     }
   })
 
-  await prove('a backup opens with age and tar', async () => {
-    equal((await run('backup', '--out', archive)).exit, 0, 'exit status')
+  step('a backup opens with age and tar', async () => {
+    expect((await run('backup', '--out', archive)).exit, 'exit status').toBe(0)
     const open = sh`age -d -i ${at('config/andamio/backup.key')} ${archive} | tar -xO volumes/nfs/mnt/nfs-share/large | cksum`
-    equal(execFileSync('sh', ['-c', open]).toString().trim(), await nfs.sh('cksum </mnt/nfs-share/large'), 'checksum')
+    expect(execFileSync('sh', ['-c', open]).toString().trim(), 'checksum').toEqual(
+      await nfs.sh('cksum </mnt/nfs-share/large'),
+    )
   })
 }
 
@@ -104,9 +111,12 @@ async function restores(): Promise<void> {
   await etcdctl('put day tuesday')
   await nfs.sh('rm /mnt/nfs-share/small/aaa; echo new >/mnt/nfs-share/new')
 
-  await prove('a restore says what is lost, asks, and refuses a host without room', async () => {
+  step('a restore says what is lost, asks, and refuses a host without room', async () => {
     const check = await run('restore', archive, '--check')
-    holds(check.exit === 2 && check.stderr.includes('1 newer file in /mnt/nfs-share on nfs'), 'the new file is counted')
+    assert(
+      check.exit === 2 && check.stderr.includes('1 newer file in /mnt/nfs-share on nfs'),
+      'the new file is counted',
+    )
     await nfs.sh('mount -t tmpfs -o size=1m none /mnt/nfs-share')
     refused(await run(at('restore.mjs'), '--yes'), 'disk-full')
     await nfs.sh('umount /mnt/nfs-share')
@@ -114,9 +124,9 @@ async function restores(): Promise<void> {
   })
 
   for (const id of ['snapshot', 'etcd', '/mnt/nfs-share'])
-    await prove(`killed while it restores ${id}`, async () => {
+    step(`killed while it restores ${id}`, async () => {
       const running = start(at('restore.mjs'), '--yes')
-      holds(
+      assert(
         (await running.until(event => event.type === 'resource.start' && event.id === id)) !== undefined,
         'it came so far',
       )
@@ -126,12 +136,12 @@ async function restores(): Promise<void> {
       refused(await run('backup'), 'restore-unfinished')
     })
 
-  await prove('the next run brings back keys, etcd and files', async () => {
-    equal((await run(at('restore.mjs'), '--yes')).exit, 0, 'exit status')
+  step('the next run brings back keys, etcd and files', async () => {
+    expect((await run(at('restore.mjs'), '--yes')).exit, 'exit status').toBe(0)
     await startEtcd()
-    equal(await etcdctl('get day --print-value-only'), 'monday', 'value')
-    equal([await files(), await cp.sh('cat /etc/kubernetes/pki/ca.crt')], [saved, ca], 'files and CA')
-    holds((await etcdctl('member list')).includes(`cp, https://${cp.address}:2380`), 'the member has its address')
+    expect(await etcdctl('get day --print-value-only'), 'value').toBe('monday')
+    expect([await files(), await cp.sh('cat /etc/kubernetes/pki/ca.crt')], 'files and CA').toEqual([saved, ca])
+    assert((await etcdctl('member list')).includes(`cp, https://${cp.address}:2380`), 'the member has its address')
     await rm(at('state/andamio/own/unfinished-restore'))
   })
 }
@@ -139,68 +149,66 @@ async function restores(): Promise<void> {
 async function timer(): Promise<void> {
   const snapshots = async () => (await cp.sh('ls -A /var/backups/etcd-snapshots')).split('\n')
 
-  await prove('the timer keeps the newest snapshots', async () => {
+  step('the timer keeps the newest snapshots', async () => {
     // These hosts have no NFS, so the control plane is the storage host.
     const hosts = { cp: { groups: ['control-plane', 'cluster', 'storage'] } }
     await writeInventory({ hosts, vars: { 'etcd-snapshots': { keep: 2 } } })
     await cp.sh('mkdir /var/backups/etcd-snapshots; cd /var/backups/etcd-snapshots; touch etcd-2020.db etcd-2021.db')
-    equal((await run(at('timer.mjs'))).exit, 0, 'exit status')
-    equal(changedIds(await run(at('timer.mjs'))), [], 'changes of a second run')
+    expect((await run(at('timer.mjs'))).exit, 'exit status').toBe(0)
+    expect(changedIds(await run(at('timer.mjs'))), 'changes of a second run').toEqual([])
     await etcdctl('put day wednesday')
     await cp.sh('systemctl is-active etcd-snapshot.timer; systemctl start etcd-snapshot')
-    equal(
+    expect(
       (await snapshots()).map(name => name.replace(/\d{8}T\d{6}Z/, 'now')),
-      ['etcd-2021.db', 'etcd-now.db'],
       'snapshots',
-    )
+    ).toEqual(['etcd-2021.db', 'etcd-now.db'])
   })
 
-  await prove('its snapshot is restored with a higher revision, and a damaged one refused', async () => {
+  step('its snapshot is restored with a higher revision, and a damaged one refused', async () => {
     const [damaged = '', newest = ''] = await snapshots()
     await etcdctl('put day thursday')
     const before = await revision()
     refused(await run(at('restore.mjs'), '--yes', damaged), 'backup-mismatch')
-    equal((await run(at('restore.mjs'), '--yes', newest)).exit, 0, 'exit status')
+    expect((await run(at('restore.mjs'), '--yes', newest)).exit, 'exit status').toBe(0)
     await startEtcd()
-    equal(await etcdctl('get day --print-value-only'), 'wednesday', 'value')
-    holds((await revision()) > before, 'the revision has grown')
+    expect(await etcdctl('get day --print-value-only'), 'value').toBe('wednesday')
+    assert((await revision()) > before, 'the revision has grown')
   })
 
-  await prove('so is one on another host', async () => {
+  step('so is one on another host', async () => {
     const [, newest = ''] = await snapshots()
     await nfs.sh('mkdir /var/backups/etcd-snapshots')
     const copies = ['cp', 'nfs'].map(host => `root@${host}:/var/backups/etcd-snapshots/${newest}`)
     execFileSync('scp', ['-3qF', sshConfig, ...copies])
     await writeInventory()
     await etcdctl('put day friday')
-    equal((await run(at('restore.mjs'), '--yes', newest)).exit, 0, 'exit status')
+    expect((await run(at('restore.mjs'), '--yes', newest)).exit, 'exit status').toBe(0)
     await startEtcd()
-    equal(await etcdctl('get day --print-value-only'), 'wednesday', 'value')
+    expect(await etcdctl('get day --print-value-only'), 'value').toBe('wednesday')
   })
 
-  await prove('keep: 0 removes the timer and keeps the snapshots', async () => {
-    equal((await run(at('timer.mjs'))).exit, 0, 'exit status')
-    equal(await cp.sh('find /etc/systemd /usr/local/sbin -name "etcd-snapshot*"'), '', 'files')
-    equal((await snapshots()).length, 2, 'snapshots')
+  step('keep: 0 removes the timer and keeps the snapshots', async () => {
+    expect((await run(at('timer.mjs'))).exit, 'exit status').toBe(0)
+    expect(await cp.sh('find /etc/systemd /usr/local/sbin -name "etcd-snapshot*"'), 'files').toBe('')
+    expect((await snapshots()).length, 'snapshots').toBe(2)
   })
 }
 
 const large = () =>
-  prove(`an export of ${mebibytes} MiB is streamed`, async () => {
+  step(`an export of ${mebibytes} MiB is streamed`, async () => {
     await nfs.sh(`head -c ${mebibytes}M /dev/urandom >/mnt/nfs-share/large`)
     await Promise.all([archive, at('state')].map(path => rm(path, { recursive: true })))
     const saved = await files()
     const backup = await run('backup', '--out', archive)
     await nfs.sh('rm /mnt/nfs-share/large')
     const restore = await run(at('restore.mjs'), '--yes')
-    equal([backup.exit, restore.exit, await files()], [0, 0, saved], 'exit statuses and files')
+    expect([backup.exit, restore.exit, await files()], 'exit statuses and files').toEqual([0, 0, saved])
     say(`backup took ${backup.seconds.toFixed(0)} s, restore ${restore.seconds.toFixed(0)} s`)
     figure('peak memory of backup', megabytes(backup), { atMost: 150 }, 'MB')
     figure('peak memory of restore', megabytes(restore), { atMost: 150 }, 'MB')
   })
 
-async function steps(): Promise<void> {
-  for (const part of [prepare, backups, restores, timer, large]) await part()
-}
+beforeAll(prepare)
+for (const part of [backups, restores, timer, large]) await part()
 
-await proof('backup on native hosts', steps, remove)
+afterAll(remove)

@@ -3,8 +3,10 @@
  * hosts are refused. Simulated: the host's `uname`, and the base images, which have Debian's arm64
  * packages and a Go that cross-compiles. Needs root and qemu-user-static.
  */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -15,9 +17,9 @@ import type { MirrorStep } from '../../mirror/step.ts'
 import { startHub } from '../support/builder/hub.ts'
 import { failureWith, makeOperator, startPrograms } from '../support/builder/operator.ts'
 import { startNativeHosts } from '../support/native-host.ts'
-import { equal, proof, prove } from '../support/proof.ts'
 import { changedIds } from '../support/run-playbook.ts'
 import { addStores, copyGo, goImage, nodeImage, storeImage } from '../support/second-upstream/docker-hub.ts'
+import { step } from '../support/step.ts'
 
 /** One image under both names. */
 const baseImages: MirrorStep = {
@@ -64,36 +66,36 @@ const arm = { groups: ['registry', 'cluster'] }
 const { push } = await makeOperator(folder, { static: { sshConfig }, hosts: { arm } })
 const vars = { 'file-manager': { variant: 'advanced2' } }
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   if (!hadMount) await runHere('mounting binfmt_misc', sh`mount -t binfmt_misc none ${binfmt}`)
   if (!hadEmulator)
     await runHere('registering qemu-user', sh`cat /usr/lib/binfmt.d/qemu-aarch64.conf > ${binfmt}/register`)
   await host.sh(hub.hostScript)
   await host.sh(sh`mv /usr/bin/uname /usr/bin/real-uname
 printf '#!/bin/sh\nreal-uname "$@" | sed s/x86_64/aarch64/\n' >/usr/bin/uname; chmod +x /usr/bin/uname`)
+})
 
-  await prove('mixed architectures are refused before anything changes', async () => {
-    const refused = await push(vars, { hosts: { arm, intel: { groups: ['cluster'] } } })
-    equal(failureWith('architectures-mixed', refused).cause, 'arm: linux/arm64; intel: linux/amd64', 'cause')
-    equal(changedIds(refused), [], 'changes')
-  })
+step('mixed architectures are refused before anything changes', async () => {
+  const refused = await push(vars, { hosts: { arm, intel: { groups: ['cluster'] } } })
+  expect(failureWith('architectures-mixed', refused).cause, 'cause').toBe('arm: linux/arm64; intel: linux/amd64')
+  expect(changedIds(refused), 'changes').toEqual([])
+})
 
-  await prove('the images are built', async () => equal((await push(vars)).exit, 0, 'exit status'))
+step('the images are built', async () => expect((await push(vars)).exit, 'exit status').toBe(0))
 
-  await prove('their programs start, and are for arm64', async () => {
-    // Unlike the official Node, Debian's loads some of its built-in modules from /usr/share.
-    const share = await host.sh('dirname /var/lib/andamio/builder/store/overlay/*/diff/usr/share/nodejs')
-    await startPrograms(host, ['--volume', `${share}:/usr/share:ro`])
-    // Byte 18 of an ELF file names the machine: 183 is AArch64.
-    const seen = await host.sh(`for container in $(buildah containers --quiet); do
+step('their programs start, and are for arm64', async () => {
+  // Unlike the official Node, Debian's loads some of its built-in modules from /usr/share.
+  const share = await host.sh('dirname /var/lib/andamio/builder/store/overlay/*/diff/usr/share/nodejs')
+  await startPrograms(host, ['--volume', `${share}:/usr/share:ro`])
+  // Byte 18 of an ELF file names the machine: 183 is AArch64.
+  const seen = await host.sh(`for container in $(buildah containers --quiet); do
   program=$(find "$(buildah mount "$container")" -type f -name probe -o -type f -name node)
   echo $(buildah inspect --format '{{.OCIv1.Architecture}}' "$container") $(od -An -tu1 -j18 -N1 "$program")
 done`)
-    equal(seen.split('\n'), Array(3).fill('arm64 183'), 'architectures of images and programs')
-  })
-}
+  expect(seen.split('\n'), 'architectures of images and programs').toEqual(Array(3).fill('arm64 183'))
+})
 
-await proof('images for arm64', steps, async () => {
+afterAll(async () => {
   hub.stop()
   await remove()
   if (!hadEmulator) await runHere('unregistering qemu-user', sh`echo -1 > ${binfmt}/qemu-aarch64`)

@@ -2,15 +2,19 @@
  * Measures the longest fsync in a guest under network load, in three rounds. Without mirror/kernel/patches, one fsync
  * in each round takes 16 to 24 s. Needs root; `npm run e2e -- kernel`.
  */
+
+import assert from 'node:assert'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { afterAll } from 'vitest'
 import type { Found } from '../../engine/provider/provider.ts'
 import { convergePlan } from '../support/converge-plan.ts'
-import { figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { scratchLab } from '../support/scratch-lab.ts'
+import { step } from '../support/step.ts'
 import { runOn } from '../support/system-ssh.ts'
 
 const port = 9000
@@ -80,29 +84,20 @@ async function round(guest: Found | undefined): Promise<{ worst: number; count: 
   return { worst, count, bytes }
 }
 
-await proof(
-  'a kernel that loses no interrupts',
-  async () => {
-    await prove('the guest boots', async () => {
-      await convergePlan(lab.provider.create(), 'shared-first')
-    })
-    await prove('an fsync is fast under network load', async () => {
-      const guest = (await lab.provider.find()).get('guest')
-      for (const number of [1, 2, 3]) {
-        const { worst, count, bytes } = await round(guest)
-        holds(bytes > 50_000_000, `data was transferred (${(bytes / 1e6).toFixed(0)} MB)`)
-        holds(count > 100, `the disk was written (${count} times)`)
-        figure(
-          `longest fsync in round ${number} (${(bytes / 1e6).toFixed(0)} MB transferred)`,
-          worst,
-          { atMost: 2 },
-          's',
-        )
-      }
-    })
-  },
-  async () => {
-    await convergePlan(lab.provider.destroy(), 'hosts-first')
-    await rm(scratch, { recursive: true, force: true })
-  },
-)
+step('the guest boots', async () => {
+  await convergePlan(lab.provider.create(), 'shared-first')
+})
+step('an fsync is fast under network load', async () => {
+  const guest = (await lab.provider.find()).get('guest')
+  for (const number of [1, 2, 3]) {
+    const { worst, count, bytes } = await round(guest)
+    assert(bytes > 50_000_000, `data was transferred (${(bytes / 1e6).toFixed(0)} MB)`)
+    assert(count > 100, `the disk was written (${count} times)`)
+    figure(`longest fsync in round ${number} (${(bytes / 1e6).toFixed(0)} MB transferred)`, worst, { atMost: 2 }, 's')
+  }
+})
+
+afterAll(async () => {
+  await convergePlan(lab.provider.destroy(), 'hosts-first')
+  await rm(scratch, { recursive: true, force: true })
+})

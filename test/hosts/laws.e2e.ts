@@ -1,6 +1,8 @@
+import assert from 'node:assert'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, beforeAll, expect } from 'vitest'
 import type { ProviderPlan } from '../../engine/provider/provider.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import * as catalogue from '../../engine/resources/index.ts'
@@ -8,8 +10,9 @@ import { answerOf, obeysLaws } from '../../engine/resources/testing/laws.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { RealHost } from '../support/law-host.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
-import { scratchLab } from '../support/scratch-lab.ts'
+import { figure, say } from '../support/log.ts'
+import { type ScratchLab, scratchLab } from '../support/scratch-lab.ts'
+import { step } from '../support/step.ts'
 
 /**
  * The resources that need systemd, a kernel or a package archive, on a real host: they obey the five laws, and check
@@ -54,257 +57,241 @@ async function timed<T>(work: () => Promise<T>): Promise<[T, number]> {
   return [await work(), (performance.now() - began) / 1000]
 }
 
-await proof(
-  'the laws of resources',
-  async () => {
-    const lab = await scratchLab({
-      name: `laws-${process.pid % 1000}`,
-      stateFolder: join(scratch, 'state'),
-      hosts: { one: { memory: '1G', cpus: 2 } },
-    })
-    destroy = () => lab.provider.destroy()
-    await convergePlan(lab.provider.create(), 'shared-first')
-    const host = await RealHost.reach('one', (await lab.provider.find()).get('one'))
-    reached = host
-    const invocation = () => host.sh('systemctl show --value -p InvocationID reader')
+let lab: ScratchLab
+let host: RealHost
 
-    await prove('kernel: modules, settings, name, swap', async () => {
-      await obeysLaws(host, {
-        wish: kernelModules(['overlay', 'br_netfilter'], { name: 'lab' }),
-        undo: kernelModulesAbsent('lab'),
-      })
-      const unheardOf = kernelModules(['no_such_module'], { name: 'none' })
-      const error = await unheardOf.apply(host.writer, await answerOf(host, unheardOf)).catch(error => error)
-      holds(String(error.failure?.stderr).includes('no_such_module'), 'a missing module is named')
-      await obeysLaws(host, { wish: sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }) })
-      const asItIs = await host.sh('cat /proc/sys/kernel/panic')
-      const same = sysctl({ 'kernel.panic': asItIs }, { name: '91-lab' })
-      await obeysLaws(host, { wish: same, undo: sysctlAbsent('91-lab') })
-      await obeysLaws(host, { wish: hostsEntries([{ address: '127.0.1.1', names: ['renamed', 'one'] }]) })
-      await obeysLaws(host, { wish: hostname('renamed') })
-      await host.sh('fallocate -l 8M /swap; chmod 0600 /swap; mkswap /swap; swapon /swap')
-      await obeysLaws(host, { wish: swapOff() })
-    })
+beforeAll(async () => {
+  lab = await scratchLab({
+    name: `laws-${process.pid % 1000}`,
+    stateFolder: join(scratch, 'state'),
+    hosts: { one: { memory: '1G', cpus: 2 } },
+  })
+  destroy = () => lab.provider.destroy()
+  await convergePlan(lab.provider.create(), 'shared-first')
+  host = await RealHost.reach('one', (await lab.provider.find()).get('one'))
+  reached = host
+})
 
-    await prove('a unit: laws, restart as state, and a run that was killed before the restart', async () => {
-      await host.converge([file({ path: '/etc/reader.conf', content: 'one' })])
-      await obeysLaws(host, { wish: reader('one')[1] as AnyResource, undo: systemdUnitAbsent('reader') })
-      equal((await host.converge(reader('two'))).outcomes, outcome('changed'), 'outcome of the first run')
-      const began = await invocation()
-      equal((await host.converge(reader('two'))).outcomes, outcome('ok'), 'the second')
-      equal(await invocation(), began, 'the process')
+const invocation = () => host.sh('systemctl show --value -p InvocationID reader')
 
-      const predicted = await host.converge(reader('three'), true)
-      equal(predicted.outcomes, outcome('would-change'), 'outcome predicted by check')
-      equal((await host.converge(reader('three'))).changes, predicted.changes, 'actual and predicted changes')
-      equal(await host.sh('cat /run/reader.saw'), 'three', 'version that the program has read')
+step('kernel: modules, settings, name, swap', async () => {
+  await obeysLaws(host, {
+    wish: kernelModules(['overlay', 'br_netfilter'], { name: 'lab' }),
+    undo: kernelModulesAbsent('lab'),
+  })
+  const unheardOf = kernelModules(['no_such_module'], { name: 'none' })
+  const error = await unheardOf.apply(host.writer, await answerOf(host, unheardOf)).catch(error => error)
+  assert(String(error.failure?.stderr).includes('no_such_module'), 'a missing module is named')
+  await obeysLaws(host, { wish: sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }) })
+  const asItIs = await host.sh('cat /proc/sys/kernel/panic')
+  const same = sysctl({ 'kernel.panic': asItIs }, { name: '91-lab' })
+  await obeysLaws(host, { wish: same, undo: sysctlAbsent('91-lab') })
+  await obeysLaws(host, { wish: hostsEntries([{ address: '127.0.1.1', names: ['renamed', 'one'] }]) })
+  await obeysLaws(host, { wish: hostname('renamed') })
+  await host.sh('fallocate -l 8M /swap; chmod 0600 /swap; mkswap /swap; swapon /swap')
+  await obeysLaws(host, { wish: swapOff() })
+})
 
-      // The state after a run that was killed after its upload.
-      await host.sh('printf four >/etc/reader.conf')
-      const [conf, unit] = (await host.converge(reader('four'))).outcomes
-      equal([conf, unit], [outcome('ok')[0], outcome('changed')[1]], 'outcomes of the run after a killed one')
-      equal(await host.sh('cat /run/reader.saw'), 'four', 'version that the program has read')
+step('a unit: laws, restart as state, and a run that was killed before the restart', async () => {
+  await host.converge([file({ path: '/etc/reader.conf', content: 'one' })])
+  await obeysLaws(host, { wish: reader('one')[1] as AnyResource, undo: systemdUnitAbsent('reader') })
+  expect((await host.converge(reader('two'))).outcomes, 'outcome of the first run').toEqual(outcome('changed'))
+  const began = await invocation()
+  expect((await host.converge(reader('two'))).outcomes, 'the second').toEqual(outcome('ok'))
+  expect(await invocation(), 'the process').toEqual(began)
 
-      const beforeEdit = await invocation()
-      await host.sh('printf edited >/etc/reader.conf')
-      equal((await host.converge(reader('four'))).outcomes, outcome('changed'), 'outcomes after a manual edit')
-      holds((await invocation()) !== beforeEdit, 'the restart that is reported has happened')
-    })
+  const predicted = await host.converge(reader('three'), true)
+  expect(predicted.outcomes, 'outcome predicted by check').toEqual(outcome('would-change'))
+  expect((await host.converge(reader('three'))).changes, 'actual and predicted changes').toEqual(predicted.changes)
+  expect(await host.sh('cat /run/reader.saw'), 'version that the program has read').toBe('three')
 
-    await prove('a unit that was restarted by hand or at boot counts as current, by its start time', async () => {
-      // Times are compared in whole seconds, and equal ones count as older.
-      await host.sh('sleep 1.1; systemctl restart reader')
-      equal((await host.converge(reader('four'))).outcomes, outcome('ok'), 'outcome after a restart by hand')
-      await host.sh('rm -r /run/andamio/fresh')
-      equal((await host.converge(reader('four'))).outcomes, outcome('ok'), 'outcome without a marker, as after a boot')
-    })
+  // The state after a run that was killed after its upload.
+  await host.sh('printf four >/etc/reader.conf')
+  const [conf, unit] = (await host.converge(reader('four'))).outcomes
+  expect([conf, unit], 'outcomes of the run after a killed one').toEqual([outcome('ok')[0], outcome('changed')[1]])
+  expect(await host.sh('cat /run/reader.saw'), 'version that the program has read').toBe('four')
 
-    await prove('a unit that fails to start reports the reason, and a mask is removed', async () => {
-      await host.sh(
-        'systemctl stop reader; systemctl disable reader; rm /etc/systemd/system/reader.service; systemctl mask reader',
-      )
-      equal((await host.converge([...reader('five')])).outcomes, outcome('changed'), 'from masked')
-      // A mask until the next boot overrides a package's unit, but not one in /etc.
-      await host.sh(
-        `printf '%b' '[Service]\\nExecStart=/bin/sleep infinity\\n' >/usr/lib/systemd/system/lent.service
+  const beforeEdit = await invocation()
+  await host.sh('printf edited >/etc/reader.conf')
+  expect((await host.converge(reader('four'))).outcomes, 'outcomes after a manual edit').toEqual(outcome('changed'))
+  assert((await invocation()) !== beforeEdit, 'the restart that is reported has happened')
+})
+
+step('a unit that was restarted by hand or at boot counts as current, by its start time', async () => {
+  // Times are compared in whole seconds, and equal ones count as older.
+  await host.sh('sleep 1.1; systemctl restart reader')
+  expect((await host.converge(reader('four'))).outcomes, 'outcome after a restart by hand').toEqual(outcome('ok'))
+  await host.sh('rm -r /run/andamio/fresh')
+  expect((await host.converge(reader('four'))).outcomes, 'outcome without a marker, as after a boot').toEqual(
+    outcome('ok'),
+  )
+})
+
+step('a unit that fails to start reports the reason, and a mask is removed', async () => {
+  await host.sh(
+    'systemctl stop reader; systemctl disable reader; rm /etc/systemd/system/reader.service; systemctl mask reader',
+  )
+  expect((await host.converge([...reader('five')])).outcomes, 'from masked').toEqual(outcome('changed'))
+  // A mask until the next boot overrides a package's unit, but not one in /etc.
+  await host.sh(
+    `printf '%b' '[Service]\\nExecStart=/bin/sleep infinity\\n' >/usr/lib/systemd/system/lent.service
         systemctl daemon-reload; systemctl mask --runtime lent`,
-      )
-      const lent = systemdUnit({ name: 'lent', running: true })
-      equal(
-        (await host.converge([lent])).outcomes,
-        ['systemd-unit lent.service: changed'],
-        'outcome with a runtime mask',
-      )
-      equal((await host.sh('systemctl is-active lent')).trim(), 'active', 'the unit')
-      const broken = systemdUnit({
-        name: 'broken',
-        running: true,
-        unitFile: '[Service]\nExecStart=/bin/sh -c "echo because >&2; exit 3"\nType=oneshot\n',
-      })
-      const error = await host.converge([broken]).catch(error => error)
-      holds(
-        String(error.failure?.stderr).includes('because'),
-        `the error contains its journal: ${JSON.stringify(error.failure)}`,
-      )
-    })
+  )
+  const lent = systemdUnit({ name: 'lent', running: true })
+  expect((await host.converge([lent])).outcomes, 'outcome with a runtime mask').toEqual([
+    'systemd-unit lent.service: changed',
+  ])
+  expect((await host.sh('systemctl is-active lent')).trim(), 'the unit').toBe('active')
+  const broken = systemdUnit({
+    name: 'broken',
+    running: true,
+    unitFile: '[Service]\nExecStart=/bin/sh -c "echo because >&2; exit 3"\nType=oneshot\n',
+  })
+  const error = await host.converge([broken]).catch(error => error)
+  assert(
+    String(error.failure?.stderr).includes('because'),
+    `the error contains its journal: ${JSON.stringify(error.failure)}`,
+  )
+})
 
-    await prove('a service reloads a valid configuration, and keeps running with an invalid one', async () => {
-      const site = (text: string, validate?: string) => {
-        const conf = file({ path: '/etc/nginx/conf.d/site.conf', content: text, ...(validate && { validate }) })
-        const reload = { running: true, freshAfter: [conf], reload: true, validate: 'nginx -t' }
-        return [aptPackages(['nginx'], { starts: ['nginx'] }), conf, systemdUnit({ name: 'nginx', ...reload })]
-      }
-      const answers = () => host.sh('curl -s http://127.0.0.1:8081/ || :')
-      const server = (says: string) => `server { listen 8081; return 200 "${says}"; }\n`
-      await host.converge(site(server('one')))
-      equal(await answers(), 'one', 'its answer')
-      const main = () => host.sh('systemctl show --value -p MainPID nginx')
-      const before = await main()
-      const predicted = await host.converge(site(server('two')), true)
-      equal((await host.converge(site(server('two')))).changes, predicted.changes, 'actual and predicted changes')
-      equal([await answers(), await main()], ['two', before], 'its answer, and its main process')
-      equal(
-        new Set((await host.converge(site(server('two')))).outcomes.map(one => one.split(': ')[1])).size,
-        1,
-        'outcomes',
-      )
+step('a service reloads a valid configuration, and keeps running with an invalid one', async () => {
+  const site = (text: string, validate?: string) => {
+    const conf = file({ path: '/etc/nginx/conf.d/site.conf', content: text, ...(validate && { validate }) })
+    const reload = { running: true, freshAfter: [conf], reload: true, validate: 'nginx -t' }
+    return [aptPackages(['nginx'], { starts: ['nginx'] }), conf, systemdUnit({ name: 'nginx', ...reload })]
+  }
+  const answers = () => host.sh('curl -s http://127.0.0.1:8081/ || :')
+  const server = (says: string) => `server { listen 8081; return 200 "${says}"; }\n`
+  await host.converge(site(server('one')))
+  expect(await answers(), 'its answer').toBe('one')
+  const main = () => host.sh('systemctl show --value -p MainPID nginx')
+  const before = await main()
+  const predicted = await host.converge(site(server('two')), true)
+  expect((await host.converge(site(server('two')))).changes, 'actual and predicted changes').toEqual(predicted.changes)
+  expect([await answers(), await main()], 'its answer, and its main process').toEqual(['two', before])
+  expect(
+    new Set((await host.converge(site(server('two')))).outcomes.map(one => one.split(': ')[1])).size,
+    'outcomes',
+  ).toBe(1)
 
-      const error = await host.converge(site('server { lisen 80; }\n')).catch(error => error)
-      holds(
-        String(error.failure?.stderr).includes('unknown directive "lisen"'),
-        'the error contains the message of nginx',
-      )
-      equal([await answers(), await main()], ['two', before], 'its answer, and its main process')
-      // nginx can only test a complete configuration, so the candidate is included in a temporary one.
-      const whole =
-        'printf "events {} http { include %s; }" "$file" >/run/candidate.conf; nginx -t -c /run/candidate.conf'
-      await host.converge(site(server('two')))
-      await host.converge(site('server { lisen 80; }\n', whole)).catch(() => undefined)
-      equal(await host.sh('nginx -t 2>&1 | tail -1 | grep -c successful'), '1', 'valid configurations on the disk')
-    })
+  const error = await host.converge(site('server { lisen 80; }\n')).catch(error => error)
+  assert(String(error.failure?.stderr).includes('unknown directive "lisen"'), 'the error contains the message of nginx')
+  expect([await answers(), await main()], 'its answer, and its main process').toEqual(['two', before])
+  // nginx can only test a complete configuration, so the candidate is included in a temporary one.
+  const whole = 'printf "events {} http { include %s; }" "$file" >/run/candidate.conf; nginx -t -c /run/candidate.conf'
+  await host.converge(site(server('two')))
+  await host.converge(site('server { lisen 80; }\n', whole)).catch(() => undefined)
+  expect(await host.sh('nginx -t 2>&1 | tail -1 | grep -c successful'), 'valid configurations on the disk').toBe('1')
+})
 
-    await prove("a unit file of ours overrides a package's, and can be removed again", async () => {
-      const unit = (says: string) =>
-        `[Service]\nExecStart=/bin/sh -c 'echo ${says} >/run/fronted; exec sleep infinity'\n`
-      const packaged = '/usr/lib/systemd/system/fronted.service'
-      await host.sh(
-        `printf '%s' ${quote(unit('theirs'))} >${packaged}; systemctl daemon-reload; systemctl start fronted`,
-      )
-      const runs = (wished: string) =>
-        host.sh(`for _ in $(seq 100); do grep -qx ${wished} /run/fronted && break; sleep 0.1; done; cat /run/fronted`)
-      const ours = systemdUnit({ name: 'fronted', running: true, unitFile: unit('ours') })
-      equal(
-        (await host.converge([ours])).outcomes,
-        ['systemd-unit fronted.service: changed'],
-        'outcome of the first run',
-      )
-      equal(await runs('ours'), 'ours', 'what runs')
-      equal((await host.converge([ours])).outcomes, ['systemd-unit fronted.service: ok'], 'the second')
-      await host.converge([systemdUnitAbsent('fronted')])
-      await host.converge([systemdUnit({ name: 'fronted', running: true })])
-      equal(await runs('theirs'), 'theirs', 'unit that runs without ours')
-    })
+step("a unit file of ours overrides a package's, and can be removed again", async () => {
+  const unit = (says: string) => `[Service]\nExecStart=/bin/sh -c 'echo ${says} >/run/fronted; exec sleep infinity'\n`
+  const packaged = '/usr/lib/systemd/system/fronted.service'
+  await host.sh(`printf '%s' ${quote(unit('theirs'))} >${packaged}; systemctl daemon-reload; systemctl start fronted`)
+  const runs = (wished: string) =>
+    host.sh(`for _ in $(seq 100); do grep -qx ${wished} /run/fronted && break; sleep 0.1; done; cat /run/fronted`)
+  const ours = systemdUnit({ name: 'fronted', running: true, unitFile: unit('ours') })
+  expect((await host.converge([ours])).outcomes, 'outcome of the first run').toEqual([
+    'systemd-unit fronted.service: changed',
+  ])
+  expect(await runs('ours'), 'what runs').toBe('ours')
+  expect((await host.converge([ours])).outcomes, 'the second').toEqual(['systemd-unit fronted.service: ok'])
+  await host.converge([systemdUnitAbsent('fronted')])
+  await host.converge([systemdUnit({ name: 'fronted', running: true })])
+  expect(await runs('theirs'), 'unit that runs without ours').toBe('theirs')
+})
 
-    await prove('a mount, also one whose server is gone', async () => {
-      const wish = (size: string) =>
-        mount({ what: 'tmpfs', where: '/mnt/a-b', type: 'tmpfs', options: [`size=${size}`] })
-      await obeysLaws(host, { wish: wish('4m'), undo: mountAbsent('/mnt/a-b') })
-      const reloads = () => host.sh("journalctl -b _PID=1 -o cat | grep -c '^Reloading' || :")
-      const before = await reloads()
-      await host.converge([wish('4m')])
-      equal(await reloads(), before, 'reloads of all units by systemd, which a new unit does not need')
-      equal((await host.converge([wish('8m')])).outcomes, ['mount /mnt/a-b: changed'], 'another size')
-      equal(await host.sh('df --output=size /mnt/a-b | tail -1 | tr -d " "'), '8192', 'its size')
-      await host.sh('umount /mnt/a-b; mount -t ramfs other /mnt/a-b')
-      equal((await host.converge([wish('8m')])).outcomes, ['mount /mnt/a-b: changed'], 'outcome over another mount')
-    })
+step('a mount, also one whose server is gone', async () => {
+  const wish = (size: string) => mount({ what: 'tmpfs', where: '/mnt/a-b', type: 'tmpfs', options: [`size=${size}`] })
+  await obeysLaws(host, { wish: wish('4m'), undo: mountAbsent('/mnt/a-b') })
+  const reloads = () => host.sh("journalctl -b _PID=1 -o cat | grep -c '^Reloading' || :")
+  const before = await reloads()
+  await host.converge([wish('4m')])
+  expect(await reloads(), 'reloads of all units by systemd, which a new unit does not need').toEqual(before)
+  expect((await host.converge([wish('8m')])).outcomes, 'another size').toEqual(['mount /mnt/a-b: changed'])
+  expect(await host.sh('df --output=size /mnt/a-b | tail -1 | tr -d " "'), 'its size').toBe('8192')
+  await host.sh('umount /mnt/a-b; mount -t ramfs other /mnt/a-b')
+  expect((await host.converge([wish('8m')])).outcomes, 'outcome over another mount').toEqual([
+    'mount /mnt/a-b: changed',
+  ])
+})
 
-    const share: readonly AnyResource[] = [
-      aptPackages(['nfs-kernel-server'], { starts: ['nfs-server'] }),
-      directory({ path: '/srv/share', owner: 10001, mode: '0770' }),
-      nfsExport({
-        path: '/srv/share',
-        to: ['127.0.0.1', '10.9.0.0/24'],
-        options: ['rw', 'sync', 'all_squash', 'anonuid=10001'],
-      }),
-      systemdUnit({ name: 'nfs-server', enabled: true, running: true }),
-    ]
-    await prove(
-      'packages from the archive, a unit that they start, an export: check predicts what happens',
-      async () => {
-        const predicted = await host.converge(share, true)
-        const [done, seconds] = await timed(() => host.converge(share))
-        say(`nfs-kernel-server, with package lists: ${Math.round(seconds)} s`)
-        equal(done.changes, predicted.changes, 'actual and predicted changes')
-        equal(
-          new Set((await host.converge(share)).outcomes.map(one => one.split(': ')[1])).size,
-          1,
-          'number of different outcomes',
-        )
-        const export1 = nfsExport({ path: '/mnt', to: ['10.9.0.7'], options: ['ro', 'fsid=7'] })
-        await obeysLaws(host, { wish: export1, undo: nfsExportAbsent('/mnt') })
-        await host.sh('exportfs -u 127.0.0.1:/srv/share')
-        equal(
-          (await host.converge(share)).outcomes[2],
-          'nfs-export /srv/share: changed',
-          'outcome after an export was removed by hand',
-        )
-        await obeysLaws(host, { wish: aptHold(['nfs-common']), undo: aptHoldAbsent(['nfs-common']) })
-        await obeysLaws(host, { wish: aptPackages(['tree', 'less']), undo: aptPackagesAbsent(['tree', 'less']) })
-      },
-    )
+const share: readonly AnyResource[] = [
+  aptPackages(['nfs-kernel-server'], { starts: ['nfs-server'] }),
+  directory({ path: '/srv/share', owner: 10001, mode: '0770' }),
+  nfsExport({
+    path: '/srv/share',
+    to: ['127.0.0.1', '10.9.0.0/24'],
+    options: ['rw', 'sync', 'all_squash', 'anonuid=10001'],
+  }),
+  systemdUnit({ name: 'nfs-server', enabled: true, running: true }),
+]
+step('packages from the archive, a unit that they start, an export: check predicts what happens', async () => {
+  const predicted = await host.converge(share, true)
+  const [done, seconds] = await timed(() => host.converge(share))
+  say(`nfs-kernel-server, with package lists: ${Math.round(seconds)} s`)
+  expect(done.changes, 'actual and predicted changes').toEqual(predicted.changes)
+  expect(
+    new Set((await host.converge(share)).outcomes.map(one => one.split(': ')[1])).size,
+    'number of different outcomes',
+  ).toBe(1)
+  const export1 = nfsExport({ path: '/mnt', to: ['10.9.0.7'], options: ['ro', 'fsid=7'] })
+  await obeysLaws(host, { wish: export1, undo: nfsExportAbsent('/mnt') })
+  await host.sh('exportfs -u 127.0.0.1:/srv/share')
+  expect((await host.converge(share)).outcomes[2], 'outcome after an export was removed by hand').toBe(
+    'nfs-export /srv/share: changed',
+  )
+  await obeysLaws(host, { wish: aptHold(['nfs-common']), undo: aptHoldAbsent(['nfs-common']) })
+  await obeysLaws(host, { wish: aptPackages(['tree', 'less']), undo: aptPackagesAbsent(['tree', 'less']) })
+})
 
-    await prove('a probe does not hang on a mount whose server is gone', async () => {
-      const nfs = mount({ what: '127.0.0.1:/srv/share', where: '/mnt/nfs', type: 'nfs4', options: ['hard'] })
-      await host.converge([nfs])
-      await host.sh('systemctl stop nfs-server')
-      const [again, seconds] = await timed(() => host.converge([nfs]))
-      equal(again.outcomes, ['mount /mnt/nfs: ok'], 'state of the dead mount')
-      figure('time to probe a dead hard mount', seconds, { atMost: 5 }, 's')
-      await host.sh('systemctl start nfs-server; systemctl stop mnt-nfs.mount')
-    })
+step('a probe does not hang on a mount whose server is gone', async () => {
+  const nfs = mount({ what: '127.0.0.1:/srv/share', where: '/mnt/nfs', type: 'nfs4', options: ['hard'] })
+  await host.converge([nfs])
+  await host.sh('systemctl stop nfs-server')
+  const [again, seconds] = await timed(() => host.converge([nfs]))
+  expect(again.outcomes, 'state of the dead mount').toEqual(['mount /mnt/nfs: ok'])
+  figure('time to probe a dead hard mount', seconds, { atMost: 5 }, 's')
+  await host.sh('systemctl start nfs-server; systemctl stop mnt-nfs.mount')
+})
 
-    const files = Array.from({ length: 30 }, (_, index) => file({ path: `/etc/lab.d/${index}`, content: `${index}` }))
-    const all = [
-      kernelModules(['overlay', 'br_netfilter'], { name: 'lab' }),
-      sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }),
-      swapOff(),
-      ...reader('five'),
-      ...share,
-      mount({ what: 'tmpfs', where: '/mnt/a-b', type: 'tmpfs', options: ['size=8m'] }),
-      directory({ path: '/etc/lab.d' }),
-      ...files,
-    ]
-    const allOk = all.map(({ kind, id }) => `${kind} ${id}: ok`)
-    await prove('many resources need one round trip and few processes', async () => {
-      await host.converge(all)
-      const trips = host.connection.roundTrips
-      const [again, seconds] = await timed(() => host.converge(all))
-      equal(again.outcomes, allOk, 'outcomes of the second run')
-      figure(`round trips of ${all.length} converged resources`, host.connection.roundTrips - trips, { atMost: 1 }, '')
-      figure(`time of ${all.length} converged resources`, seconds, { atMost: 2 }, 's')
-    })
+const files = Array.from({ length: 30 }, (_, index) => file({ path: `/etc/lab.d/${index}`, content: `${index}` }))
+const all = [
+  kernelModules(['overlay', 'br_netfilter'], { name: 'lab' }),
+  sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }),
+  swapOff(),
+  ...reader('five'),
+  ...share,
+  mount({ what: 'tmpfs', where: '/mnt/a-b', type: 'tmpfs', options: ['size=8m'] }),
+  directory({ path: '/etc/lab.d' }),
+  ...files,
+]
+const allOk = all.map(({ kind, id }) => `${kind} ${id}: ok`)
+step('many resources need one round trip and few processes', async () => {
+  await host.converge(all)
+  const trips = host.connection.roundTrips
+  const [again, seconds] = await timed(() => host.converge(all))
+  expect(again.outcomes, 'outcomes of the second run').toEqual(allOk)
+  figure(`round trips of ${all.length} converged resources`, host.connection.roundTrips - trips, { atMost: 1 }, '')
+  figure(`time of ${all.length} converged resources`, seconds, { atMost: 2 }, 's')
+})
 
-    await prove(
-      'after a reboot everything is unchanged, and no unit restarts because of a missing marker',
-      async () => {
-        await host.sh('systemctl poweroff --no-block')
-        await host.connection.close()
-        for (const ends = performance.now() + 60_000; (await lab.provider.find()).get('one')?.is === 'running'; ) {
-          holds(performance.now() < ends, 'the host shuts down within 60 s')
-          await new Promise(resolve => setTimeout(resolve, 200))
-        }
-        await convergePlan(lab.provider.create(), 'shared-first')
-        const booted = await RealHost.reach('one', (await lab.provider.find()).get('one'))
-        reached = booted
-        await booted.sh('systemctl is-system-running --wait || :')
-        equal((await booted.converge(all)).outcomes, allOk, 'outcomes of the run after a reboot')
-      },
-    )
-  },
-  async () => {
-    await reached?.connection.close()
-    if (destroy) await convergePlan(destroy(), 'hosts-first')
-    await rm(scratch, { recursive: true, force: true })
-  },
-)
+step('after a reboot everything is unchanged, and no unit restarts because of a missing marker', async () => {
+  await host.sh('systemctl poweroff --no-block')
+  await host.connection.close()
+  for (const ends = performance.now() + 60_000; (await lab.provider.find()).get('one')?.is === 'running'; ) {
+    assert(performance.now() < ends, 'the host shuts down within 60 s')
+    await new Promise(resolve => setTimeout(resolve, 200))
+  }
+  await convergePlan(lab.provider.create(), 'shared-first')
+  const booted = await RealHost.reach('one', (await lab.provider.find()).get('one'))
+  reached = booted
+  await booted.sh('systemctl is-system-running --wait || :')
+  expect((await booted.converge(all)).outcomes, 'outcomes of the run after a reboot').toEqual(allOk)
+})
+
+afterAll(async () => {
+  await reached?.connection.close()
+  if (destroy) await convergePlan(destroy(), 'hosts-first')
+  await rm(scratch, { recursive: true, force: true })
+})

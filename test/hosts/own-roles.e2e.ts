@@ -2,11 +2,15 @@
  * Roles of one's own, from the installed package, on two native hosts: new role, the guide's role, exec, secrets, sudo
  * with a password, reboots, mistakes and bad input. Needs root, age and tmux. `--verbose` prints every command with its output.
  */
+
+import assert from 'node:assert'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
+import { figure } from '../support/log.ts'
 import { startNativeHosts } from '../support/native-host.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
 import { project } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 import { createUserProject, roleSource } from '../support/user-project.ts'
 
 const site = await startNativeHosts(['web1', 'web2'])
@@ -62,8 +66,8 @@ async function guideRole(): Promise<void> {
   await useRoles('./roles/hello, { role: ./roles/web, on: web1 }')
   await run(`${up} --only web --check --out plan.json`, 3, 'apt-packages nginx may change it')
   await run('andamio up --plan plan.json')
-  equal(await (await fetch(`http://${web1.address}:8080`)).text(), 'web1', 'the answer of nginx')
-  equal(await web1.sh('ss -Hltn sport = :80'), '', "the default site's socket")
+  expect(await (await fetch(`http://${web1.address}:8080`)).text(), 'the answer of nginx').toBe('web1')
+  expect(await web1.sh('ss -Hltn sport = :80'), "the default site's socket").toBe('')
   await run(`${up} --only web --check`)
 }
 
@@ -80,7 +84,7 @@ async function otherSources(): Promise<void> {
   await run('cp -r package node_modules/packed')
   await useRoles('./typed, packed')
   await run(up, 70, 'node_modules/packed/role.mjs:4:9')
-  equal(await web1.sh('cat /etc/typed'), 'debian', 'the file of the TypeScript role')
+  expect(await web1.sh('cat /etc/typed'), 'the file of the TypeScript role').toBe('debian')
 }
 
 async function execute(): Promise<void> {
@@ -99,14 +103,12 @@ async function secrets(): Promise<void> {
     file({ path: '/etc/db', content: text\`\${secret('db')}@\${lab.addressOf('web1')}\` }),
     command({ id: 'log in', user: 'debian', run: 'echo $PW | tee pw', env: { PW: secret('db') }, freshAfter: [] }),
   ]`)
-  holds(
+  assert(
     !(await run(`${up} --diff --verbose --exec-log log && ! grep 0123456789 log`)).includes('0123456789'),
     'no output has the secret',
   )
-  equal(
-    await web1.sh('cat /home/debian/pw /etc/db'),
+  expect(await web1.sh('cat /home/debian/pw /etc/db'), 'the secret on the host').toBe(
     `0123456789\n0123456789@${web1.address}`,
-    'the secret on the host',
   )
   await run(`ANDAMIO_AGE_KEY_FILE=other.key ${up}`, 64, 'secret-unreadable')
 }
@@ -125,7 +127,7 @@ async function mistakes(): Promise<void> {
     await useRole(`return [file({ path: '/etc/kept', content: ${content} })]`)
     await run(up, exit, message, 'mine.mjs:4')
   }
-  equal(await web1.sh('cat /etc/kept'), 'previous', 'the previous file')
+  expect(await web1.sh('cat /etc/kept'), 'the previous file').toBe('previous')
 }
 
 async function badInput(): Promise<void> {
@@ -161,12 +163,14 @@ tar -cPf /srv/outside.tar ../origin/version; sha256sum /srv/outside.tar | cut -c
   ] as const) {
     await declare(name, options)
     await run(up, 70, code, 'mine.mjs:4')
-    equal(await web1.sh(look), left, `the host after ${code}`)
+    expect(await web1.sh(look), `the host after ${code}`).toEqual(left)
   }
   await declare('editFile', { path: '/etc/windows', edits: [{ line: 'c 1' }] })
   await run(up)
   await run(`${up} --check`)
-  equal(await web1.sh('cat /etc/windows; echo .'), 'a 1\r\nb 1\r\nc 1\r\n.', 'a file with CRLF and no final newline')
+  expect(await web1.sh('cat /etc/windows; echo .'), 'a file with CRLF and no final newline').toBe(
+    'a 1\r\nb 1\r\nc 1\r\n.',
+  )
 }
 
 /** web2 keeps its rule NOPASSWD, so its sudo must not be sent the password. */
@@ -177,7 +181,7 @@ async function sudo(): Promise<void> {
   await write('wrong', 'not the password')
   await useRoles('./mine.mjs', { login: 'sudoPassword: ./wrong' })
   await run(`${up} --limit web1`, 69, 'sudo-refused', 'the password is wrong')
-  equal(await web1.sh('journalctl | grep -c "sudo:auth): authentication failure"'), '1', 'failed attempts')
+  expect(await web1.sh('journalctl | grep -c "sudo:auth): authentication failure"'), 'failed attempts').toBe('1')
   await useRoles('./mine.mjs', { login: 'sudoPassword: secrets.age#sudo' })
   await run(up)
   await useRoles('./roles/hello', { login: 'sudoPassword: ask' })
@@ -190,7 +194,7 @@ t new-session -d -x 120 -y 40 '${up}; echo "status $?"; read -r _'
 shows 'Password for sudo'; t send-keys '${password}' Enter
 shows '^status'; t capture-pane -p; t send-keys Enter`,
   )
-  holds(!(await run('sh terminal.sh', 0, 'status 0')).includes(password), 'the password is not echoed')
+  assert(!(await run('sh terminal.sh', 0, 'status 0')).includes(password), 'the password is not echoed')
   await web1.sh('rm /etc/sudoers.d/zz')
 }
 
@@ -221,21 +225,17 @@ return [setting, reboot({ freshAfter: [setting], timeoutSeconds: ${limit} }), fi
   await run(`${exec} web -- true`, 69, 'web2 (exit 0)', 'web1 cannot be reached')
 }
 
-await proof(
-  'own roles',
-  async () => {
-    await prove('a new role is applied by up, and seen by drift', newRole)
-    await prove("the guide's role serves, by a saved plan", guideRole)
-    await prove('roles may be TypeScript or packages', otherSources)
-    await prove('exec folds equal outputs', execute)
-    await prove('secrets from an age file reach the host and no log', secrets)
-    await prove('mistakes name their line and change nothing', mistakes)
-    await prove('bad input names its line, and the host keeps what it had', badInput)
-    await prove('sudo takes a password, and tries a wrong one once', sudo)
-    await prove('hosts reboot once, and one that does not return is reported', reboots)
-  },
-  async () => {
-    await site.remove()
-    await remove()
-  },
-)
+step('a new role is applied by up, and seen by drift', newRole)
+step("the guide's role serves, by a saved plan", guideRole)
+step('roles may be TypeScript or packages', otherSources)
+step('exec folds equal outputs', execute)
+step('secrets from an age file reach the host and no log', secrets)
+step('mistakes name their line and change nothing', mistakes)
+step('bad input names its line, and the host keeps what it had', badInput)
+step('sudo takes a password, and tries a wrong one once', sudo)
+step('hosts reboot once, and one that does not return is reported', reboots)
+
+afterAll(async () => {
+  await site.remove()
+  await remove()
+})

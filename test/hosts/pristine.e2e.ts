@@ -1,6 +1,8 @@
+import assert from 'node:assert'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { keyOf, withoutName } from '../../engine/provider/lab/image-record.ts'
 import { listedFolders, type Recorded, recordFile } from '../../engine/provider/local/pristine.ts'
@@ -9,9 +11,10 @@ import { type Answer, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, holds, proof, prove, say } from '../support/proof.ts'
+import { say } from '../support/log.ts'
 import { project, runPlaybook } from '../support/run-playbook.ts'
 import { type ScratchLab, type ScratchSize, scratchLab } from '../support/scratch-lab.ts'
+import { step } from '../support/step.ts'
 import { runOn } from '../support/system-ssh.ts'
 
 /**
@@ -54,7 +57,7 @@ function merge(lines: readonly Line[]): Recorded {
     const general = withoutDebianVersions(forget(withoutName(answer, target)))
     const before = record[key]
     if (before && JSON.stringify(before) !== JSON.stringify(general)) {
-      equal(withoutHash(general), withoutHash(before), `${key} on ${target}, compared with earlier hosts`)
+      expect(withoutHash(general), `${key} on ${target}, compared with earlier hosts`).toEqual(withoutHash(before))
     }
     record[key] = before ? withoutHashUnlessEqual(before, general) : general
   }
@@ -77,7 +80,7 @@ async function listings({ provider }: ScratchLab): Promise<Recorded> {
     for (const folder of listedFolders) {
       const names = (await runOn(found, sh`ls -A1 ${folder}`)).split('\n').filter(Boolean).sort()
       const key = keyOf('folder', folder)
-      equal(present(names), listed[key] ?? present(names), `${key} on ${host}, compared with earlier hosts`)
+      expect(present(names), `${key} on ${host}, compared with earlier hosts`).toEqual(listed[key] ?? present(names))
       listed[key] = present(names)
     }
   }
@@ -103,48 +106,41 @@ function withoutDebianVersions(answer: Answer<Json>): Answer<Json> {
   return present(Object.fromEntries(state))
 }
 
-async function steps(): Promise<void> {
-  let found: Recorded = {}
-  await prove('blank hosts answer every probe', async () => {
-    const builtin = parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8'))
-    const size = ({ memory, cpus }: ScratchSize): ScratchSize => ({ memory, cpus, image })
-    const hosts = Object.fromEntries(sorts.map(host => [host, size(builtin.hosts[host])]))
-    const stateFolder = join(env.XDG_STATE_HOME, 'andamio', name)
-    lab = await scratchLab({ name, stateFolder, hosts, release })
-    await lab.provider.preflight()
-    await convergePlan(lab.provider.create(), 'shared-first')
-    const inventory = join(scratch, 'lab.yaml')
-    // Off by default. The first two lead to the ingress controller.
-    const roles = {
-      ingress: { installed: true },
-      'load-balancer': { installed: true },
-      'name-server': { installed: true },
-      'nfs-client': { iscsi: true },
-      'etcd-snapshots': { keep: 1 },
-    }
-    const vars = { ...builtin.vars, ...roles }
-    // Several control planes give every node the API proxy.
-    const all = { ...builtin.hosts, cp2: builtin.hosts.cp, cp3: builtin.hosts.cp }
-    await writeFile(inventory, stringify({ ...builtin, hosts: all, lab: name, local: { release }, vars }))
-    const look = await runPlaybook('up', ['--inventory', inventory, '--check', '--limit', sorts.join(',')], env)
-    holds(look.exit === 2 || look.exit === 3, `check finds changes (exit ${look.exit})`)
-    const lines = (await readFile(env.ANDAMIO_RECORD_ANSWERS, 'utf8')).split('\n').filter(Boolean)
-    found = inOrder({ ...merge(lines.map(line => JSON.parse(line) as Line)), ...(await listings(lab)) })
-    say(`${Object.keys(found).length} answers`)
-  })
-  if (process.argv.includes('--write')) {
-    await writeFile(record, `${JSON.stringify(found, undefined, 2)}\n`)
-    return
+let found: Recorded = {}
+step('blank hosts answer every probe', async () => {
+  const builtin = parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8'))
+  const size = ({ memory, cpus }: ScratchSize): ScratchSize => ({ memory, cpus, image })
+  const hosts = Object.fromEntries(sorts.map(host => [host, size(builtin.hosts[host])]))
+  const stateFolder = join(env.XDG_STATE_HOME, 'andamio', name)
+  lab = await scratchLab({ name, stateFolder, hosts, release })
+  await lab.provider.preflight()
+  await convergePlan(lab.provider.create(), 'shared-first')
+  const inventory = join(scratch, 'lab.yaml')
+  // Off by default. The first two lead to the ingress controller.
+  const roles = {
+    ingress: { installed: true },
+    'load-balancer': { installed: true },
+    'name-server': { installed: true },
+    'nfs-client': { iscsi: true },
+    'etcd-snapshots': { keep: 1 },
   }
-  await prove('the answers are those on record', async () => {
-    const recorded = JSON.parse(await readFile(record, 'utf8')) as Recorded
-    for (const key of new Set([...Object.keys(found), ...Object.keys(recorded)])) equal(found[key], recorded[key], key)
-  })
-}
+  const vars = { ...builtin.vars, ...roles }
+  // Several control planes give every node the API proxy.
+  const all = { ...builtin.hosts, cp2: builtin.hosts.cp, cp3: builtin.hosts.cp }
+  await writeFile(inventory, stringify({ ...builtin, hosts: all, lab: name, local: { release }, vars }))
+  const look = await runPlaybook('up', ['--inventory', inventory, '--check', '--limit', sorts.join(',')], env)
+  assert(look.exit === 2 || look.exit === 3, `check finds changes (exit ${look.exit})`)
+  const lines = (await readFile(env.ANDAMIO_RECORD_ANSWERS, 'utf8')).split('\n').filter(Boolean)
+  found = inOrder({ ...merge(lines.map(line => JSON.parse(line) as Line)), ...(await listings(lab)) })
+  say(`${Object.keys(found).length} answers`)
+})
+step('the answers are those on record', async () => {
+  if (process.argv.includes('--write')) await writeFile(record, `${JSON.stringify(found, undefined, 2)}\n`)
+  const recorded = JSON.parse(await readFile(record, 'utf8')) as Recorded
+  expect(found).toEqual(recorded)
+})
 
-async function cleanUp(): Promise<void> {
+afterAll(async () => {
   if (lab) await convergePlan(lab.provider.destroy(), 'hosts-first')
   await rm(scratch, { recursive: true, force: true })
-}
-
-await proof('the recorded answers of blank hosts', steps, cleanUp)
+})

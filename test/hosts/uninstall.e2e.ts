@@ -2,13 +2,16 @@
  * `down --uninstall` on native hosts, with Debian's real packages. These hosts cannot run a kubelet, so the node has
  * stand-ins for the packages of Kubernetes; test/lab/backup.e2e.ts uninstalls a real cluster.
  */
+
+import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
-import { equal, holds, proof, prove } from '../support/proof.ts'
 import { changedIds, project, runPlaybook } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 const { hosts, sshConfig, folder, remove } = await startNativeHosts(['cp', 'nfs'])
 const [cp, nfs] = hosts as readonly [NativeHost, NativeHost]
@@ -52,64 +55,63 @@ iptables -t nat -N KUBE-SERVICES; iptables -t nat -N KUBE-SVC-1
 iptables -t nat -A KUBE-SERVICES -j KUBE-SVC-1
 iptables -t nat -A OUTPUT -m comment --comment 'kubernetes service portals' -j KUBE-SERVICES`
 
-async function steps(): Promise<void> {
+let before: readonly string[][]
+
+beforeAll(async () => {
   const lab = { cp: { groups: ['control-plane'] }, nfs: { groups: ['storage', 'registry'] } }
   const groups = { cluster: { children: ['control-plane'] } }
   await writeFile(inventory, stringify({ lab: 'own', provider: 'static', static: { sshConfig }, hosts: lab, groups }))
   await Promise.all([cp.sh(nodeScript), nfs.sh('apt-get install -qy --no-install-recommends dnsmasq-base')])
-  const before = await Promise.all(hosts.map(packagesOf))
+  before = await Promise.all(hosts.map(packagesOf))
+})
 
-  await prove("the lab's packages are installed beside the owner's", async () => {
-    await writeFile(join(folder, 'install.mjs'), installing)
-    equal((await runPlaybook(join(folder, 'install.mjs'), ['--inventory', inventory], env)).exit, 0, 'exit status')
-    await nfs.sh(`mkdir -p /mnt/nfs-share /etc/exports.d; echo precious >/mnt/nfs-share/file
+step("the lab's packages are installed beside the owner's", async () => {
+  await writeFile(join(folder, 'install.mjs'), installing)
+  expect((await runPlaybook(join(folder, 'install.mjs'), ['--inventory', inventory], env)).exit, 'exit status').toBe(0)
+  await nfs.sh(`mkdir -p /mnt/nfs-share /etc/exports.d; echo precious >/mnt/nfs-share/file
 echo precious >/var/lib/docker-registry/file
 echo '/mnt/nfs-share ${cp.address}(rw)' >/etc/exports.d/mnt-nfs-share.exports`)
-    await mkdir(join(stateFile, '..'), { recursive: true })
-    await writeFile(stateFile, '{}')
-  })
+  await mkdir(join(stateFile, '..'), { recursive: true })
+  await writeFile(stateFile, '{}')
+})
 
-  await prove('a node of another cluster stops it before any change', async () => {
-    const refused = await down('--yes')
-    equal([refused.exit, changedIds(refused)], [70, []], 'exit status and changes')
-    holds(refused.stderr.includes('foreign-cluster'), 'the error is foreign-cluster')
-    await cp.sh('sed -i s/own-2/own/ /var/lib/kubelet/kubeadm-flags.env')
-  })
+step('a node of another cluster stops it before any change', async () => {
+  const refused = await down('--yes')
+  expect([refused.exit, changedIds(refused)], 'exit status and changes').toEqual([70, []])
+  assert(refused.stderr.includes('foreign-cluster'), 'the error is foreign-cluster')
+  await cp.sh('sed -i s/own-2/own/ /var/lib/kubelet/kubeadm-flags.env')
+})
 
-  await prove('it asks first', async () => equal((await down()).end?.failure?.code, 'cannot-ask', 'error'))
+step('it asks first', async () => expect((await down()).end?.failure?.code, 'error').toBe('cannot-ask'))
 
-  await prove('an NFS server with other exports would stay', async () => {
-    await nfs.sh("echo '/home 192.0.2.1(ro)' >/etc/exports.d/home.exports")
-    const { events } = await down('--check', '--limit', 'nfs')
-    const names = events.flatMap(event => (event.type === 'resource.end' ? event.changes : [])).map(c => c.attribute)
-    equal(
-      ['haproxy', 'nfs-kernel-server', 'rpcbind'].map(name => names.includes(name)),
-      [true, false, false],
-      'leaving',
-    )
-    await nfs.sh('rm /etc/exports.d/home.exports')
-  })
+step('an NFS server with other exports would stay', async () => {
+  await nfs.sh("echo '/home 192.0.2.1(ro)' >/etc/exports.d/home.exports")
+  const { events } = await down('--check', '--limit', 'nfs')
+  const names = events.flatMap(event => (event.type === 'resource.end' ? event.changes : [])).map(c => c.attribute)
+  expect(
+    ['haproxy', 'nfs-kernel-server', 'rpcbind'].map(name => names.includes(name)),
+    'leaving',
+  ).toEqual([true, false, false])
+  await nfs.sh('rm /etc/exports.d/home.exports')
+})
 
-  await prove("it does what --check says, and leaves the data and the owner's packages and rules", async () => {
-    const [predicted, actual] = [await down('--check'), await down('--yes')]
-    equal([predicted.exit, actual.exit], [2, 0], 'exit statuses')
-    equal(changedIds(actual), changedIds(predicted), 'changes')
-    const wanted = before.map(names => names.filter(name => name !== 'kubelet'))
-    equal(await Promise.all(hosts.map(packagesOf)), wanted, 'packages')
-    equal(await nfs.sh('cat /mnt/nfs-share/file /var/lib/docker-registry/file'), 'precious\nprecious', 'data')
-    equal(
-      await cp.sh('ls -d /etc/kubernetes /var/lib/etcd /var/lib/containerd/* || :'),
-      '/var/lib/containerd/docker',
-      'folders',
-    )
-    equal(await cp.sh("iptables-save | grep -E '^-A|KUBE'"), '-A INPUT -p tcp -m tcp --dport 23 -j DROP', 'rules')
-    holds(!existsSync(stateFile), "the lab's state is gone")
-  })
+step("it does what --check says, and leaves the data and the owner's packages and rules", async () => {
+  const [predicted, actual] = [await down('--check'), await down('--yes')]
+  expect([predicted.exit, actual.exit], 'exit statuses').toEqual([2, 0])
+  expect(changedIds(actual), 'changes').toEqual(changedIds(predicted))
+  const wanted = before.map(names => names.filter(name => name !== 'kubelet'))
+  expect(await Promise.all(hosts.map(packagesOf)), 'packages').toEqual(wanted)
+  expect(await nfs.sh('cat /mnt/nfs-share/file /var/lib/docker-registry/file'), 'data').toBe('precious\nprecious')
+  expect(await cp.sh('ls -d /etc/kubernetes /var/lib/etcd /var/lib/containerd/* || :'), 'folders').toBe(
+    '/var/lib/containerd/docker',
+  )
+  expect(await cp.sh("iptables-save | grep -E '^-A|KUBE'"), 'rules').toBe('-A INPUT -p tcp -m tcp --dport 23 -j DROP')
+  assert(!existsSync(stateFile), "the lab's state is gone")
+})
 
-  await prove('a second run changes nothing', async () => {
-    const again = await down('--yes')
-    equal([again.exit, changedIds(again)], [0, []], 'exit status and changes')
-  })
-}
+step('a second run changes nothing', async () => {
+  const again = await down('--yes')
+  expect([again.exit, changedIds(again)], 'exit status and changes').toEqual([0, []])
+})
 
-await proof('uninstall', steps, remove)
+afterAll(remove)

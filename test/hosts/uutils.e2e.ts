@@ -1,8 +1,9 @@
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { afterAll, expect, test } from 'vitest'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { knownHostLine } from '../../engine/connection/known-hosts.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
@@ -22,8 +23,9 @@ import { nfsClient } from '../../roles/nfs-client/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { registry } from '../../roles/registry/role.ts'
 import { RealHost } from '../support/law-host.ts'
-import { equal, figure, holds, proof, prove } from '../support/proof.ts'
+import { figure } from '../support/log.ts'
 import { runRoles, twoHosts } from '../support/roles/run-roles.ts'
+import { minutes, step } from '../support/step.ts'
 import { runApart } from '../support/uutils/apart.ts'
 import { uutils } from '../support/uutils/programs.ts'
 
@@ -36,7 +38,7 @@ const { directory, directoryAbsent, file, fileAbsent, group, groupAbsent, hostna
 const { symlink, sysctl, user, userAbsent } = catalogue
 
 /** In a mount namespace of its own, where everything that is written to disks goes below `written`. */
-async function proveAt(written: string): Promise<void> {
+async function defineTests(written: string): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'uutils-host-'))
   const [hostKey, login] = [makeKey(folder, 'host'), makeKey(folder, 'user')]
   const keys = { host: [hostKey], user: login }
@@ -57,68 +59,63 @@ async function proveAt(written: string): Promise<void> {
     return host
   }
 
-  await proof(
-    'a host with uutils coreutils',
-    async () => {
-      await writeFile('/etc/ssh/lab_keys', `${login.publicLine}\n`)
-      const endpoint = await start(['AuthorizedKeysFile /etc/ssh/lab_keys'])
-      const gnu = await start(['SetEnv SHLVL=2 PATH=/usr/sbin:/usr/bin:/sbin:/bin'])
-      const host = await reach(endpoint)
+  await writeFile('/etc/ssh/lab_keys', `${login.publicLine}\n`)
+  const endpoint = await start(['AuthorizedKeysFile /etc/ssh/lab_keys'])
+  const gnu = await start(['SetEnv SHLVL=2 PATH=/usr/sbin:/usr/bin:/sbin:/bin'])
+  const host = await reach(endpoint)
 
-      await prove('its commands are those of Ubuntu 26.04', async () => {
-        equal(
-          await host.sh('for name in stat sync dd; do $name --version | head -n 1; done'),
-          versions,
-          'versions of the commands',
-        )
-        holds((await (await reach(gnu)).sh('stat --version')).includes('GNU'), 'the other host has GNU coreutils')
-      })
+  step('its commands are those of Ubuntu 26.04', async () => {
+    expect(
+      await host.sh('for name in stat sync dd; do $name --version | head -n 1; done'),
+      'versions of the commands',
+    ).toEqual(versions)
+    assert((await (await reach(gnu)).sh('stat --version')).includes('GNU'), 'the other host has GNU coreutils')
+  })
 
-      await prove('files arrive complete, as root and through sudo', async () => {
-        await host.sh(`useradd --password '*' --shell /bin/sh admin
+  step('files arrive complete, as root and through sudo', async () => {
+    await host.sh(`useradd --password '*' --shell /bin/sh admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin`)
-        for (const user of ['root', 'admin']) await uploads({ ...endpoint, user })
-      })
+    for (const user of ['root', 'admin']) await uploads({ ...endpoint, user })
+  })
 
-      await prove('a command is killed after its timeout', async () => {
-        const hanging = host.connection.exec('sleep 1234.5', { timeoutSeconds: 0.5 })
-        equal(await hanging.catch(error => error.failure?.code), 'command-timeout', 'result of the command')
-        equal(await host.sh("sleep 1; pgrep -fc '^sleep 1234.5' || :"), '0', 'commands that still run')
-        const began = performance.now()
-        for (let i = 0; i < 10; i++) await host.connection.exec('true', { timeoutSeconds: 5 })
-        // `timeout` of uutils 0.8.0 checks every 100 ms whether its command has ended.
-        figure('time of a round trip', (performance.now() - began) / 10_000, { atMost: 1 }, 's')
-      })
+  step('a command is killed after its timeout', async () => {
+    const hanging = host.connection.exec('sleep 1234.5', { timeoutSeconds: 0.5 })
+    expect(await hanging.catch(error => error.failure?.code), 'result of the command').toBe('command-timeout')
+    expect(await host.sh("sleep 1; pgrep -fc '^sleep 1234.5' || :"), 'commands that still run').toBe('0')
+    const began = performance.now()
+    for (let i = 0; i < 10; i++) await host.connection.exec('true', { timeoutSeconds: 5 })
+    // `timeout` of uutils 0.8.0 checks every 100 ms whether its command has ended.
+    figure('time of a round trip', (performance.now() - began) / 10_000, { atMost: 1 }, 's')
+  })
 
-      const lawHost: LawHost = {
-        connection: host.connection,
-        writer: host.writer,
-        written: () => host.sh(`cd ${written} && find . -printf '%p %y %m %U:%G %T@ %s %l\\n' | sort`),
-      }
-      for (const lawCase of laws) {
-        const { kind, id } = lawCase.wish
-        await prove(`${kind} ${id} obeys the laws of resources`, () => obeysLaws(lawHost, lawCase))
-      }
+  const lawHost: LawHost = {
+    connection: host.connection,
+    writer: host.writer,
+    written: () => host.sh(`cd ${written} && find . -printf '%p %y %m %U:%G %T@ %s %l\\n' | sort`),
+  }
+  for (const lawCase of laws) {
+    const { kind, id } = lawCase.wish
+    step(`${kind} ${id} obeys the laws of resources`, () => obeysLaws(lawHost, lawCase))
+  }
 
-      await prove('the roles plan the same changes as with GNU coreutils', async () => {
-        const [ours, theirs] = [await predicted(endpoint, folder), await predicted(gnu, folder)]
-        holds(ours.length > 40, `the roles have many resources: ${ours.length}`)
-        for (const [i, line] of ours.entries()) equal(line, theirs[i], 'a resource')
-        equal(ours.length, theirs.length, 'how many')
-      })
+  step('the roles plan the same changes as with GNU coreutils', async () => {
+    const [ours, theirs] = [await predicted(endpoint, folder), await predicted(gnu, folder)]
+    assert(ours.length > 40, `the roles have many resources: ${ours.length}`)
+    for (const [i, line] of ours.entries()) expect(line, 'a resource').toEqual(theirs[i])
+    expect(ours.length, 'how many').toEqual(theirs.length)
+  })
 
-      await prove("the project's own tests pass with these commands", async () => {
-        const tests = ['engine/connection/', 'engine/resource/', 'engine/resources/']
-        const vitest = spawn('npx', ['vitest', 'run', ...tests], { stdio: 'inherit' })
-        equal(await new Promise(resolve => vitest.once('exit', resolve)), 0, 'exit status of the tests')
-      })
-    },
-    async () => {
-      for (const { connection } of reached) await connection.close()
-      await Promise.all(sshds.map(sshd => sshd.close()))
-      await rm(folder, { recursive: true })
-    },
-  )
+  step("the project's own tests pass with these commands", async () => {
+    const tests = ['engine/connection/', 'engine/resource/', 'engine/resources/']
+    const vitest = spawn('npx', ['vitest', 'run', ...tests], { stdio: 'inherit' })
+    expect(await new Promise(resolve => vitest.once('exit', resolve)), 'exit status of the tests').toBe(0)
+  })
+
+  afterAll(async () => {
+    for (const { connection } of reached) await connection.close()
+    await Promise.all(sshds.map(sshd => sshd.close()))
+    await rm(folder, { recursive: true })
+  })
 }
 
 const versions = ['stat', 'sync', 'dd'].map(name => `${name} (uutils coreutils) 0.8.0`).join('\n')
@@ -142,9 +139,9 @@ async function uploads(endpoint: SshEndpoint): Promise<void> {
     const path = `/srv/${endpoint.user}-${bytes}`
     const content = Buffer.alloc(bytes, 'content\n')
     await upload(connection, { path, content, mode: '0604', owner: '10001:4' })
-    holds((await readFile(path)).equals(content), `${bytes} bytes arrive complete`)
+    assert((await readFile(path)).equals(content), `${bytes} bytes arrive complete`)
     const { mode, uid, gid } = await stat(path)
-    equal([mode & 0o7777, uid, gid], [0o604, 10001, 4], 'mode and owner')
+    expect([mode & 0o7777, uid, gid], 'mode and owner').toEqual([0o604, 10001, 4])
   }
   await connection.close()
 }
@@ -176,5 +173,12 @@ async function predicted(endpoint: SshEndpoint, folder: string): Promise<readonl
 }
 
 const [, , overlay] = process.argv
-if (overlay === undefined) process.exitCode = await runApart(await uutils(), fileURLToPath(import.meta.url))
-else await proveAt(join(overlay, 'upper'))
+if (overlay === undefined)
+  test(
+    'the tests of this file pass in a namespace with uutils',
+    async () => {
+      expect(await runApart(await uutils(), 'uutils')).toBe(0)
+    },
+    minutes(60),
+  )
+else await defineTests(join(overlay, 'upper'))

@@ -6,9 +6,10 @@
  * --projects FILE   YAML with `apps:` as in an inventory, and `pages: { NAMESPACE/SERVICE:PORT: expected text }`.
  *                   Screenshots are saved beside it.
  * --inventory FILE  a lab to use and keep, in place of a new one; with --state FOLDER, its state folder
- * --only PART       `loop` or `platform`
  * --enter PROGRAM   runs `andamio` as another user, such as the laptop of ec2-laptop
  */
+
+import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { get } from 'node:http'
@@ -16,22 +17,24 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { median } from '../../bench/results.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { registryAccess } from '../../kube/registry/identity.ts'
 import { ByHand, filesOfSample, type Mark, sourceOf } from '../support/apps/by-hand.ts'
 import { askShop, filesOfShop } from '../support/apps/shop.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { TestLab } from '../support/lab.ts'
+import { firstUp } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
-import { SmallLab } from '../support/small-lab.ts'
+import { step } from '../support/step.ts'
 
 const option = { type: 'string' } as const
 const { values: options } = parseArgs({
-  options: { projects: option, inventory: option, state: option, enter: option, only: option },
+  options: { projects: option, inventory: option, state: option, enter: option },
 })
-const own = options.inventory ? undefined : await SmallLab.make({ name: nameOfThisRun('apps') })
+const own = options.inventory ? undefined : new TestLab({ name: 'apps' })
 const original = resolve(own?.inventory ?? options.inventory ?? '')
 const stateFolder = own?.stateFolder ?? options.state ?? ''
 const folder = dirname(original)
@@ -60,19 +63,19 @@ function start(name: string, ...args: readonly string[]) {
 
 async function up(exit: number, ...args: readonly string[]): Promise<PlaybookResult> {
   const result = await start('up', '--yes', ...args).done
-  equal(result.exit, exit, `exit status of up ${args.join(' ')}`)
+  expect(result.exit, `exit status of up ${args.join(' ')}`).toEqual(exit)
   return result
 }
 
 async function forward(...ports: readonly string[]): Promise<void> {
   const ready = await start('forward', ...ports).until(event => event.type === 'notice' && !!event.data?.forwards)
-  holds(ready !== undefined, 'forward listens')
+  assert(ready !== undefined, 'forward listens')
 }
 
 async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = Date.now() + 300_000
   while (!(await isTrue())) {
-    holds(Date.now() < deadline, `${what} within 300 s`)
+    assert(Date.now() < deadline, `${what} within 300 s`)
     await pause(100)
   }
 }
@@ -103,8 +106,8 @@ async function writeApps(apps: Readonly<Record<string, Readonly<Record<string, s
 async function converge(...args: readonly string[]): Promise<PlaybookResult> {
   const plan = await start('up', '--check', ...args).done
   const result = await up(0, ...args)
-  equal(changedIds(result), changedIds(plan), 'changes')
-  equal(changedIds(await up(0, ...args)), [], 'changes of a second up')
+  expect(changedIds(result), 'changes').toEqual(changedIds(plan))
+  expect(changedIds(await up(0, ...args)), 'changes of a second up').toEqual([])
   return result
 }
 
@@ -121,7 +124,7 @@ async function browse(pages: Readonly<Record<string, string>>, into: string): Pr
     ]
     const screenshot = `--screenshot=${join(into, `${service.replace(/\W/g, '-')}.png`)}`
     const page = await exec(['chromium', ...flags, screenshot, '--dump-dom', `http://127.0.0.1:${port}/`])
-    holds(page.includes(expected), `${service} shows "${expected}": ${page.slice(0, 300)}`)
+    assert(page.includes(expected), `${service} shows "${expected}": ${page.slice(0, 300)}`)
   }
   figure('projects that answer in a browser', list.length, { atLeast: 3 }, '')
 }
@@ -160,18 +163,18 @@ async function findRegistry(): Promise<string> {
   return Object.keys(hosts).find(name => hosts[name]?.groups.includes('registry')) ?? ''
 }
 
-async function proveLoop(): Promise<void> {
-  await prove('up installs the apps as predicted, and a second up changes nothing', async () => {
+describe('loop', () => {
+  step('up installs the apps as predicted, and a second up changes nothing', async () => {
     await writeApps({ loop: filesOfSample('loop', ports.loop), manual: filesOfSample('manual', ports.manual) })
     await converge()
+    await forward(`${ports.loop}`, `${ports.manual}`, `${apiPort}:6443`)
   })
 
   const { pages } = projects
-  if (pages) await prove('the projects answer in a browser', () => browse(pages, dirname(options.projects ?? '')))
+  if (pages) step('the projects answer in a browser', () => browse(pages, dirname(options.projects ?? '')))
 
-  await forward(`${ports.loop}`, `${ports.manual}`, `${apiPort}:6443`)
   let builder: string | undefined
-  await prove('up --app changes only that app, and logs follows it to its new pod', async () => {
+  step('up --app changes only that app, and logs follows it to its new pod', async () => {
     const [program = '', ...args] = commandOf('logs', 'loop')
     const logs = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     stops.add(() => logs.kill('SIGINT'))
@@ -183,11 +186,10 @@ async function proveLoop(): Promise<void> {
     await writeFile(join(folder, 'manual/server.js'), sourceOf('not deployed'))
     await timeEdit('loop', async () => {
       const result = await up(0, '--app', 'loop')
-      equal(
+      expect(
         changedIds(result).filter(id => !id.includes('loop')),
-        [],
         'changes of others',
-      )
+      ).toEqual([])
       ;[builder] = result.events.flatMap(
         event => (event.type === 'progress' && / on (\S+)$/.exec(event.task)?.[1]) || [],
       )
@@ -195,18 +197,19 @@ async function proveLoop(): Promise<void> {
     await until("the new pod's line is printed", () => output.includes('serving edit'))
     logs.kill('SIGINT')
     await until('logs ends', () => logs.exitCode === 130)
-    equal(output.match(/^\[loop-\S+\] serving/gm)?.length, 2, `lines of ${output}`)
+    expect(output.match(/^\[loop-\S+\] serving/gm)?.length, `lines of ${output}`).toBe(2)
   })
 
-  const watch = start('up', '--app', 'loop', '--watch')
+  let watch: ReturnType<typeof start>
   /** A round that an edit has cut short is followed by another. */
   async function round(exit = 0): Promise<void> {
     const end = await watch.until(event => event.type === 'run.end' && event.exit !== 130)
-    equal(end?.type === 'run.end' && end.exit, exit, 'exit status of the round')
+    expect(end?.type === 'run.end' && end.exit, 'exit status of the round').toEqual(exit)
   }
-  await round()
 
-  await prove('an edit under --watch, beside build, push and rollout by hand', async () => {
+  step('an edit under --watch, beside build, push and rollout by hand', async () => {
+    watch = start('up', '--app', 'loop', '--watch')
+    await round()
     await exec(commandOf('kubeconfig'))
     const addresses = await exec(commandOf('ssh', await findRegistry(), '--', 'hostname', '-I'))
     const byHand = await ByHand.open({
@@ -227,14 +230,14 @@ async function proveLoop(): Promise<void> {
     figure(`time of an edit, as a ratio to that by hand (median of ${pairs} pairs)`, median(ratios), { atMost: 1 }, '')
   })
 
-  await prove('--watch outlives a mistake, and ends at an interrupt', async () => {
+  step('--watch outlives a mistake, and ends at an interrupt', async () => {
     const dockerfile = join(folder, 'loop/Dockerfile')
     const right = await readFile(dockerfile)
     await Promise.all([round(64), writeFile(dockerfile, 'FORM x')])
     await Promise.all([round(), writeFile(dockerfile, right)])
-    equal((await watch.stop()).exit, 130, 'exit status')
+    expect((await watch.stop()).exit, 'exit status').toBe(130)
   })
-}
+})
 
 /** Paths of the files that the pod of the shop has written into its volumes. */
 async function findWritten(): Promise<readonly string[]> {
@@ -247,24 +250,26 @@ async function findWritten(): Promise<readonly string[]> {
 
 const namesOf = (paths: readonly string[]) => paths.map(path => basename(path, '.written')).sort()
 
-async function provePlatform(): Promise<void> {
-  await prove('claims and an Ingress bring in their systems', async () => {
+describe('platform', () => {
+  step('claims and an Ingress bring in their systems', async () => {
     await writeApps({ shop: filesOfShop })
-    equal((await up(64, '--app', 'shop')).end?.failure?.code, 'needs-left-out', 'error of --app without the systems')
+    expect((await up(64, '--app', 'shop')).end?.failure?.code, 'error of --app without the systems').toBe(
+      'needs-left-out',
+    )
     await converge()
     await forward(`${httpsPort}:worker1:443`)
     const { ca = '' } = (await registryAccess(stateFolder)) ?? {}
     await until('the Ingress answers', async () => (await askShop(httpsPort, ca)) === 'shop')
-    equal(namesOf(await findWritten()), ['data', 'kept', 'shared'], 'volumes with data')
+    expect(namesOf(await findWritten()), 'volumes with data').toEqual(['data', 'kept', 'shared'])
   })
 
-  await prove('--prune-data removes the app, its systems and all data but that of a Retain volume', async () => {
+  step('--prune-data removes the app, its systems and all data but that of a Retain volume', async () => {
     await writeApps({})
     const { events } = await converge('--prune-data')
     const left = await findWritten()
-    equal(namesOf(left), ['kept'], 'volumes with data')
+    expect(namesOf(left), 'volumes with data').toEqual(['kept'])
     const path = dirname(left[0] ?? '')
-    holds(
+    assert(
       events.some(event => event.type === 'notice' && event.text.endsWith(`:${path}`)),
       `${path} is printed`,
     )
@@ -273,16 +278,10 @@ async function provePlatform(): Promise<void> {
     const ours = /\/(shop|data|shared|kept|pvc-|volumes|ingress|traefik|local|nfs)/
     await until('the last pods are collected, and no other object is left', async () => !ours.test(await list()))
   })
-}
+})
 
-async function steps(): Promise<void> {
-  holds([undefined, 'loop', 'platform'].includes(options.only), '--only names a part')
-  if (own) equal((await own.up()).exit, 0, 'exit status for the empty lab')
-  if (options.only !== 'platform') await proveLoop()
-  if (options.only !== 'loop') await provePlatform()
-}
-
-await proof('apps on a lab', steps, async () => {
+beforeAll(() => own?.succeed('up'), firstUp)
+afterAll(async () => {
   for (const stop of stops) await stop()
   await own?.end()
 })

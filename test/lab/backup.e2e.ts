@@ -1,32 +1,33 @@
 /**
  * Backup and restore of a small lab: in place, and after `down` onto new hosts with other addresses.
- * `npm run e2e -- backup [FOLDER [STEP...]]`: with a folder the lab is kept there, and steps can be repeated by name.
  */
 
+import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { proveUninstall } from '../support/control-plane/uninstall.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { smallHosts } from '../support/lab.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
-import { SmallLab, smallHosts } from '../support/small-lab.ts'
+import { step } from '../support/step.ts'
 
-const [folder, ...chosen] = process.argv.slice(2)
 const inventory = (hasMoved: boolean) => ({
   local: { subnet: hasMoved ? '10.55.78.0/24' : '10.55.77.0/24' },
   vars: { 'control-plane': { ignorePreflightErrors: ['NumCPU'] }, 'etcd-snapshots': { keep: 2 } },
 })
-/** `new-hosts` has moved a kept lab. */
-const hasMoved = folder !== undefined && existsSync(join(folder, 'moved'))
-const lab = await SmallLab.make({ name: 'backup', folder, inventory: inventory(hasMoved) })
+const lab = useNewLab({ name: 'backup' })
+// `new-hosts` has moved a kept lab.
+await lab.rewrite(inventory(existsSync(join(lab.folder, 'moved'))))
 const [archive, key] = [join(lab.folder, 'lab.tar.age'), join(lab.folder, 'backup.key')]
 
-const kubectl = (args: string) => lab.on('cp', `kubectl --kubeconfig /etc/kubernetes/admin.conf ${args}`)
 const restore = (...args: string[]) => lab.start('restore', archive, '--key', key, ...args)
 
 function succeeded(result: PlaybookResult): PlaybookResult {
-  equal(result.exit, 0, 'exit status')
+  expect(result.exit, 'exit status').toBe(0)
   say(`took ${result.seconds.toFixed(0)} s`)
   return result
 }
@@ -41,7 +42,7 @@ async function describe(): Promise<string> {
   const kinds = 'namespaces,nodes,configmaps,secrets,services,serviceaccounts,deployments,daemonsets,pvc,pods'
   const columns =
     'KIND:.kind,NAME:.metadata.name,UID:.metadata.uid,DAY:.data.day,PASSWORD:.data.password,RACK:.metadata.labels.rack'
-  const objects = await kubectl(`get ${kinds} -A --no-headers -o custom-columns=${columns}`)
+  const objects = await lab.kubectl(`get ${kinds} -A --no-headers -o custom-columns=${columns}`)
   const lasting = objects.split('\n').filter(line => !/^Pod +(?!probe)|bootstrap-token/.test(line))
   const files = [
     await lab.on('nfs', 'cd /mnt/nfs-share; grep -r . data'),
@@ -53,15 +54,15 @@ async function describe(): Promise<string> {
 async function expectBackup(): Promise<void> {
   const [saved, now] = [(await readFile(join(lab.folder, 'saved'), 'utf8')).split('\n'), (await describe()).split('\n')]
   const differences = [saved.filter(line => !now.includes(line)), now.filter(line => !saved.includes(line))]
-  equal(differences, [[], []], `missing and additional ones of ${saved.length} objects and files`)
-  equal(changedIds(succeeded(await lab.up())), [], 'changes of the next up')
-  succeeded(await lab.start('verify', '--yes').done)
+  expect(differences, `missing and additional ones of ${saved.length} objects and files`).toEqual([[], []])
+  expect(changedIds(succeeded(await lab.up())), 'changes of the next up').toEqual([])
+  succeeded(await lab.run('verify', '--yes'))
 }
 
 const steps: Readonly<Record<string, () => Promise<void>>> = {
   async up() {
     succeeded(await lab.up())
-    for (const command of create.split('\n')) await kubectl(command)
+    for (const command of create.split('\n')) await lab.kubectl(command)
     await lab.on('nfs', 'mkdir /mnt/nfs-share/data; echo monday >/mnt/nfs-share/data/day')
     await lab.on('worker1', 'mkdir /srv/volumes; echo monday >/srv/volumes/day')
   },
@@ -69,26 +70,26 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
   async timer() {
     await lab.on('cp', 'systemctl start etcd-snapshot')
     const listed = await lab.on('nfs', 'ls /var/backups/etcd-snapshots')
-    holds(/^etcd-\d{8}T\d{6}Z\.db$/m.test(listed), 'the storage host has a snapshot')
+    assert(/^etcd-\d{8}T\d{6}Z\.db$/m.test(listed), 'the storage host has a snapshot')
   },
 
   async backup() {
     await Promise.all([archive, key].map(file => rm(file, { force: true })))
     execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
     await writeFile(join(lab.folder, 'saved'), await describe())
-    const { end } = succeeded(await lab.start('backup', '--out', archive, '--key', key).done)
+    const { end } = succeeded(await lab.run('backup', '--out', archive, '--key', key))
     figure('peak memory of backup', Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
   },
 
   async change() {
-    await kubectl('delete secret db')
-    await kubectl('create configmap newer')
+    await lab.kubectl('delete secret db')
+    await lab.kubectl('create configmap newer')
     await lab.on('nfs', 'echo tuesday >/mnt/nfs-share/data/day')
     await lab.on('worker1', 'echo tuesday >/srv/volumes/newer')
     const { exit, stderr } = await restore('--check').done
-    equal(exit, 2, 'exit status of --check')
+    expect(exit, 'exit status of --check').toBe(2)
     for (const loss of ['ConfigMap default/newer', '1 newer file in /srv/volumes on worker1'])
-      holds(stderr.includes(loss), `--check names ${loss}`)
+      assert(stderr.includes(loss), `--check names ${loss}`)
   },
 
   async 'in-place'() {
@@ -97,7 +98,7 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
   },
 
   async 'new-hosts'() {
-    succeeded(await lab.start('down', '--yes').done)
+    succeeded(await lab.run('down', '--yes'))
     await writeFile(join(lab.folder, 'moved'), '')
     await lab.rewrite(inventory(true))
     succeeded(await restore().done)
@@ -107,12 +108,4 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
   uninstall: () => proveUninstall(lab, smallHosts, '/mnt/nfs-share/data/day'),
 }
 
-async function proveChosen(): Promise<void> {
-  for (const name of chosen.length > 0 ? chosen : Object.keys(steps)) {
-    const step = steps[name]
-    holds(step !== undefined, `${name} is one of the steps ${Object.keys(steps).join(', ')}`)
-    await prove(name, step)
-  }
-}
-
-await proof('backup', proveChosen, () => lab.end())
+for (const [name, run] of Object.entries(steps)) step(name, run)

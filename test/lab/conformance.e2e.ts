@@ -3,10 +3,13 @@
  * in parts whose results add up. docs/reference/conformance.md explains the options.
  * npm run e2e -- conformance [--results FOLDER] [--minutes N] [--inventory NAME] [--only REGEX] [--retry] [--procs N]
  */
+
+import assert from 'node:assert'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, expect } from 'vitest'
 import { parse } from 'yaml'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -20,11 +23,11 @@ import { type Lab, readLab, serveImages } from '../support/conformance/lab.ts'
 import { cleanupSeconds, type PartOptions, runPart, sampleOf } from '../support/conformance/parts.ts'
 import { type Results, readAttempts, summarize } from '../support/conformance/results.ts'
 import { readTestNames, suite } from '../support/conformance/suite.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { smallHosts, TestLab } from '../support/lab.ts'
+import { figure, say } from '../support/log.ts'
 import { runPlaybook } from '../support/run-playbook.ts'
 import { scratchState } from '../support/scratch-lab.ts'
-import { SmallLab, smallHosts } from '../support/small-lab.ts'
+import { step } from '../support/step.ts'
 
 const { values } = parseArgs({
   options: {
@@ -37,19 +40,18 @@ const { values } = parseArgs({
   },
 })
 const [minutes, procs, only] = [Number(values.minutes), Number(values.procs), new RegExp(values.only)]
-holds(minutes === 0 || minutes >= 2, '--minutes is 0, or at least 2')
-holds(Number.isInteger(procs) && procs > 0, '--procs is a positive integer')
+assert(minutes === 0 || minutes >= 2, '--minutes is 0, or at least 2')
+assert(Number.isInteger(procs) && procs > 0, '--procs is a positive integer')
 
 const partSeconds = 30 * 60
 /** A shorter part would spend most of its time starting and cleaning up. */
 const leastPartSeconds = cleanupSeconds + 30
-const allowedFailures = 6
 
 const resultsFolder = resolve(values.results ?? (await mkdtemp(join(tmpdir(), 'andamio-conformance-results-'))))
 await mkdir(resultsFolder, { recursive: true })
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-conformance-'))
 const kubeconfig = join(scratch, 'kubeconfig')
-let ownLab: SmallLab | undefined
+let ownLab: TestLab | undefined
 let stopRegistry = async () => {}
 
 async function build(): Promise<void> {
@@ -65,16 +67,16 @@ async function build(): Promise<void> {
 async function openLab(): Promise<Lab> {
   if (values.inventory !== undefined) {
     const { exit } = await runPlaybook('kubeconfig', ['--inventory', values.inventory, '--out', kubeconfig])
-    equal(exit, 0, 'exit status of kubeconfig')
+    expect(exit, 'exit status of kubeconfig').toBe(0)
     const name = parse(await readFile(kubeconfig, 'utf8'))['current-context']
     return readLab(name, scratchState(name))
   }
   const hosts = { ...smallHosts, worker2: smallHosts.worker1 }
   // The garbage collector's tests fill half of the nodes' capacity, which is 100 pods by default.
   const vars = { 'control-plane': { ignorePreflightErrors: ['NumCPU'] }, kubelet: { config: { maxPods: 40 } } }
-  ownLab = await SmallLab.make({ name: nameOfThisRun('conformance'), inventory: { hosts, vars } })
-  equal((await ownLab.up()).exit, 0, 'exit status of up')
-  equal((await ownLab.start('kubeconfig', '--out', kubeconfig).done).exit, 0, 'exit status of kubeconfig')
+  ownLab = new TestLab({ name: 'conformance', inventory: { hosts, vars } })
+  expect((await ownLab.up()).exit, 'exit status of up').toBe(0)
+  expect((await ownLab.start('kubeconfig', '--out', kubeconfig).done).exit, 'exit status of kubeconfig').toBe(0)
   return readLab(ownLab.name, ownLab.stateFolder)
 }
 
@@ -87,18 +89,17 @@ async function runParts(names: readonly string[], sample: readonly string[], opt
     if (seconds < leastPartSeconds || options.signal.aborted) return
     const sampled = number === 1 ? left.filter(name => sample.includes(name)) : []
     const part = sampled.length > 0 ? sampled : left
-    await prove(`part ${number}: ${part.length} tests, for at most ${seconds} s`, async () => {
-      await assertIsolated(options.lab, options.lab.hosts)
-      const attempts = await runPart(part, seconds, options)
-      const setup = attempts.find(({ name }) => !part.includes(name))
-      holds(setup === undefined, `the suite's setup works, but ${setup?.name} failed: ${setup?.message}`)
-      const { passed, failed, notRun } = summarize(part, attempts)
-      say(`${passed.length} passed, ${failed.length} failed, ${notRun.length} left`)
-      for (const { name } of failed) say(`  failed: ${name}`)
-      const isShort = seconds < partSeconds || options.signal.aborted
-      holds(isShort ? attempts.length > 0 : notRun.length < part.length, 'the part made progress')
-      left = left.filter(name => !part.includes(name) || notRun.includes(name))
-    })
+    say(`part ${number}: ${part.length} tests, for at most ${seconds} s`)
+    await assertIsolated(options.lab, options.lab.hosts)
+    const attempts = await runPart(part, seconds, options)
+    const setup = attempts.find(({ name }) => !part.includes(name))
+    assert(setup === undefined, `the suite's setup works, but ${setup?.name} failed: ${setup?.message}`)
+    const { passed, failed, notRun } = summarize(part, attempts)
+    say(`${passed.length} passed, ${failed.length} failed, ${notRun.length} left`)
+    for (const { name } of failed) say(`  failed: ${name}`)
+    const isShort = seconds < partSeconds || options.signal.aborted
+    assert(isShort ? attempts.length > 0 : notRun.length < part.length, 'the part made progress')
+    left = left.filter(name => !part.includes(name) || notRun.includes(name))
   }
 }
 
@@ -109,7 +110,7 @@ function printResults(total: number, { passed, passedOnRetry, failed, cutOff }: 
   for (const name of cutOff) say(`cut off by the end of a part: ${name}`)
   say(`To continue: npm run e2e -- conformance --results ${resultsFolder}`)
   figure(`tests that ran, of ${total}`, passed.length + failed.length, { atLeast: total }, '')
-  figure('tests that passed', passed.length, { atLeast: total - allowedFailures }, '')
+  figure('tests that passed', passed.length, { atLeast: total }, '')
 }
 
 async function runSuite(names: readonly string[], suiteFolder: string): Promise<void> {
@@ -118,12 +119,10 @@ async function runSuite(names: readonly string[], suiteFolder: string): Promise<
   const wanted = [...notRun, ...(values.retry ? failed.map(({ name }) => name) : [])].filter(name => only.test(name))
   if (wanted.length === 0 || minutes === 0) return
   const lab = await openLab()
-  await prove('neither the lab nor the suite has a route out of this machine', async () => {
-    await isolate(lab)
-    // A search domain of this machine now gives SERVFAIL, at which the DNS tests' dig would give up.
-    await Promise.all([...lab.hosts.values()].map(shell => shell("sudo -n sed -i '/^search /d' /etc/resolv.conf")))
-    await assertIsolated(lab, lab.hosts)
-  })
+  await isolate(lab)
+  // A search domain of this machine now gives SERVFAIL, at which the DNS tests' dig would give up.
+  await Promise.all([...lab.hosts.values()].map(shell => shell("sudo -n sed -i '/^search /d' /etc/resolv.conf")))
+  await assertIsolated(lab, lab.hosts)
   const program = join(await folderOf(cacheFolder(), registryProgram), 'docker-registry')
   stopRegistry = await serveImages(lab, { program, store: await folderOf(cacheFolder(), images), scratch })
   const kubectlFolder = await folderOf(cacheFolder(), kubernetesPrograms)
@@ -133,14 +132,16 @@ async function runSuite(names: readonly string[], suiteFolder: string): Promise<
   await runParts(wanted, sample, { ...folders, lab, kubeconfig, procs, signal: interruption.signal })
 }
 
-await proof(
-  "upstream's conformance suite",
+say(`results: ${resultsFolder}`)
+step('the suite and its images are built', build, Infinity)
+
+// Each part has its own time limit.
+step(
+  'every test of the suite passes',
   async () => {
-    say(`results: ${resultsFolder}`)
-    await prove('the suite and its images are built', build)
     const suiteFolder = await folderOf(cacheFolder(), suite)
     const names = await readTestNames(suiteFolder)
-    holds(
+    assert(
       names.some(name => only.test(name)),
       `a test matches ${only}`,
     )
@@ -150,12 +151,14 @@ await proof(
       printResults(names.length, summarize(names, await readAttempts(resultsFolder)))
     }
   },
-  async () => {
-    try {
-      await stopRegistry()
-    } finally {
-      await rm(scratch, { recursive: true, force: true })
-      await ownLab?.end()
-    }
-  },
+  Infinity,
 )
+
+afterAll(async () => {
+  try {
+    await stopRegistry()
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+    await ownLab?.end()
+  }
+})

@@ -1,48 +1,46 @@
 /**
  * `kill -9` at five moments of the growth to three control planes, and at five of their restore. The next run must
  * complete each. Needs root.
- *
- * npm run e2e -- control-plane-kills [STEP...] [--in FOLDER]
- * Without steps it runs all. With a folder, the lab is kept, and later runs go on with it.
  */
+
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { expect, vi } from 'vitest'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
 import { ends, killAt, type Moment, starts, waitsFor } from '../support/control-plane/kills.ts'
 import { proveUninstall } from '../support/control-plane/uninstall.ts'
-import { equal, figure, proof, selectSteps } from '../support/proof.ts'
+import { smallHosts } from '../support/lab.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure } from '../support/log.ts'
 import { changedIds } from '../support/run-playbook.ts'
-import { SmallLab, smallHosts } from '../support/small-lab.ts'
+import { minutes, step } from '../support/step.ts'
 
-const { values, positionals } = parseArgs({ options: { in: { type: 'string' } }, allowPositionals: true })
-const lab = await SmallLab.make({ name: 'planes', folder: values.in })
-// For the backup's key.
-process.env.XDG_CONFIG_HOME = lab.folder
+vi.setConfig({ testTimeout: minutes(60) })
+
+const lab = useNewLab({ name: 'planes' })
 
 const { cp, ...others } = smallHosts
 const controlPlanes = ['cp', 'cp2', 'cp3']
 const hosts = { ...Object.fromEntries(controlPlanes.map(name => [name, { ...cp }])), ...others }
-const kubectl = (args: string, host = 'cp') => lab.on(host, `kubectl --kubeconfig /etc/kubernetes/admin.conf ${args}`)
 const file = '/mnt/nfs-share/day'
 
 async function expectWhole(what: string): Promise<void> {
   const members = await lab.on('cp3', `${etcdctlScript}\netcdctl member list | cut -d, -f3,6 | tr -d ' ' | sort`)
   const voters = controlPlanes.map(name => `${name},false`)
-  equal(members.trim().split('\n'), voters, 'members of etcd, and whether they are learners')
-  equal(atob(await kubectl("get secret data --output 'jsonpath={.data.day}'", 'cp3')), 'monday', 'the Secret')
-  equal((await lab.on('nfs', `cat ${file}`)).trim(), 'monday', 'the file')
+  expect(members.trim().split('\n'), 'members of etcd, and whether they are learners').toEqual(voters)
+  expect(atob(await lab.kubectl("get secret data --output 'jsonpath={.data.day}'", 'cp3')), 'the Secret').toBe('monday')
+  expect((await lab.on('nfs', `cat ${file}`)).trim(), 'the file').toBe('monday')
   const second = await lab.up()
-  equal(second.exit, 0, 'exit status of one more up')
+  expect(second.exit, 'exit status of one more up').toBe(0)
   figure(`${what}: changes of one more up`, changedIds(second).length, { atMost: 0 }, '')
-  equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
+  await lab.succeed('verify')
 }
 
 async function build(): Promise<void> {
   const { exit, events } = await lab.up()
-  equal(exit, 0, 'exit status of up')
-  equal(JSON.stringify(events).match(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/), null, 'bootstrap tokens in the events')
-  await kubectl('create secret generic data --from-literal day=monday')
+  expect(exit, 'exit status of up').toBe(0)
+  expect(JSON.stringify(events).match(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/), 'bootstrap tokens in the events').toBe(null)
+  await lab.kubectl('create secret generic data --from-literal day=monday')
   await lab.on('nfs', `echo monday >${file}`)
 }
 
@@ -57,10 +55,10 @@ const ofGrowth: readonly Moment[] = [
 async function grow(): Promise<void> {
   await lab.rewrite({ hosts })
   await killAt(ofGrowth, () => lab.start('up', '--yes'))
-  equal((await lab.up()).exit, 0, 'exit status of the last run')
+  expect((await lab.up()).exit, 'exit status of the last run').toBe(0)
   await expectWhole('growth')
   const direct = "ss -Htnp state established '( dport = :6443 )' | grep -E 'kubelet|kube-proxy|flanneld' || :"
-  equal(await lab.on('worker1', direct), '', 'clients that bypass the proxy')
+  expect(await lab.on('worker1', direct), 'clients that bypass the proxy').toBe('')
 }
 
 const ofRestore: readonly Moment[] = [
@@ -75,23 +73,19 @@ async function restore(): Promise<void> {
   await lab.rewrite({ hosts })
   const archive = join(lab.folder, 'lab.tar.age')
   await rm(archive, { force: true })
-  equal((await lab.start('backup', '--out', archive).done).exit, 0, 'exit status of backup')
-  await kubectl('delete secret data')
-  await kubectl('create configmap newer')
+  await lab.succeed('backup', '--out', archive)
+  await lab.kubectl('delete secret data')
+  await lab.kubectl('create configmap newer')
   await lab.on('nfs', `echo tuesday >${file}`)
   const start = () => lab.start('restore', archive, '--yes')
   await killAt(ofRestore, start)
-  equal((await lab.up()).end?.failure?.code, 'restore-unfinished', 'error of up')
-  equal((await start().done).exit, 0, 'exit status of the last run')
-  equal(await kubectl('get configmap newer --ignore-not-found'), '', 'what is newer than the backup')
+  expect((await lab.up()).end?.failure?.code, 'error of up').toBe('restore-unfinished')
+  expect((await start().done).exit, 'exit status of the last run').toBe(0)
+  expect(await lab.kubectl('get configmap newer --ignore-not-found'), 'what is newer than the backup').toBe('')
   await expectWhole('restore')
 }
 
-const steps = {
-  build: ['up builds a lab with one control plane, which gets data', build],
-  grow: ['five killed runs and one more give it three', grow],
-  restore: ['five killed runs and one more restore it', restore],
-  uninstall: ['down --uninstall leaves only the data', () => proveUninstall(lab, hosts, file)],
-} as const
-
-await proof('killed changes of the control plane', selectSteps(steps, positionals), () => lab.end())
+step('build: up builds a lab with one control plane, which gets data', build)
+step('grow: five killed runs and one more give it three', grow)
+step('restore: five killed runs and one more restore it', restore)
+step('uninstall: down --uninstall leaves only the data', () => proveUninstall(lab, hosts, file))

@@ -1,26 +1,25 @@
 /**
  * The control plane is state: a lab of the release c265968 is taken over, changed by hand and by its inventory, encrypted,
  * grown to three control planes, deprived of the first, left to expire, and shrunk again. Needs root.
- *
- * npm run e2e -- control-plane [STEP...] [--in FOLDER]
- * Without steps it runs all. With a folder, the lab is kept, and later runs go on with it.
  */
+
+import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
+import { expect, vi } from 'vitest'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
-import { attributes, converge, failures } from '../support/control-plane/converge.ts'
 import { type ManualChange, ofControlPlane, ofObjectsAndWorkers } from '../support/control-plane/manual-changes.ts'
-import { killHost } from '../support/local-lab.ts'
-import { equal, figure, holds, proof, selectSteps } from '../support/proof.ts'
+import { smallHosts } from '../support/lab.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { figure } from '../support/log.ts'
 import { checkOut, runPlaybookOf } from '../support/release.ts'
-import { changedIds } from '../support/run-playbook.ts'
-import { SmallLab, smallHosts } from '../support/small-lab.ts'
+import { attributes, changedIds, failures } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
 
-const { values, positionals } = parseArgs({ options: { in: { type: 'string' } }, allowPositionals: true })
-const lab = await SmallLab.make({ name: 'planes', folder: values.in })
-const stateHome = join(lab.folder, 'state')
+vi.setConfig({ testTimeout: minutes(60) })
+
+const lab = useNewLab({ name: 'planes' })
 
 const controlPlanes = ['cp', 'cp2', 'cp3']
 const kubectl = 'kubectl --kubeconfig /etc/kubernetes/admin.conf'
@@ -37,8 +36,8 @@ const secret = 'kept-through-every-change'
 
 async function hasData(host = 'cp'): Promise<void> {
   const read = `${kubectl} get secret data --output 'jsonpath={.data.word}' | base64 -d`
-  equal((await lab.on(host, read)).trim(), secret, 'the Secret')
-  equal((await lab.on('nfs', 'cat /srv/data')).trim(), secret, 'the file')
+  expect((await lab.on(host, read)).trim(), 'the Secret').toEqual(secret)
+  expect((await lab.on('nfs', 'cat /srv/data')).trim(), 'the file').toEqual(secret)
 }
 
 const storedSecret = (): Promise<string> =>
@@ -50,8 +49,8 @@ const members = async (host: string): Promise<readonly string[]> =>
 async function buildEarlier(): Promise<void> {
   const release = join(lab.folder, 'release')
   if (!existsSync(release)) await checkOut('c265968', release)
-  const built = await runPlaybookOf(release, 'up', ['--inventory', lab.inventory], { XDG_STATE_HOME: stateHome })
-  equal(built.exit, 0, 'exit status of the earlier release')
+  const built = await runPlaybookOf(release, 'up', ['--inventory', lab.inventory], lab.env)
+  expect(built.exit, 'exit status of the earlier release').toBe(0)
   await lab.on('cp', `${kubectl} create secret generic data --from-literal word=${secret}`)
   await lab.on('nfs', `echo ${secret} >/srv/data`)
 }
@@ -59,24 +58,24 @@ async function buildEarlier(): Promise<void> {
 async function takeOver(): Promise<void> {
   const settings = (ids: readonly string[]) => ids.filter(id => /static-pods|-settings/.test(id))
   const check = await lab.up('--check')
-  holds(check.exit === 0 || check.exit === 2, 'check knows everything')
-  equal(settings(changedIds(check)), [], 'settings of an untouched lab that would change')
+  assert(check.exit === 0 || check.exit === 2, 'check knows everything')
+  expect(settings(changedIds(check)), 'settings of an untouched lab that would change').toEqual([])
 
   await lab.on('worker1', "echo 'maxPods: 42' >>/var/lib/kubelet/config.yaml")
-  const unasked = await lab.start('up').done
-  equal([unasked.exit, settings(changedIds(unasked))], [0, []], 'a run that cannot ask')
-  holds(unasked.stderr.includes('worker1: config.yaml maxPods: 42 -> not set'), 'it shows the manual change')
-  await converge(lab, 'takeover')
+  const unasked = await lab.run('up')
+  expect([unasked.exit, settings(changedIds(unasked))], 'a run that cannot ask').toEqual([0, []])
+  assert(unasked.stderr.includes('worker1: config.yaml maxPods: 42 -> not set'), 'it shows the manual change')
+  await lab.converge('takeover')
 }
 
 async function repair(changes: readonly ManualChange[], what: string): Promise<number> {
   for (const { host, script } of changes) await lab.on(host, script)
-  const drift = await lab.start('drift').done
+  const drift = await lab.run('drift')
   const unnamed = changes
     .map(({ host, named }) => `${host}: ${named}`)
     .filter(name => !attributes(drift).includes(name))
-  equal([drift.exit, unnamed], [2, []], 'exit status of drift, and the changes that it does not name')
-  await converge(lab, what)
+  expect([drift.exit, unnamed], 'exit status of drift, and the changes that it does not name').toEqual([2, []])
+  await lab.converge(what)
   return changes.length
 }
 
@@ -100,42 +99,40 @@ async function variables(): Promise<void> {
   const corefile = '.:53 {\n  health\n  ready\n  kubernetes cluster.local\n  cache 10\n}\n'
   const kubelet = { config: { maxPods: 50 }, labels: { disktype: 'ssd' }, taints: ['slow=yes:PreferNoSchedule'] }
   await declare(1, controlPlane, { kubelet, addons: { proxyMode: 'nftables', corefile } })
-  const changed = attributes(await converge(lab, 'variables'))
+  const changed = attributes(await lab.converge('variables'))
   const expected = [
     ...['pki/apiserver.crt SAN api.lab.test', 'kube-apiserver --audit-log-path', 'kube-scheduler --v'],
     ...['kube-apiserver spec.volumes[var-log-kubernetes].name', 'etcd --quota-backend-bytes', 'config.yaml maxPods'],
     ...['kube-controller-manager --node-monitor-grace-period', 'label disktype', 'taint slow:PreferNoSchedule'],
     ...['kube-proxy config.conf mode', 'coredns Corefile'],
   ]
-  equal(
+  expect(
     expected.filter(name => !changed.includes(`cp: ${name}`)),
-    [],
     'variables without a change',
-  )
+  ).toEqual([])
   const node = `${kubectl} get node worker1 --output 'jsonpath={.status.capacity.pods} {.metadata.labels.disktype}'`
-  equal((await lab.on('cp', node)).trim(), '50 ssd', "the worker's capacity and label")
-  equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
+  expect((await lab.on('cp', node)).trim(), "the worker's capacity and label").toBe('50 ssd')
+  await lab.succeed('verify')
   await declare(1)
-  await converge(lab, 'variables removed')
+  await lab.converge('variables removed')
 }
 
 async function encryption(): Promise<void> {
-  holds((await storedSecret()).includes(secret), 'an earlier release has stored the Secret in plain text')
+  assert((await storedSecret()).includes(secret), 'an earlier release has stored the Secret in plain text')
   await declare(1, { encryptSecrets: true })
-  await converge(lab, 'encryption')
-  holds((await storedSecret()).includes('k8s:enc:secretbox:v1:key1:'), 'the Secret is encrypted')
-  equal(
+  await lab.converge('encryption')
+  assert((await storedSecret()).includes('k8s:enc:secretbox:v1:key1:'), 'the Secret is encrypted')
+  expect(
     (await lab.on('cp', `grep -c ${secret} /var/lib/etcd/member/snap/db || :`)).trim(),
-    '0',
     "plain text in etcd's file",
-  )
+  ).toBe('0')
   await hasData()
 }
 
 async function grow(): Promise<void> {
   await declare(3)
-  await converge(lab, '1 -> 3')
-  equal(await members('cp3'), controlPlanes, 'members of etcd')
+  await lab.converge('1 -> 3')
+  expect(await members('cp3'), 'members of etcd').toEqual(controlPlanes)
   await hasData('cp3')
 }
 
@@ -160,31 +157,30 @@ async function destroyFirst(): Promise<void> {
   async function moreWrites(): Promise<void> {
     const [wanted, end] = [(await writes()).length + 10, Date.now() + 180_000]
     while ((await writes()).length < wanted) {
-      holds(Date.now() < end, 'writes are acknowledged')
+      assert(Date.now() < end, 'writes are acknowledged')
       await sleep(3000)
     }
   }
   await moreWrites()
   const before = (await writes()).length
-  await killHost(stateHome, lab.name, 'cp')
+  await lab.killHost('cp')
   await moreWrites()
   await lab.on('worker1', 'systemctl stop writer')
   const acknowledged = await writes()
   const gaps = acknowledged.slice(1).map(([, at], index) => Number(at) - Number(acknowledged[index]?.[1]))
   figure('longest time without a write, from the kill on', Math.max(...gaps.slice(before - 1)), { atMost: 15 }, 's')
 
-  const status = await lab.start('status').done
-  holds(
+  const status = await lab.run('status')
+  assert(
     status.stderr.includes('2 of 3 members are healthy; cp is not'),
     'status reaches the others, and names the member',
   )
   await lab.removeHost('cp')
-  await converge(lab, 'first control plane replaced', /^(?!cp ).*(\/etc\/hosts|nfs-export|api-proxy)/)
-  equal(
-    [await members('cp'), await lab.on('cp', 'cat /etc/kubernetes/pki/ca.crt')],
-    [controlPlanes, ca],
-    'members and CA',
-  )
+  await lab.converge('first control plane replaced', { unsure: /^(?!cp ).*(\/etc\/hosts|nfs-export|api-proxy)/ })
+  expect([await members('cp'), await lab.on('cp', 'cat /etc/kubernetes/pki/ca.crt')], 'members and CA').toEqual([
+    controlPlanes,
+    ca,
+  ])
   const stored = (await lab.on('cp', `${kubectl} get configmaps --output name`)).split('\n')
   const lost = acknowledged.filter(([n]) => !stored.includes(`configmap/write-${n}`))
   figure(`of ${acknowledged.length} acknowledged writes, lost`, lost.length, { atMost: 0 }, '')
@@ -196,23 +192,26 @@ async function rollBack(): Promise<void> {
   const before = await pids()
   await declare(3, { apiServerFlags: { 'no-such-flag': 1 } })
   const flag = await lab.up()
-  equal(failures(flag), ['rollout-stopped', 'rollout-stopped', 'setting-rolled-back'], 'errors')
-  holds(flag.stderr.includes('unknown flag: --no-such-flag'), "the error has the component's own message")
-  equal((await pids()).filter(pid => before.includes(pid)).length, 2, 'API servers that were left alone')
+  expect(failures(flag), 'errors').toEqual(['rollout-stopped', 'rollout-stopped', 'setting-rolled-back'])
+  assert(flag.stderr.includes('unknown flag: --no-such-flag'), "the error has the component's own message")
+  expect((await pids()).filter(pid => before.includes(pid)).length, 'API servers that were left alone').toBe(2)
   await declare(3, {}, { kubelet: { config: { imageGCHighThresholdPercent: 200 } } })
-  equal(failures(await lab.up()), ['rollout-stopped', 'rollout-stopped', 'setting-rolled-back'], "the kubelet's errors")
+  expect(failures(await lab.up()), "the kubelet's errors").toEqual([
+    'rollout-stopped',
+    'rollout-stopped',
+    'setting-rolled-back',
+  ])
   await declare(3)
-  equal(
+  expect(
     attributes(await lab.up()).filter(name => /kube-apiserver|config\.yaml/.test(name)),
-    [],
     'settings left to repair',
-  )
+  ).toEqual([])
 }
 
 async function rotate(): Promise<void> {
   await declare(3, { encryptionKey: 2 })
-  await converge(lab, 'rotation')
-  holds((await storedSecret()).includes('k8s:enc:secretbox:v1:key2:'), 'the Secret has the new key')
+  await lab.converge('rotation')
+  assert((await storedSecret()).includes('k8s:enc:secretbox:v1:key2:'), 'the Secret has the new key')
   await hasData('cp2')
 }
 
@@ -233,33 +232,29 @@ kubeadm certs renew all --config /run/short.yaml`
   await Promise.all(
     [...controlPlanes, 'worker1'].map(host => lab.on(host, 'kill -9 $(pidof kubelet etcd kube-apiserver) || :')),
   )
-  const status = await lab.start('status').done
-  holds(status.exit !== 0 && /CERTIFICATES .* expired on/.test(status.stderr), 'status names an expired certificate')
-  await converge(lab, 'expired certificates')
-  holds(/CERTIFICATES .* in 36\d days/.test((await lab.start('status').done).stderr), 'status shows the next expiry')
+  const status = await lab.run('status')
+  assert(status.exit !== 0 && /CERTIFICATES .* expired on/.test(status.stderr), 'status names an expired certificate')
+  await lab.converge('expired certificates')
+  assert(/CERTIFICATES .* in 36\d days/.test((await lab.run('status')).stderr), 'status shows the next expiry')
   await hasData('cp2')
 }
 
 async function shrink(): Promise<void> {
   await declare(1, { encryptionKey: (await storedSecret()).includes(':key2:') ? 2 : 1 })
-  await converge(lab, '3 -> 1')
-  equal(await members('cp'), ['cp'], 'members of etcd')
+  await lab.converge('3 -> 1')
+  expect(await members('cp'), 'members of etcd').toEqual(['cp'])
   await hasData()
-  equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
+  await lab.succeed('verify')
 }
 
-const steps: Readonly<Record<string, readonly [string, () => Promise<void>]>> = {
-  earlier: ['the release c265968 builds a lab, which gets data', buildEarlier],
-  takeover: ['the lab keeps its manual changes until the user agrees', takeOver],
-  manual: ['drift names manual changes, and up repairs them', manualChanges],
-  variables: ['every variable is applied, and removed again', variables],
-  encryption: ['one variable encrypts the Secrets of an existing lab', encryption],
-  grow: ['one control plane becomes three', grow],
-  destroy: ['the first is destroyed under writes, and replaced', destroyFirst],
-  rollback: ['a bad setting is rolled back on one host, and reaches no other', rollBack],
-  expire: ['a lab whose certificates have all expired recovers', expire],
-  rotate: ['the encryption key is rotated', rotate],
-  shrink: ['three control planes become one', shrink],
-}
-
-await proof('the control plane is state', selectSteps(steps, positionals), () => lab.end())
+step('earlier: the release c265968 builds a lab, which gets data', buildEarlier, firstUp)
+step('takeover: the lab keeps its manual changes until the user agrees', takeOver)
+step('manual: drift names manual changes, and up repairs them', manualChanges)
+step('variables: every variable is applied, and removed again', variables)
+step('encryption: one variable encrypts the Secrets of an existing lab', encryption)
+step('grow: one control plane becomes three', grow)
+step('destroy: the first is destroyed under writes, and replaced', destroyFirst)
+step('rollback: a bad setting is rolled back on one host, and reaches no other', rollBack)
+step('expire: a lab whose certificates have all expired recovers', expire)
+step('rotate: the encryption key is rotated', rotate)
+step('shrink: three control planes become one', shrink)

@@ -2,29 +2,27 @@
  * Every drill is injected, `status` names its cause, the judge refuses it, and after the undo nothing differs and no
  * data is lost. Needs root.
  *
- * npm run e2e -- drills [NAME...] [--inventory NAME] [--drift-at-end]
- * Without names it runs all steps. It builds the lab of inventory/ha.yaml, unless `--inventory` names one that is up.
+ * npm run e2e -- drills  [--inventory NAME] [--drift-at-end]
+ * It builds the lab of inventory/ha.yaml, unless `--inventory` names one that is up.
  * Nothing repairs a difference between the drills, so one `drift` at the end finds it too, but not which drill left it.
  */
+
+import assert from 'node:assert'
 import { randomUUID } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { parse } from 'yaml'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import type { Notice } from '../../engine/report/events.ts'
-import { didYouMean } from '../../engine/suggest.ts'
 import { drills } from '../../lab/commands/drill/catalog.ts'
 import type { Cause } from '../../lab/commands/status/causes.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
-import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
-import { SmallLab } from '../support/small-lab.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { say } from '../support/log.ts'
+import { changedIds, type PlaybookResult, startCommand } from '../support/run-playbook.ts'
 
-const { values, positionals } = parseArgs({
-  options: { inventory: { type: 'string' }, 'drift-at-end': { type: 'boolean' } },
-  allowPositionals: true,
-})
+const { values } = parseArgs({ options: { inventory: { type: 'string' }, 'drift-at-end': { type: 'boolean' } } })
 
 /** What `status` must say of each drill, and in its next command. */
 const expected: Readonly<Record<string, RegExp>> = {
@@ -47,9 +45,8 @@ const expected: Readonly<Record<string, RegExp>> = {
   'dns-service': /^Service kube-system\/kube-dns has no endpoints/,
 }
 
-const ha = parse(readFileSync(join(project, 'inventory/ha.yaml'), 'utf8'))
-const own = values.inventory ? undefined : await SmallLab.make({ name: 'drills', inventory: { ...ha, lab: 'drills' } })
-const env = own ? { XDG_STATE_HOME: join(own.folder, 'state') } : {}
+const own = values.inventory ? undefined : useNewLab({ name: 'drills', from: 'ha' })
+const env = own?.env
 const inventory = ['--inventory', values.inventory ?? own?.inventory ?? '']
 
 const start = (command: string, ...args: readonly string[]) =>
@@ -63,7 +60,7 @@ const codeOf = ({ end }: PlaybookResult) => end?.failure?.code
 
 async function succeed(command: string, ...args: readonly string[]): Promise<PlaybookResult> {
   const result = await andamio(command, ...args)
-  equal(result.exit, 0, `exit status of ${command} ${args.join(' ')}`)
+  expect(result.exit, `exit status of ${command} ${args.join(' ')}`).toBe(0)
   return result
 }
 
@@ -88,11 +85,11 @@ const removeData = () =>
 
 async function nothingDiffers(): Promise<void> {
   const drift = await andamio('drift')
-  equal([drift.exit, changedIds(drift)], [0, []], 'exit status of drift, and its differences')
+  expect([drift.exit, changedIds(drift)], 'exit status of drift, and its differences').toEqual([0, []])
   const read = `${kubectl} get secret "drills-proof-$(hostname)" --output 'jsonpath={.data.word}' | base64 -d`
   const outputs = await onHosts(`cat ${file}`, read)
-  holds(outputs.includes(`${word}\n${word}`), 'the Secrets and the files are as they were')
-  holds(
+  assert(outputs.includes(`${word}\n${word}`), 'the Secrets and the files are as they were')
+  assert(
     outputs.every(output => output === word || output === `${word}\n${word}`),
     `no host differs: ${outputs}`,
   )
@@ -114,7 +111,7 @@ async function named(name: string): Promise<readonly Cause[]> {
       say(`${name}: status took ${status.seconds.toFixed(1)} s and ended with ${status.exit}`)
       return causes
     }
-    holds(performance.now() < end, `status names ${name} and nothing else: ${JSON.stringify(causes)}`)
+    assert(performance.now() < end, `status names ${name} and nothing else: ${JSON.stringify(causes)}`)
   }
 }
 
@@ -130,36 +127,33 @@ async function onceReady(command: string, ...args: readonly string[]): Promise<P
 
 const inject = (...args: readonly string[]) => onceReady('drill', ...args)
 
-let proven = 0
-
 async function injectAndUndo(name: string): Promise<void> {
   const injected = await inject(name, '--yes')
-  equal(injected.exit, 0, 'exit status of the drill')
+  expect(injected.exit, 'exit status of the drill').toBe(0)
   const [, judged] = await Promise.all([named(name), andamio('drill', 'judge')])
-  equal(codeOf(judged), 'drill-not-repaired', 'the verdict before the undo')
+  expect(codeOf(judged), 'the verdict before the undo').toBe('drill-not-repaired')
   const undone = await succeed('drill', 'undo')
   say(`${name}: injected in ${injected.seconds.toFixed(0)} s, undone in ${undone.seconds.toFixed(0)} s`)
   await afterUndo()
-  proven++
 }
 
 async function repairByStatus(): Promise<void> {
   const name = 'controller-manager'
-  equal((await inject(name, '--check')).exit, 2, 'exit status of --check')
+  expect((await inject(name, '--check')).exit, 'exit status of --check').toBe(2)
   await succeed('drill', name, '--yes')
-  equal(dataOf(await succeed('drill', 'hint')).filter(({ hint }) => hint).length, 1, 'hints')
+  expect(dataOf(await succeed('drill', 'hint')).filter(({ hint }) => hint).length, 'hints').toBe(1)
   for (const { next } of await named(name))
-    equal((await startCommand('next', ['sh', '-c', `${next} >&2`], env).done).exit, 0, `exit status of ${next}`)
-  equal(dataOf(await succeed('drill', 'judge')).at(-1)?.drill, name, 'the drill that the judge reveals')
+    expect((await startCommand('next', ['sh', '-c', `${next} >&2`], env).done).exit, `exit status of ${next}`).toBe(0)
+  expect(dataOf(await succeed('drill', 'judge')).at(-1)?.drill, 'the drill that the judge reveals').toEqual(name)
   await afterUndo()
 }
 
 async function badInput(): Promise<void> {
-  equal(codeOf(await inject('kubelet')), 'cannot-ask', 'a drill without an answer')
+  expect(codeOf(await inject('kubelet')), 'a drill without an answer').toBe('cannot-ask')
   const forward = (value: number) => succeed('exec', 'workers', '--', `sysctl -qw net.ipv4.ip_forward=${value}`)
   await forward(0)
   const refused = await andamio('drill', 'kubelet', '--yes').finally(() => forward(1))
-  equal(codeOf(refused), 'lab-not-ready', 'a drill on an unhealthy lab')
+  expect(codeOf(refused), 'a drill on an unhealthy lab').toBe('lab-not-ready')
 }
 
 async function killAndUndo(): Promise<void> {
@@ -171,55 +165,38 @@ async function killAndUndo(): Promise<void> {
   })
   while (!hasEnded && !(existsSync(log) && readFileSync(log, 'utf8').includes('systemctl stop kubelet')))
     await sleep(20)
-  holds(!hasEnded, 'the drill has stopped the kubelet, and still runs')
+  assert(!hasEnded, 'the drill has stopped the kubelet, and still runs')
   killed.kill('SIGKILL')
-  equal((await killed.done).end, undefined, 'the last event of the killed run')
+  expect((await killed.done).end, 'the last event of the killed run').toEqual(undefined)
   rmSync(dirname(log), { recursive: true })
   await named('kubelet')
-  equal(codeOf(await andamio('drill', 'cordon', '--yes')), 'drill-active', 'a second drill')
+  expect(codeOf(await andamio('drill', 'cordon', '--yes')), 'a second drill').toBe('drill-active')
   await succeed('drill', 'undo')
   await afterUndo()
 }
 
-const steps: Readonly<Record<string, readonly [title: string, step: () => Promise<void>]>> = {
-  ...Object.fromEntries(drills.map(({ name, summary }) => [name, [`${name}: ${summary}`, () => injectAndUndo(name)]])),
-  repair: ['the judge accepts the repair that status names', repairByStatus],
-  refuse: ['a drill needs an answer and a healthy lab', badInput],
-  kill: ['a drill that was killed is undone', killAndUndo],
-}
+let impossible: readonly unknown[]
 
-let hasData = false
+beforeAll(async () => {
+  await own?.succeed('up')
+  const status = await onceReady('status')
+  expect([status.exit, causesOf(status)], 'exit status, and causes on the healthy lab').toEqual([0, []])
+  // A run that was cut off may have left its data.
+  await removeData()
+  await storeData()
+  impossible = dataOf(await succeed('drill')).flatMap(({ drill, needs }) => (needs ? [drill] : []))
+  expect(drills.length - impossible.length, 'drills for which the lab has the hosts').toBeGreaterThanOrEqual(10)
+}, firstUp)
 
-await proof(
-  'fault drills',
-  async () => {
-    const unknown = positionals.find(name => !Object.hasOwn(steps, name))
-    if (unknown) throw new Error(`There is no step ${unknown}: ${didYouMean(unknown, Object.keys(steps), 'there are')}`)
-    if (own) await prove('the lab is built', async () => equal((await own.up()).exit, 0, 'exit status of up'))
-    await prove('status finds no cause on the healthy lab', async () => {
-      const status = await onceReady('status')
-      equal([status.exit, causesOf(status)], [0, []], 'exit status, and causes')
-      say(`status took ${status.end?.seconds.toFixed(1)} s and ${status.end?.roundTrips} round trips`)
-      hasData = true
-      // A run that was cut off may have left its data.
-      await removeData()
-      await storeData()
-    })
-    const impossible = dataOf(await succeed('drill')).flatMap(({ drill, needs }) => (needs ? [drill] : []))
-    const chosen = positionals.length > 0 ? positionals : Object.keys(steps)
-    for (const name of chosen) {
-      const [title, step] = steps[name] as (typeof steps)[string]
-      const refuse = async () => equal(codeOf(await andamio('drill', name, '--yes')), 'drill-impossible', 'its error')
-      // The steps do not build on each other, so the next one runs if the lab recovers.
-      await (impossible.includes(name) ? prove(`${name} is refused: too few hosts`, refuse) : prove(title, step)).catch(
-        () => succeed('drill', 'undo'),
-      )
-    }
-    if (values['drift-at-end']) await prove('nothing differs, and no data is lost', nothingDiffers)
-    if (positionals.length === 0) figure('drills that status names and undo removes', proven, { atLeast: 10 }, '')
-  },
-  async () => {
-    if (own) await own.end()
-    else if (hasData) await removeData()
-  },
-)
+for (const { name, summary } of drills)
+  test(`${name}: ${summary}`, async () => {
+    if (!impossible.includes(name)) return injectAndUndo(name)
+    expect(codeOf(await andamio('drill', name, '--yes')), 'its error with too few hosts').toBe('drill-impossible')
+  })
+test('the judge accepts the repair that status names', repairByStatus)
+test('a drill needs an answer and a healthy lab', badInput)
+test('a drill that was killed is undone', killAndUndo)
+if (values['drift-at-end']) test('nothing differs, and no data is lost', nothingDiffers)
+
+afterEach(({ task }) => task.result?.state === 'fail' && succeed('drill', 'undo'))
+if (!own) afterAll(removeData)

@@ -2,12 +2,15 @@
  * Measures how accurate a dry run is. Plain shell commands and API requests create random partial states; for each, the
  * prediction of `--check` is compared with what the run then does, by host, resource, attribute, before and after.
  * Prints the score and every difference.
- * npm run e2e -- dry-run [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER] [--in FOLDER]
- * Defaults: 180 and 20. The same seed repeats the same states; --only runs one state of a host. With a folder, the
- * cluster is kept, and later runs reuse it. Needs root; two hosts of 1 GiB, then three.
+ * npm run e2e -- dry-run [STATES OF ONE HOST [STATES OF A CLUSTER [SEED]]] [--only NUMBER]
+ * Defaults: 180 and 20. The same seed repeats the same states; --only runs one state of a host.
+ * Needs root; two hosts of 1 GiB, then three.
  * --application N sets the number of states of a native host with the resources for applications; default 20.
  */
+
+import assert from 'node:assert'
 import { parseArgs } from 'node:util'
+import { expect, vi } from 'vitest'
 import { startApplicationBed } from '../support/dry-run/application.ts'
 import { applicationStates } from '../support/dry-run/application-states.ts'
 import { Bed, type Host } from '../support/dry-run/bed.ts'
@@ -15,22 +18,23 @@ import { clusterStates } from '../support/dry-run/cluster-states.ts'
 import { hostState } from '../support/dry-run/host-states.ts'
 import { onlyLooks, plansAndDrift } from '../support/dry-run/looking.ts'
 import { Score } from '../support/dry-run/score.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
-import { SmallLab } from '../support/small-lab.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { only: { type: 'string' }, in: { type: 'string' }, application: { type: 'string', default: '20' } },
+  options: { only: { type: 'string' }, application: { type: 'string', default: '20' } },
 })
 const [ofHosts = 180, ofCluster = 20, seed = Date.now() % 100_000] = positionals.map(Number)
-holds(
+assert(
   [ofHosts, ofCluster, seed].every(number => Number.isSafeInteger(number) && number >= 0),
   'the arguments are whole numbers: states of one host, states of a cluster, seed',
 )
 const hosts: readonly Host[] = ['worker1', 'nfs']
 const score = new Score()
-let bed: Bed | undefined
-let cluster: SmallLab | undefined
 
 /** Both hosts work at the same time, each on its own states. */
 async function walk(at: Bed): Promise<void> {
@@ -45,44 +49,35 @@ async function walk(at: Bed): Promise<void> {
   )
 }
 
-async function steps(): Promise<void> {
-  if (Number(values.application) > 0 && !values.only)
-    await prove(`${values.application} states of an application`, async () => {
-      const native = await startApplicationBed()
-      await applicationStates(native, Number(values.application), seed).finally(native.remove)
-    })
-  if (ofHosts > 0) {
-    await prove(`${values.only ? `state ${values.only}` : `${ofHosts} states`} of one host`, async () => {
-      bed = await Bed.boot()
-      await walk(bed)
-    })
-    await bed?.end()
-    bed = undefined
-  }
-  if (ofCluster > 0 && !values.only) {
-    const lab = await SmallLab.make({ name: 'dry-run', folder: values.in })
-    cluster = lab
-    await prove('a complete cluster', async () => {
-      equal((await lab.up()).exit, 0, 'exit status of up')
-      equal((await lab.up('--check')).exit, 0, 'exit status of a check')
-    })
-    await prove('read-only playbooks change nothing', () => onlyLooks(lab))
-    await prove('a plan is applied, or refused if outdated; drift reports the same changes', () => plansAndDrift(lab))
-    await prove(`${ofCluster} states of a cluster`, () => clusterStates(lab, ofCluster, seed, score))
-  }
-  await prove('predictions match what happened', async () => {
-    for (const miss of score.misses) say(`miss: ${miss}`)
-    for (const fault of score.faults) say(`fault: ${fault}`)
-    say(`${score.changes} changes in ${score.states} states, seed ${seed}`)
-    figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
-    figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
-    figure('other faults', score.faults.length, { atMost: 0 }, '')
-    holds(score.changes >= score.states, 'the states differ from the complete one')
+if (Number(values.application) > 0 && !values.only)
+  step(`${values.application} states of an application`, async () => {
+    const native = await startApplicationBed()
+    await applicationStates(native, Number(values.application), seed).finally(native.remove)
+  })
+if (ofHosts > 0) {
+  step(`${values.only ? `state ${values.only}` : `${ofHosts} states`} of one host`, async () => {
+    const bed = await Bed.boot()
+    await walk(bed).finally(() => bed.end())
   })
 }
+if (ofCluster > 0 && !values.only) {
+  const lab = useNewLab({ name: 'dry-run' })
+  step('a complete cluster', async () => {
+    expect((await lab.up()).exit, 'exit status of up').toBe(0)
+    expect((await lab.up('--check')).exit, 'exit status of a check').toBe(0)
+  })
+  step('read-only playbooks change nothing', () => onlyLooks(lab))
+  step('a plan is applied, or refused if outdated; drift reports the same changes', () => plansAndDrift(lab))
+  step(`${ofCluster} states of a cluster`, () => clusterStates(lab, ofCluster, seed, score))
+}
+step('predictions match what happened', async () => {
+  for (const miss of score.misses) say(`miss: ${miss}`)
+  for (const fault of score.faults) say(`fault: ${fault}`)
+  say(`${score.changes} changes in ${score.states} states, seed ${seed}`)
+  figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
+  figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
+  figure('other faults', score.faults.length, { atMost: 0 }, '')
+  assert(score.changes >= score.states, 'the states differ from the complete one')
+})
 
 say(`seed ${seed}: ${ofHosts} states of one host, ${ofCluster} of a cluster`)
-await proof('accuracy of the dry run', steps, async () => {
-  await bed?.end()
-  await cluster?.end()
-})

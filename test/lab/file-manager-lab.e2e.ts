@@ -2,27 +2,28 @@
  * The file manager on a lab of five hosts: a second `up` changes nothing, uploads are almost as fast as a plain copy,
  * no acknowledged file is lost when servers are deleted, the variant can be changed, and all acceptance checks pass.
  * Needs root; about an hour and a half on two cores.
- * npm run e2e -- file-manager-lab [--in FOLDER --name LAB] [PART...]
- * With a folder, the lab is kept, and later runs reuse it. Parts: again, verify, throughput, kills, variants, disturb.
+ * npm run e2e -- file-manager-lab [--kills NUMBER]
  */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, beforeAll, expect, vi } from 'vitest'
 import { killUnderLoad } from '../support/file-manager-lab/kills.ts'
 import { Stage } from '../support/file-manager-lab/stage.ts'
 import { compareWithPlainCopy } from '../support/file-manager-lab/throughput.ts'
 import { switchVariants } from '../support/file-manager-lab/variants.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
 import type { PlaybookResult } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
 
-const { values, positionals } = parseArgs({
-  options: { in: { type: 'string' }, name: { type: 'string' }, kills: { type: 'string' } },
-  allowPositionals: true,
-})
+vi.setConfig({ testTimeout: minutes(60) })
+
+const { values } = parseArgs({ options: { kills: { type: 'string' } } })
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-users-'))
-const stage = await Stage.make(values.name ?? nameOfThisRun('e2e-fm'), values.in)
+const stage = new Stage(useNewLab({ name: 'files', from: 'local' }))
 
 const always = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18]
 const disturbing = [19, 20, 21, 22, 23]
@@ -34,58 +35,39 @@ function notPassed({ events }: PlaybookResult, numbers: readonly number[]): read
   return ids.filter(id => !passed.includes(id))
 }
 
-const parts: Readonly<Record<string, readonly [title: string, act: () => Promise<void>]>> = {
-  again: [
-    'up again changes nothing',
-    async () => {
-      const changed = await stage.changes()
-      for (const each of changed) say(`  changed: ${each}`)
-      figure('changes of a second up', changed.length, { atMost: 0 }, 'changes')
-    },
-  ],
-  verify: [
-    'verify passes',
-    async () => {
-      const result = await stage.verify()
-      equal(notPassed(result, always), [], 'checks that failed')
-      equal(result.exit, 0, 'exit status of verify')
-    },
-  ],
-  throughput: ['uploads are almost as fast as a plain copy', () => compareWithPlainCopy(stage, scratch)],
-  kills: [
-    'deleting servers under load loses no file',
-    () => killUnderLoad(stage, scratch, values.kills === undefined ? undefined : Number(values.kills)),
-  ],
-  variants: [
-    'the variant can be changed in any order',
-    () => switchVariants(stage, scratch, ['basic', 'advanced1', 'advanced2']),
-  ],
-  disturb: [
-    'verify passes when it deletes servers, stops a worker and restarts everything, and leaves the lab unchanged',
-    async () => {
-      const result = await stage.verify('--disturb', '--yes')
-      equal(notPassed(result, [...always, ...disturbing]), [], 'checks that failed')
-      equal(result.exit, 0, 'exit status of verify')
-      figure('changes of the next up', (await stage.changes()).length, { atMost: 0 }, 'changes')
-      equal((await stage.verify()).exit, 0, 'exit status of the next verify')
-    },
-  ],
-}
-const unknown = positionals.filter(name => !(name in parts))
-holds(unknown.length === 0, `${unknown} is among ${Object.keys(parts)}`)
+beforeAll(() => stage.up(), firstUp)
 
-await proof(
-  'the file manager on a lab',
+step('up again changes nothing', async () => {
+  const changed = await stage.changes()
+  for (const each of changed) say(`  changed: ${each}`)
+  figure('changes of a second up', changed.length, { atMost: 0 }, 'changes')
+})
+
+step('verify passes', async () => {
+  const result = await stage.verify()
+  expect(notPassed(result, always), 'checks that failed').toEqual([])
+  expect(result.exit, 'exit status of verify').toBe(0)
+})
+
+step('uploads are almost as fast as a plain copy', () => compareWithPlainCopy(stage, scratch))
+
+step('deleting servers under load loses no file', () =>
+  killUnderLoad(stage, scratch, values.kills === undefined ? undefined : Number(values.kills)),
+)
+
+step('the variant can be changed in any order', () =>
+  switchVariants(stage, scratch, ['basic', 'advanced1', 'advanced2']),
+)
+
+step(
+  'verify passes when it deletes servers, stops a worker and restarts everything, and leaves the lab unchanged',
   async () => {
-    await prove('up builds the lab, with the file manager', async () => {
-      await stage.up()
-    })
-    for (const [name, [title, act]] of Object.entries(parts))
-      if (positionals.length === 0 || positionals.includes(name)) await prove(title, act)
-  },
-  async () => {
-    await stage.end()
-    await rm(scratch, { recursive: true, force: true })
-    if (values.in === undefined) say('nothing is left')
+    const result = await stage.verify('--disturb', '--yes')
+    expect(notPassed(result, [...always, ...disturbing]), 'checks that failed').toEqual([])
+    expect(result.exit, 'exit status of verify').toBe(0)
+    figure('changes of the next up', (await stage.changes()).length, { atMost: 0 }, 'changes')
+    expect((await stage.verify()).exit, 'exit status of the next verify').toBe(0)
   },
 )
+
+afterAll(() => rm(scratch, { recursive: true, force: true }))

@@ -1,12 +1,15 @@
 /**
  * Kills a run with SIGKILL in every phase of a lab's life, at a random time: the next `up` converges, and another one
  * changes nothing. Needs root; about 45 minutes on two cores.
- * npm run e2e -- kills [--seed NUMBER] [--in FOLDER] [PHASE...]
- * A seed repeats a run's random choices. With a folder, the lab is kept, and later runs reuse it, to examine one phase.
+ * npm run e2e -- kills [--seed NUMBER]
+ * A seed repeats a run's random choices.
  */
+
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -16,23 +19,21 @@ import { registry } from '../../mirror/registry.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { killWithin, Lengths, type Moment, mirrorStep, resource, wholePlay } from '../support/kill.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
 import { randomFrom } from '../support/random.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
-import { SmallLab } from '../support/small-lab.ts'
+import { step } from '../support/step.ts'
 import { newClusterWanted, nothingApplied, nothingPushed, notJoined } from '../support/undo.ts'
 
-const { values, positionals } = parseArgs({
-  options: { seed: { type: 'string' }, in: { type: 'string' } },
-  allowPositionals: true,
-})
+const { values } = parseArgs({ options: { seed: { type: 'string' } } })
 const seed = Number(values.seed ?? Date.now() % 100_000)
 const random = randomFrom(seed)
 const pick = <T>(choices: readonly [T, ...T[]]): T => choices[Math.floor(random() * choices.length)] ?? choices[0]
 
-const lab = await SmallLab.make({ name: 'e2e-kills', folder: values.in, ownCache: true })
+const lab = useNewLab({ name: 'e2e-kills', ownCache: true })
 const scratchCache = join(lab.cacheHome, 'andamio')
-const step = pick([apt, registry])
+const killedStep = pick([apt, registry])
 const packages = pick(['containerd.io', 'kubeadm kubelet kubectl kubernetes-cni', 'nfs-common'])
 const worker = 'worker1'
 /** To repeat a phase, only the host that it needs is created again; all other hosts stay. */
@@ -42,8 +43,13 @@ const init = { ...resource('kubeadm-init', 'cp'), firstGuessSeconds: 60, undo: (
 const moments: readonly Moment[] = [
   {
     // Starts without a lab, so that the next `up` also builds the lab for the other phases.
-    ...{ name: 'mirror', ...mirrorStep(step.name), within: [0.02, 0.6], firstGuessSeconds: step.coldSeconds / 2 },
-    undo: async () => rm(await folderOf(scratchCache, step), { recursive: true, force: true }),
+    ...{
+      name: 'mirror',
+      ...mirrorStep(killedStep.name),
+      within: [0.02, 0.6],
+      firstGuessSeconds: killedStep.coldSeconds / 2,
+    },
+    undo: async () => rm(await folderOf(scratchCache, killedStep), { recursive: true, force: true }),
   },
   { name: 'boot', ...resource('local-host', worker), within: [0, 0.7], firstGuessSeconds: 5, undo: newWorker },
   {
@@ -65,13 +71,9 @@ const moments: readonly Moment[] = [
   {
     ...{ name: 'down', ...wholePlay('Remove the hosts'), within: [0, 0.8], firstGuessSeconds: 0.5 },
     playbook: 'down',
-    undo: async () => equal((await lab.up()).exit, 0, 'exit status of an up before the down that is killed'),
+    undo: async () => expect((await lab.up()).exit, 'exit status of an up before the down that is killed').toBe(0),
   },
 ]
-const unknown = positionals.filter(name => !moments.some(moment => moment.name === name))
-holds(unknown.length === 0, `${unknown} is one of ${moments.map(({ name }) => name)}`)
-const wanted = moments.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
-
 /** A run with more changes than this has built the lab from nothing, and measures every phase. */
 const wholeLab = 90
 const lengths = new Lengths()
@@ -79,43 +81,35 @@ const lengths = new Lengths()
 /** Runs `up`, and measures these phases. */
 async function learn(shown: readonly Moment[]): Promise<PlaybookResult> {
   const up = await lab.up()
-  equal(up.exit, 0, 'exit status of the next up')
+  expect(up.exit, 'exit status of the next up').toBe(0)
   for (const one of changedIds(up).length > wholeLab ? moments : shown) lengths.saw(up.events, one)
   return up
 }
 
-async function steps(): Promise<void> {
-  await prove(`the mirror is there, but its step ${step.name}`, async () => {
-    const signal = new AbortController().signal
-    const emit = () => undefined
-    // the mirror is complete except for its step ${step.name}
-    await buildMirror({ cacheFolder: cacheFolder(), emit, signal })
-    for (const built of mirrorSteps) {
-      if (await isBuilt(scratchCache, built)) continue
-      const [from, to] = [await folderOf(cacheFolder(), built), await folderOf(scratchCache, built)]
-      await runHere(`linking ${built.name}`, sh`mkdir -p ${dirname(to)}; cp -al ${from} ${to}`, { timeoutSeconds: 120 })
-    }
-  })
+beforeAll(async () => {
+  const signal = new AbortController().signal
+  const emit = () => undefined
 
-  if (wanted[0]?.name !== 'mirror')
-    await prove('up builds the lab for the other phases', async () => void (await learn(moments)))
-  for (const moment of wanted) {
-    await prove(`a run that is killed in ${moment.name}`, async () => {
-      await killWithin(lab, moment, random, lengths)
-      const next = await learn([moment])
-      say(`the next up made ${changedIds(next).length} changes in ${Math.round(next.seconds)} s`)
-      const further = await lab.up()
-      equal(further.exit, 0, 'exit status of another up')
-      const changed = changedIds(further)
-      if (changed.length > 0) say(`  ${changed.join('\n  ')}`)
-      figure(`changes of the second up after a kill in ${moment.name}`, changed.length, { atMost: 0 }, 'changes')
-    })
+  await buildMirror({ cacheFolder: cacheFolder(), emit, signal })
+  for (const built of mirrorSteps) {
+    if (await isBuilt(scratchCache, built)) continue
+    const [from, to] = [await folderOf(cacheFolder(), built), await folderOf(scratchCache, built)]
+    await runHere(`linking ${built.name}`, sh`mkdir -p ${dirname(to)}; cp -al ${from} ${to}`, { timeoutSeconds: 120 })
   }
-  say(`phases with a kill: ${wanted.length} of ${moments.length}`)
+})
+
+for (const moment of moments) {
+  step(`a run that is killed in ${moment.name}`, async () => {
+    if (moment.name !== 'mirror' && !existsSync(lab.stateFolder)) await learn(moments)
+    await killWithin(lab, moment, random, lengths)
+    const next = await learn([moment])
+    say(`the next up made ${changedIds(next).length} changes in ${Math.round(next.seconds)} s`)
+    const further = await lab.up()
+    expect(further.exit, 'exit status of another up').toBe(0)
+    const changed = changedIds(further)
+    if (changed.length > 0) say(`  ${changed.join('\n  ')}`)
+    figure(`changes of the second up after a kill in ${moment.name}`, changed.length, { atMost: 0 }, 'changes')
+  })
 }
 
-say(`seed ${seed}: the mirror's step ${step.name}, apt's ${packages}`)
-await proof('runs that are killed', steps, async () => {
-  await lab.end()
-  if (values.in === undefined) say('nothing is left')
-})
+say(`seed ${seed}: the mirror's step ${killedStep.name}, apt's ${packages}`)

@@ -2,21 +2,23 @@
  * The default lab under load: two other processes use this machine's processors while it is built, and then it stores
  * 6,000 ConfigMaps of 23 KB. Needs root; `npm run e2e -- load`, about 20 minutes.
  */
+
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parse } from 'yaml'
+import { expect, vi } from 'vitest'
 import { readRecord } from '../../engine/provider/lab/subnet.ts'
 import { adminConfPath, readAdminConf, serverName } from '../../kube/api/cluster.ts'
 import { Wire } from '../../kube/api/wire.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
-import { project } from '../support/run-playbook.ts'
-import { SmallLab } from '../support/small-lab.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
+import { minutes, step } from '../support/step.ts'
 
-const { lab: _, ...byDefault } = parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8'))
-const lab = await SmallLab.make({ name: nameOfThisRun('load'), inventory: byDefault })
+vi.setConfig({ testTimeout: minutes(60) })
+
+const lab = useNewLab({ name: 'load', from: 'local' })
 const configMaps = 6000
 const bytesOfEach = 23_000
 
@@ -36,7 +38,7 @@ async function whileBusy<T>(work: () => Promise<T>): Promise<T> {
 async function api(): Promise<Wire> {
   const { port, ca, cert, key } = readAdminConf(await lab.on('cp', `cat ${adminConfPath}`))
   const host = readRecord(join(lab.stateFolder, 'network.json'))?.addresses.cp
-  holds(host !== undefined, 'the control plane has an address')
+  assert(host !== undefined, 'the control plane has an address')
   return new Wire({ host, port, serverName, ca, cert, key })
 }
 
@@ -46,44 +48,40 @@ async function restartsOfApiServer(wire: Wire): Promise<number> {
   return JSON.parse(body).status.containerStatuses[0].restartCount
 }
 
-async function steps(): Promise<void> {
-  await prove('up succeeds while two other processes use the processors', async () => {
-    say(`vm.max_map_count before up: ${await mappings()}`)
-    holds((await mappings()) <= 65530, "this machine has Linux's default limit of memory mappings")
-    const up = await whileBusy(() => lab.up())
-    equal(up.exit, 0, 'exit status of up')
-    figure('first up beside two busy processes', (up.end?.seconds ?? Number.NaN) / 60, { atMost: 30 }, 'min')
-  })
+step('up succeeds while two other processes use the processors', async () => {
+  say(`vm.max_map_count before up: ${await mappings()}`)
+  assert((await mappings()) <= 65530, "this machine has Linux's default limit of memory mappings")
+  const up = await whileBusy(() => lab.up())
+  expect(up.exit, 'exit status of up').toBe(0)
+  figure('first up beside two busy processes', (up.end?.seconds ?? Number.NaN) / 60, { atMost: 30 }, 'min')
+})
 
-  await prove(`${configMaps} ConfigMaps of ${bytesOfEach} bytes are accepted`, async () => {
-    const wire = await api()
-    const before = await restartsOfApiServer(wire)
-    const began = performance.now()
-    const refused: string[] = []
-    let next = 0
-    const store = async (): Promise<void> => {
-      while (next < configMaps) {
-        const name = `load-${next++}`
-        const data = { text: randomBytes(bytesOfEach / 2).toString('hex') }
-        const body = JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data })
-        const headers = { 'content-type': 'application/json' }
-        const path = '/api/v1/namespaces/default/configmaps'
-        const answer = await wire.send({ method: 'POST', path, headers, body, timeoutSeconds: 60 })
-        if (answer.status !== 201) refused.push(`${name}: ${answer.status} ${answer.body.slice(0, 200)}`)
-        if (next % 1000 === 0) say(`${next} stored`)
-      }
+step(`${configMaps} ConfigMaps of ${bytesOfEach} bytes are accepted`, async () => {
+  const wire = await api()
+  const before = await restartsOfApiServer(wire)
+  const began = performance.now()
+  const refused: string[] = []
+  let next = 0
+  const store = async (): Promise<void> => {
+    while (next < configMaps) {
+      const name = `load-${next++}`
+      const data = { text: randomBytes(bytesOfEach / 2).toString('hex') }
+      const body = JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data })
+      const headers = { 'content-type': 'application/json' }
+      const path = '/api/v1/namespaces/default/configmaps'
+      const answer = await wire.send({ method: 'POST', path, headers, body, timeoutSeconds: 60 })
+      if (answer.status !== 201) refused.push(`${name}: ${answer.status} ${answer.body.slice(0, 200)}`)
+      if (next % 1000 === 0) say(`${next} stored`)
     }
-    await Promise.all(Array.from({ length: 8 }, store))
-    for (const each of refused.slice(0, 5)) say(each)
-    figure('ConfigMaps refused', refused.length, { atMost: 0 }, 'ConfigMaps')
-    say(`${Math.round(configMaps / ((performance.now() - began) / 1000))} ConfigMaps per second`)
-    figure('restarts of the API server', (await restartsOfApiServer(wire)) - before, { atMost: 0 }, 'restarts')
-    wire.close()
-  })
+  }
+  await Promise.all(Array.from({ length: 8 }, store))
+  for (const each of refused.slice(0, 5)) say(each)
+  figure('ConfigMaps refused', refused.length, { atMost: 0 }, 'ConfigMaps')
+  say(`${Math.round(configMaps / ((performance.now() - began) / 1000))} ConfigMaps per second`)
+  figure('restarts of the API server', (await restartsOfApiServer(wire)) - before, { atMost: 0 }, 'restarts')
+  wire.close()
+})
 
-  await prove('the lab is healthy afterwards', async () => {
-    equal((await lab.start('status').done).exit, 0, 'exit status of status')
-  })
-}
-
-await proof('the default lab under load', steps, () => lab.end())
+step('the lab is healthy afterwards', async () => {
+  await lab.succeed('status')
+})

@@ -1,15 +1,21 @@
 /**
  * A mirror is built once for a class: after --export and --import into an empty cache, a machine without Go, compiler or
  * image builder has nothing left to build, and its first `up` of the shipped local lab is about as quick as one from a
- * built mirror. That lab is also stopped and started. `--no-lab` leaves out both labs. Needs root.
+ * built mirror. That lab is also stopped and started. Needs root.
  */
+
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { mkdir, mkdtemp, readdir, rm, stat, symlink, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, beforeAll, expect, vi } from 'vitest'
 import { outputOf } from '../support/child-output.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 const folder = await mkdtemp(join(tmpdir(), 'andamio-mirror-archive-'))
 const archive = join(folder, 'class.tar')
@@ -32,59 +38,57 @@ async function mirror(exit: number, env: NodeJS.ProcessEnv, ...args: readonly st
   const child = spawn(process.execPath, [cli, 'mirror', ...args], { env: { ...process.env, ...env } })
   child.stdout.pipe(process.stdout, { end: false })
   const { code, stdout, stderr } = await outputOf(child, '')
-  equal(code, exit, `exit status of mirror ${args[0]}: ${stderr}`)
+  expect(code, `exit status of mirror ${args[0]}: ${stderr}`).toEqual(exit)
   return stdout + stderr
 }
 
 async function run(exit: number, env: NodeJS.ProcessEnv, command: string, ...args: string[]): Promise<PlaybookResult> {
   const words = [process.execPath, cli, command, '--inventory', 'local', '--json', ...args]
   const result = await startCommand(command, words, env).done
-  equal(result.exit, exit, `exit status of ${command}`)
+  expect(result.exit, `exit status of ${command}`).toEqual(exit)
   return result
 }
 
 let hasLab = false
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   await linkPrograms()
+})
 
-  await prove('the mirror is exported with its images', async () => {
-    holds(/and [1-9]\d* images/.test(await mirror(0, teacher, '--export', archive)), 'the archive has images')
-  })
+step('the mirror is exported with its images', async () => {
+  assert(/and [1-9]\d* images/.test(await mirror(0, teacher, '--export', archive)), 'the archive has images')
+})
 
-  await prove('after an import without build tools, nothing is left to build', async () => {
-    await mirror(2, student, '--check')
-    holds((await mirror(0, student, '--import', archive)).includes('Nothing is left to build'), 'import says so')
-    await mirror(0, student, '--check')
-    holds((await mirror(0, student, '--import', archive)).includes('0 parts and 0 images'), 'a second one adds nothing')
-  })
+step('after an import without build tools, nothing is left to build', async () => {
+  await mirror(2, student, '--check')
+  assert((await mirror(0, student, '--import', archive)).includes('Nothing is left to build'), 'import says so')
+  await mirror(0, student, '--check')
+  assert((await mirror(0, student, '--import', archive)).includes('0 parts and 0 images'), 'a second one adds nothing')
+})
 
-  await prove('a truncated archive is refused', async () => {
-    await truncate(archive, Math.floor((await stat(archive)).size / 2))
-    holds((await mirror(64, student, '--import', archive)).includes('truncated'), 'the error names the cause')
-  })
+step('a truncated archive is refused', async () => {
+  await truncate(archive, Math.floor((await stat(archive)).size / 2))
+  assert((await mirror(64, student, '--import', archive)).includes('truncated'), 'the error names the cause')
+})
 
-  if (process.argv.includes('--no-lab')) return say('not run (--no-lab): the time of the first up; stop and start')
+step('the first up after an import is about as quick as one from a built mirror', async () => {
+  hasLab = true
+  const built = await run(0, teacher, 'up')
+  await run(0, teacher, 'down', '--yes')
+  const imported = await run(0, student, 'up')
+  say(`  ${Math.round(imported.seconds)} s against ${Math.round(built.seconds)} s`)
+  figure('first up after --import / up from a built mirror', imported.seconds / built.seconds, { atMost: 1.5 }, '')
+})
 
-  await prove('the first up after an import is about as quick as one from a built mirror', async () => {
-    hasLab = true
-    const built = await run(0, teacher, 'up')
-    await run(0, teacher, 'down', '--yes')
-    const imported = await run(0, student, 'up')
-    say(`  ${Math.round(imported.seconds)} s against ${Math.round(built.seconds)} s`)
-    figure('first up after --import / up from a built mirror', imported.seconds / built.seconds, { atMost: 1.5 }, '')
-  })
+step('the lab is stopped and started again', async () => {
+  const stop = await run(0, student, 'stop')
+  expect(changedIds(stop).filter(id => id.includes('local-host')).length, 'stopped hosts').toBe(5)
+  assert(!stop.stderr.includes('Cutting the power'), 'all hosts shut down by themselves')
+  await run(0, student, 'up')
+  figure('changes of the next up', changedIds(await run(0, student, 'up')).length, { atMost: 0 }, '')
+})
 
-  await prove('the lab is stopped and started again', async () => {
-    const stop = await run(0, student, 'stop')
-    equal(changedIds(stop).filter(id => id.includes('local-host')).length, 5, 'stopped hosts')
-    holds(!stop.stderr.includes('Cutting the power'), 'all hosts shut down by themselves')
-    await run(0, student, 'up')
-    figure('changes of the next up', changedIds(await run(0, student, 'up')).length, { atMost: 0 }, '')
-  })
-}
-
-await proof('a mirror for a class', steps, async () => {
+afterAll(async () => {
   if (hasLab) await run(0, teacher, 'down', '--yes')
   await rm(folder, { recursive: true, force: true })
 })

@@ -1,31 +1,32 @@
 /**
  * Takes over a lab of an earlier release, with data in every system that stores any: data and credentials stay the same,
  * a plan of that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a
- * clone with its history; 30 to 50 minutes. With KEEP_LAB=1 the lab stays at the end.
+ * clone with its history; 30 to 50 minutes.
  * npm run e2e -- previous-release [COMMIT]
  */
+
+import assert from 'node:assert'
 import { execFile } from 'node:child_process'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import pRetry from 'p-retry'
+import { expect, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { quote } from '../../engine/shell/quote.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { killHost, leftovers } from '../support/local-lab.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { figure, say } from '../support/log.ts'
 import { checkOut, runPlaybookOf } from '../support/release.ts'
 import { changedIds, project, runPlaybook } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 const run = promisify(execFile)
-const commit = process.argv[2] ?? 'c265968'
-const lab = nameOfThisRun('e2e-old')
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-previous-'))
+const commit = process.argv[2] ?? '3b60f18'
+const lab = useNewLab({ name: 'previous' })
+const { folder: scratch, inventory, env, stateFolder } = lab
 const old = join(scratch, 'release')
-const inventory = join(scratch, 'lab.yaml')
-const env = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(scratch, 'config') }
-const stateFolder = join(env.XDG_STATE_HOME, 'andamio', lab)
 const files = { 'first.txt': 'written by the first release\n', 'späť.txt': 'x'.repeat(200_000) }
 
 const playbook = (from: string, name: string, ...args: readonly string[]) =>
@@ -36,15 +37,15 @@ const now = (name: string, ...args: readonly string[]) => playbook(project, name
 const checksums = async () => {
   const names = ['id_ed25519', 'pki/ca.crt', 'pki/ca.key', 'file-manager.json', 'registry.json', 'network.json']
   const state = names.map(name => readFile(join(stateFolder, name), 'utf8'))
-  return Promise.all([...state, readFile(join(env.XDG_CONFIG_HOME, 'andamio', lab, 'file-manager.json'), 'utf8')])
+  return Promise.all([...state, readFile(join(env.XDG_CONFIG_HOME, 'andamio', lab.name, 'file-manager.json'), 'utf8')])
 }
 
 /** Runs the file manager's client of a release, as a user would, with any node of the lab. */
 async function client(release: string, cwd: string, ...words: readonly string[]): Promise<string> {
-  const access = JSON.parse(await readFile(join(env.XDG_CONFIG_HOME, 'andamio', lab, 'file-manager.json'), 'utf8'))
+  const access = JSON.parse(await readFile(join(env.XDG_CONFIG_HOME, 'andamio', lab.name, 'file-manager.json'), 'utf8'))
   const program = join(release, 'images/file-manager/client/clienteFileManager.mjs')
   await mkdir(cwd, { recursive: true })
-  const args = [program, '--lab', lab, access.nodes[0], ...words]
+  const args = [program, '--lab', lab.name, access.nodes[0], ...words]
   return (await run(process.execPath, args, { cwd, env: { ...process.env, ...env } })).stdout
 }
 
@@ -108,74 +109,62 @@ const stores = hasSystems
     ]
   : []
 
-async function steps(): Promise<void> {
-  await prove(`${commit} builds a lab, and its systems store data`, async () => {
-    await checkOut(commit, old)
-    const builtin = parse(await readFile(join(old, 'inventory/local.yaml'), 'utf8'))
-    await writeFile(inventory, stringify({ ...builtin, lab, vars: { ...builtin.vars, ...systemVars } }))
-    equal((await playbook(old, 'up')).exit, 0, 'exit status of its up')
-    const place = join(scratch, 'uploaded')
-    await mkdir(place)
-    for (const [name, content] of Object.entries(files)) await writeFile(join(place, name), content)
-    // kube-proxy opens the port soon after the pod is ready, and that release does not wait for it.
-    await pRetry(() => client(old, place, 'upload', '--force', ...Object.keys(files)), {
-      retries: 60,
-      factor: 1,
-      shouldRetry: ({ error }) => error.message.includes('ECONNREFUSED'),
-    })
-    for (const { write } of stores) await write()
-  })
-  const before = await checksums()
+let before: readonly string[]
 
-  await prove('this release applies a plan of that release', async () => {
-    // That release does not bring pulled images to the disk, and would lose them with the power.
-    const sync = ['zx', 'playbooks/ssh.mjs', '--inventory', inventory, 'worker3', '--', 'sudo sync']
-    await run('npx', sync, { cwd: project, env: { ...process.env, ...env } })
-    await killHost(env.XDG_STATE_HOME, lab, 'worker3')
-    const plan = join(scratch, 'plan.json')
-    // 3: changes, and what cannot be read on the stopped host.
-    equal((await playbook(old, 'up', '--check', '--out', plan)).exit, 3, 'exit status of its check')
-    const applied = await runPlaybook('up', ['--plan', plan, '--yes'], env)
-    holds(
-      applied.exit === 0 || applied.stderr.includes('plan-outdated'),
-      `the plan is applied, or refused because this release declares more: ${applied.stderr.slice(-800)}`,
-    )
-    // A refused plan leaves the host stopped, whose state check mode cannot read.
-    if (applied.exit !== 0) equal((await playbook(old, 'up')).exit, 0, 'exit status of an up of that release')
+step(`${commit} builds a lab, and its systems store data`, async () => {
+  await checkOut(commit, old)
+  const builtin = parse(await readFile(join(old, 'inventory/local.yaml'), 'utf8'))
+  await writeFile(inventory, stringify({ ...builtin, lab: lab.name, vars: { ...builtin.vars, ...systemVars } }))
+  expect((await playbook(old, 'up')).exit, 'exit status of its up').toBe(0)
+  const place = join(scratch, 'uploaded')
+  await mkdir(place)
+  for (const [name, content] of Object.entries(files)) await writeFile(join(place, name), content)
+  // kube-proxy opens the port soon after the pod is ready, and that release does not wait for it.
+  await pRetry(() => client(old, place, 'upload', '--force', ...Object.keys(files)), {
+    retries: 60,
+    factor: 1,
+    shouldRetry: ({ error }) => error.message.includes('ECONNREFUSED'),
   })
+  for (const { write } of stores) await write()
+  before = await checksums()
+})
 
-  await prove('up changes the lab as it predicts, and a second one changes nothing', async () => {
-    const predicted = changedIds(await now('up', '--check'))
-    for (const id of predicted) say(`  predicted: ${id}`)
-    const first = await now('up', '--yes')
-    equal(first.exit, 0, 'exit status')
-    equal(changedIds(first), predicted, 'actual and predicted changes')
-    figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
-  })
+step('this release applies a plan of that release', async () => {
+  // That release does not bring pulled images to the disk, and would lose them with the power.
+  const sync = ['zx', 'playbooks/ssh.mjs', '--inventory', inventory, 'worker3', '--', 'sudo sync']
+  await run('npx', sync, { cwd: project, env: { ...process.env, ...env } })
+  await lab.killHost('worker3')
+  const plan = join(scratch, 'plan.json')
+  // 3: changes, and what cannot be read on the stopped host.
+  expect((await playbook(old, 'up', '--check', '--out', plan)).exit, 'exit status of its check').toBe(3)
+  const applied = await runPlaybook('up', ['--plan', plan, '--yes'], env)
+  assert(
+    applied.exit === 0 || applied.stderr.includes('plan-outdated'),
+    `the plan is applied, or refused because this release declares more: ${applied.stderr.slice(-800)}`,
+  )
+  // A refused plan leaves the host stopped, whose state check mode cannot read.
+  if (applied.exit !== 0) expect((await playbook(old, 'up')).exit, 'exit status of an up of that release').toBe(0)
+})
 
-  await prove('data and credentials are unchanged, for the clients of both releases', async () => {
-    equal(await checksums(), before, 'keys, certificates, tokens and addresses')
-    for (const [name, release] of Object.entries({ this: project, former: old })) {
-      const place = join(scratch, name)
-      await client(release, place, 'download', ...Object.keys(files))
-      for (const [file, content] of Object.entries(files))
-        equal(await readFile(join(place, file), 'utf8'), content, `${file}, read by the client of ${name}`)
-    }
-    // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
-    equal((await now('verify')).exit, 0, 'exit status of verify')
-    for (const { name, read } of stores) holds((await read()).includes(marker), `${name} has kept its data`)
-    equal((await playbook(old, 'status')).exit, 0, "exit status of that release's status")
-  })
+step('up changes the lab as it predicts, and a second one changes nothing', async () => {
+  const predicted = changedIds(await now('up', '--check'))
+  for (const id of predicted) say(`  predicted: ${id}`)
+  const first = await now('up', '--yes')
+  expect(first.exit, 'exit status').toBe(0)
+  expect(changedIds(first), 'actual and predicted changes').toEqual(predicted)
+  figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
+})
 
-  if (process.env.KEEP_LAB) return
-  await prove('down leaves nothing', async () => {
-    equal((await now('down', '--yes')).exit, 0, 'exit status')
-    equal(await leftovers(lab, env.XDG_STATE_HOME), [], 'leftovers')
-  })
-}
-
-await proof(`upgrading a lab of ${commit}`, steps, async () => {
-  if (process.env.KEEP_LAB) return say(`kept: the lab ${lab}, with inventory and state in ${scratch}`)
-  if ((await leftovers(lab, env.XDG_STATE_HOME)).length > 0) await now('down', '--yes')
-  await rm(scratch, { recursive: true, force: true })
+step('data and credentials are unchanged, for the clients of both releases', async () => {
+  expect(await checksums(), 'keys, certificates, tokens and addresses').toEqual(before)
+  for (const [name, release] of Object.entries({ this: project, former: old })) {
+    const place = join(scratch, name)
+    await client(release, place, 'download', ...Object.keys(files))
+    for (const [file, content] of Object.entries(files))
+      expect(await readFile(join(place, file), 'utf8'), `${file}, read by the client of ${name}`).toEqual(content)
+  }
+  // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
+  expect((await now('verify')).exit, 'exit status of verify').toBe(0)
+  for (const { name, read } of stores) assert((await read()).includes(marker), `${name} has kept its data`)
+  expect((await playbook(old, 'status')).exit, "exit status of that release's status").toBe(0)
 })

@@ -1,17 +1,21 @@
 /**
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
  * faults that checks must notice, down. Needs root and about 80 minutes; the goal for `up` assumes cached images.
- * npm run e2e -- site [checks] [worker] [faults]
  */
+import { beforeAll, expect, vi } from 'vitest'
 import { expectChecksToFail, faults } from '../support/broken-checks.ts'
-import { equal, figure, proof, selectSteps } from '../support/proof.ts'
-import { systemsLab } from '../support/systems-lab.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { figure } from '../support/log.ts'
+import { minutesAfterMirror } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
 
-const lab = await systemsLab('site')
+vi.setConfig({ testTimeout: minutes(60) })
 
-async function build(): Promise<void> {
-  figure('up', await lab.converge('site'), { atMost: 15 }, 'min')
-}
+const lab = useNewLab({ name: 'site', from: 'site' })
+
+beforeAll(async () => {
+  figure('up', minutesAfterMirror(await lab.converge('site', { exact: true })), { atMost: 15 }, 'min')
+}, firstUp)
 
 async function verifyCapabilities(): Promise<void> {
   const passed = await lab.verify('--disturb')
@@ -24,18 +28,13 @@ async function verifyCapabilities(): Promise<void> {
 }
 
 async function addAndRemoveWorker(): Promise<void> {
-  await lab.describe({ hosts: { worker4: { groups: ['workers'], memory: '2G', cpus: 1 } } })
-  equal((await lab.run('up')).exit, 0, 'exit status of the up that adds it')
+  await lab.extend({ hosts: { worker4: { groups: ['workers'], memory: '2G', cpus: 1 } } })
+  expect((await lab.run('up')).exit, 'exit status of the up that adds it').toBe(0)
   await lab.verify('--id', 'S3-05,S3-20')
-  await lab.describe({})
-  equal((await lab.run('up', '--yes')).exit, 0, 'exit status of the up that removes it')
+  await lab.extend({})
+  expect((await lab.run('up', '--yes')).exit, 'exit status of the up that removes it').toBe(0)
 }
 
-const steps = {
-  checks: ['verify checks its capabilities', verifyCapabilities],
-  worker: ['S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker],
-  faults: ['checks fail when their subject is broken', () => expectChecksToFail(lab, faults.site)],
-} as const
-
-const selected = selectSteps(steps, process.argv.slice(2), ['up builds the platform', build])
-await proof('the reference platform', selected, lab.remove)
+step('checks: verify checks its capabilities', verifyCapabilities)
+step('worker: S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker)
+step('faults: checks fail when their subject is broken', () => expectChecksToFail(lab, faults.site))

@@ -1,14 +1,18 @@
 /**
  * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
- * the disruptive ones. Needs root. `npm run e2e -- stacks [SYSTEM...]`; about 50 minutes for all.
+ * the disruptive ones. Needs root. About 50 minutes for all.
  */
-import { adminConfPath } from '../../kube/api/cluster.ts'
+import { beforeAll, expect, vi } from 'vitest'
 import { expectChecksToFail, faults, type Round } from '../support/broken-checks.ts'
-import { figure, proof, selectSteps } from '../support/proof.ts'
-import { systemsLab } from '../support/systems-lab.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { figure } from '../support/log.ts'
+import { minutesAfterMirror } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 interface Stack {
-  readonly vars: object
+  readonly vars: Readonly<Record<string, object>>
   readonly faults: readonly Round[]
 }
 
@@ -19,36 +23,40 @@ const stacks: Readonly<Record<string, Stack>> = {
   'ml-serving': { vars: { 'ml-serving': { replicas: 2 } }, faults: [] },
   rollouts: { vars: { rollouts: installed }, faults: [] },
 }
+const checks: Readonly<Record<string, string>> = {
+  fullstack: 'F1 F2 F3 F4 F5 F6 G1 G2 G4 F-pod F-node F-rollout',
+  microservicios: 'M1 M2 M3 M4 M5 M-kills M-node',
+  'ml-serving': 'L1 L2 L3 L4',
+  rollouts: '07 09-rolling 09-recreate 10-blue-green 10-canary 12',
+}
 /** Stays from one stack to the next. */
 const platform = { volumes: installed, ingress: installed, metrics: installed, policies: installed }
 
-const lab = await systemsLab('local')
+const lab = useNewLab({ name: 'stacks', from: 'local' })
 
 /** MiB that the pods of a namespace use. */
 async function memoryOf(namespace: string): Promise<number> {
-  const top = await lab.ssh('cp', `sudo kubectl --kubeconfig ${adminConfPath} -n ${namespace} top pods --no-headers`)
+  const top = await lab.kubectl(`-n ${namespace} top pods --no-headers`)
   return [...top.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
 }
 
 async function installAndVerify(name: string, stack: Stack): Promise<void> {
-  await lab.describe({ vars: { ...platform, ...stack.vars } })
-  figure(`${name}: up`, await lab.converge(name), { atMost: 15 }, 'min')
-  if (name === 'fullstack') await lab.verify('--id', 'S5-F7,S5-G3')
-  await lab.verify(name, '--disturb')
+  await lab.extend({ vars: { ...platform, ...stack.vars } })
+  figure(`${name}: up`, minutesAfterMirror(await lab.converge(name, { exact: true })), { atMost: 15 }, 'min')
+  if (name === 'fullstack') expect(await lab.verify('--id', 'S5-F7,S5-G3')).toHaveLength(2)
+  const passed = await lab.verify(name, '--disturb')
+  expect(
+    checks[name]?.split(' ').filter(id => !passed.includes(`S5-${id}`)),
+    'checks that did not pass',
+  ).toEqual([])
   figure(`${name}: memory after its checks`, await memoryOf(name), { atMost: 1024 }, 'MiB')
   await expectChecksToFail(lab, stack.faults)
 }
 
-async function build(): Promise<void> {
-  await lab.describe({ vars: platform })
-  figure('platform: up', await lab.converge('platform'), { atMost: 20 }, 'min')
-}
+beforeAll(async () => {
+  await lab.extend({ vars: platform })
+  figure('platform: up', minutesAfterMirror(await lab.converge('platform', { exact: true })), { atMost: 20 }, 'min')
+}, firstUp)
 
-const steps = Object.fromEntries(
-  Object.entries(stacks).map(
-    ([name, stack]) =>
-      [name, [`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack)]] as const,
-  ),
-)
-const setUp = ['up builds the default lab with what all stacks need', build] as const
-await proof('application stacks', selectSteps(steps, process.argv.slice(2), setUp), lab.remove)
+for (const [name, stack] of Object.entries(stacks))
+  step(`up installs ${name}, and verify checks it`, () => installAndVerify(name, stack))

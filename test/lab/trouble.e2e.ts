@@ -2,14 +2,17 @@
  * Faults of a lab after it was built, which are named and fixed: names that do not resolve, Services without a way to
  * their pods, a firewall between pods and the API. Needs root; `npm run e2e -- trouble`, about 6 minutes.
  */
-import { join } from 'node:path'
-import { readRecord } from '../../engine/provider/lab/subnet.ts'
-import { nameOfThisRun } from '../support/lab-name.ts'
-import { equal, holds, proof, prove, say } from '../support/proof.ts'
-import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
-import { SmallLab } from '../support/small-lab.ts'
 
-const lab = await SmallLab.make({ name: nameOfThisRun('trouble') })
+import assert from 'node:assert'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { readRecord } from '../../engine/provider/lab/subnet.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { say } from '../support/log.ts'
+import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
+
+const lab = useNewLab({ name: 'trouble' })
 const kubectl = 'kubectl --kubeconfig /etc/kubernetes/admin.conf'
 
 /** Returns all output for people as one text. */
@@ -27,7 +30,7 @@ function names(what: string, result: PlaybookResult, wanted: readonly RegExp[]):
   const text = textOf(result)
   for (const each of wanted) {
     const found = text.split('\n').find(line => each.test(line))
-    holds(found !== undefined, `${what} has ${each}`)
+    assert(found !== undefined, `${what} has ${each}`)
     say(`${what}: ${found}`)
   }
 }
@@ -45,59 +48,55 @@ table inet careless {
 }
 rules`
 
-async function steps(): Promise<void> {
-  await prove('a lab is built, and healthy', async () => {
-    equal((await lab.up()).exit, 0, 'exit status of up')
-    equal((await lab.start('status').done).exit, 0, 'exit status of status')
-  })
+step('a lab is built, and healthy', async () => {
+  expect((await lab.up()).exit, 'exit status of up').toBe(0)
+  await lab.succeed('status')
+})
 
-  await prove('CoreDNS is scaled to 0, kube-proxy is deleted, and a firewall drops unknown packets', async () => {
-    await lab.on(
-      'cp',
-      'command -v nft || { apt-get -q update; DEBIAN_FRONTEND=noninteractive apt-get -qy install nftables; }',
-    )
-    const network = readRecord(join(lab.stateFolder, 'network.json'))?.subnet
-    holds(network !== undefined, 'the lab has a network')
-    await lab.on('cp', `${kubectl} -n kube-system scale deployment coredns --replicas 0`)
-    await lab.on('cp', `${kubectl} -n kube-system delete daemonset kube-proxy`)
-    await lab.on('cp', careless(network))
-  })
+step('CoreDNS is scaled to 0, kube-proxy is deleted, and a firewall drops unknown packets', async () => {
+  await lab.on(
+    'cp',
+    'command -v nft || { apt-get -q update; DEBIAN_FRONTEND=noninteractive apt-get -qy install nftables; }',
+  )
+  const network = readRecord(join(lab.stateFolder, 'network.json'))?.subnet
+  assert(network !== undefined, 'the lab has a network')
+  await lab.on('cp', `${kubectl} -n kube-system scale deployment coredns --replicas 0`)
+  await lab.on('cp', `${kubectl} -n kube-system delete daemonset kube-proxy`)
+  await lab.on('cp', careless(network))
+})
 
-  const firewall = [/The firewall of cp drops what pods need/, /^nft insert rule inet careless input .* 6443 accept$/]
+const firewall = [/The firewall of cp drops what pods need/, /^nft insert rule inet careless input .* 6443 accept$/]
 
-  await prove('status and drift name each fault', async () => {
-    const status = await lab.start('status').done
-    names('status', status, [/CoreDNS is scaled to 0 replicas/, /kube-proxy lacks DaemonSet/, ...firewall])
-    equal(status.exit, 70, 'exit status of status')
-    const drift = await lab.start('drift').done
-    names('drift', drift, [/"id":"CoreDNS".*replicas/, /"id":"kube-proxy".*DaemonSet/, ...firewall])
-    equal(drift.exit, 70, 'exit status of drift')
-  })
+step('status and drift name each fault', async () => {
+  const status = await lab.run('status')
+  names('status', status, [/CoreDNS is scaled to 0 replicas/, /kube-proxy lacks DaemonSet/, ...firewall])
+  expect(status.exit, 'exit status of status').toBe(70)
+  const drift = await lab.run('drift')
+  names('drift', drift, [/"id":"CoreDNS".*replicas/, /"id":"kube-proxy".*DaemonSet/, ...firewall])
+  expect(drift.exit, 'exit status of drift').toBe(70)
+})
 
-  await prove('up fixes its own objects, and says what to allow', async () => {
-    const up = await lab.up()
-    names('up', up, firewall)
-    equal(up.exit, 70, 'exit status of up')
-    const changed = changedIds(up)
-    for (const addon of ['CoreDNS', 'kube-proxy'])
-      holds(changed.includes(`cluster kubeadm-addon ${addon}`), `${addon} is among ${changed.join(', ')}`)
-  })
+step('up fixes its own objects, and says what to allow', async () => {
+  const up = await lab.up()
+  names('up', up, firewall)
+  expect(up.exit, 'exit status of up').toBe(70)
+  const changed = changedIds(up)
+  for (const addon of ['CoreDNS', 'kube-proxy'])
+    assert(changed.includes(`cluster kubeadm-addon ${addon}`), `${addon} is among ${changed.join(', ')}`)
+})
 
-  await prove('the suggested commands open the firewall: then up changes nothing, and the lab is healthy', async () => {
-    const { events } = await lab.start('drift').done
-    const next = events.flatMap(event => (event.type === 'resource.end' && event.failure?.next) || [])
-    const commands = next
-      .join('\n')
-      .split('\n')
-      .filter(line => line.startsWith('nft '))
-    for (const command of commands) say(`opened by: ${command}`)
-    await lab.on('cp', commands.join('\n'))
-    await lab.on('cp', `${kubectl} wait --for=condition=Ready pod --all --all-namespaces --timeout=180s`)
-    const up = await lab.up()
-    equal(changedIds(up), [], 'changes')
-    equal(up.exit, 0, 'exit status of up')
-    equal((await lab.start('status').done).exit, 0, 'exit status of status')
-  })
-}
-
-await proof('faults in a lab are named and fixed', steps, () => lab.end())
+step('the suggested commands open the firewall: then up changes nothing, and the lab is healthy', async () => {
+  const { events } = await lab.run('drift')
+  const next = events.flatMap(event => (event.type === 'resource.end' && event.failure?.next) || [])
+  const commands = next
+    .join('\n')
+    .split('\n')
+    .filter(line => line.startsWith('nft '))
+  for (const command of commands) say(`opened by: ${command}`)
+  await lab.on('cp', commands.join('\n'))
+  await lab.on('cp', `${kubectl} wait --for=condition=Ready pod --all --all-namespaces --timeout=180s`)
+  const up = await lab.up()
+  expect(changedIds(up), 'changes').toEqual([])
+  expect(up.exit, 'exit status of up').toBe(0)
+  await lab.succeed('status')
+})

@@ -2,41 +2,42 @@
  * Upgrades of Kubernetes under load: to a later patch with runs that are killed at five moments, and to the next minor
  * as `--check` has predicted it. Needs root, and builds both versions.
  *
- * npm run e2e -- upgrade [STEP...] [--in FOLDER] [--control-planes 3]
- * Without steps it runs all. With a folder, the lab is kept, and later runs go on with it.
+ * npm run e2e -- upgrade [--control-planes 3]
  */
+
+import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { parseArgs } from 'node:util'
+import { expect, vi } from 'vitest'
 import { versions } from '../../kube/versions.ts'
-import { failures } from '../support/control-plane/converge.ts'
 import { killAt, type Moment, starts, waitsFor } from '../support/control-plane/kills.ts'
 import { compile, minor, patch, UpgradeLab } from '../support/control-plane/upgrade-lab.ts'
-import { equal, holds, proof, selectSteps } from '../support/proof.ts'
-import { changedIds } from '../support/run-playbook.ts'
+import { useNewLab } from '../support/lab-fixture.ts'
+import { changedIds, failures } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
 
-const { values, positionals } = parseArgs({
-  options: { in: { type: 'string' }, 'control-planes': { type: 'string', default: '1' } },
-  allowPositionals: true,
-})
-const cluster = await UpgradeLab.make(values.in, Number(values['control-planes']))
-const { lab } = cluster
+vi.setConfig({ testTimeout: minutes(60) })
+
+const { values } = parseArgs({ options: { 'control-planes': { type: 'string', default: '1' } } })
+const lab = useNewLab({ name: 'upgrade' })
+const cluster = new UpgradeLab(lab, Number(values['control-planes']))
 const first = versions.kubernetes.version
 
 async function setMinAvailable(count: number): Promise<void> {
-  await cluster.kubectl(`patch pdb web --type merge --patch '{"spec":{"minAvailable":${count}}}'`)
-  await cluster.kubectl(`wait pdb/web --for jsonpath={.status.desiredHealthy}=${count}`)
+  await lab.kubectl(`patch pdb web --type merge --patch '{"spec":{"minAvailable":${count}}}'`)
+  await lab.kubectl(`wait pdb/web --for jsonpath={.status.desiredHealthy}=${count}`)
 }
 
 async function refuseEarly(): Promise<void> {
   await cluster.declare(minor)
   await setMinAvailable(2)
   const check = await lab.up('--check')
-  equal(failures(check), ['drain-blocked'], 'errors of check')
-  holds(check.stderr.includes('PodDisruptionBudget default/web never allows an eviction'), 'check names the budget')
+  expect(failures(check), 'errors of check').toEqual(['drain-blocked'])
+  assert(check.stderr.includes('PodDisruptionBudget default/web never allows an eviction'), 'check names the budget')
   await setMinAvailable(1)
-  equal(failures(await lab.start('up').done), ['cannot-ask'], 'errors of a run without a terminal')
-  equal((await lab.on('cp', 'kubeadm version --output short')).trim(), `v${first}`, 'kubeadm')
+  expect(failures(await lab.start('up').done), 'errors of a run without a terminal').toEqual(['cannot-ask'])
+  expect((await lab.on('cp', 'kubeadm version --output short')).trim(), 'kubeadm').toBe(`v${first}`)
 }
 
 const moments: readonly Moment[] = [
@@ -52,16 +53,16 @@ async function upgradeWithKills(): Promise<void> {
   await cluster.declare(patch)
   await cluster.loseNoRequest(`${patch} with kills`, async () => {
     await killAt(moments, () => lab.start('up', '--yes'))
-    equal((await lab.up()).exit, 0, 'exit status of the last run')
+    expect((await lab.up()).exit, 'exit status of the last run').toBe(0)
   })
   await cluster.expectConverged(patch)
 }
 
 async function refuseDowngrade(): Promise<void> {
   await cluster.declare(first)
-  equal(failures(await lab.up('--check')), ['downgrade'], 'errors of check')
+  expect(failures(await lab.up('--check')), 'errors of check').toEqual(['downgrade'])
   const up = await lab.up()
-  equal([failures(up), changedIds(up)], [['downgrade'], []], 'errors and changes of up')
+  expect([failures(up), changedIds(up)], 'errors and changes of up').toEqual([['downgrade'], []])
 }
 
 async function upgradeAsPredicted(): Promise<void> {
@@ -69,26 +70,22 @@ async function upgradeAsPredicted(): Promise<void> {
   const countBackups = async () => (existsSync(cluster.backups) ? (await readdir(cluster.backups)).length : 0)
   const before = await countBackups()
   await cluster.upgradeAsPredicted(minor)
-  equal(await countBackups(), before + 1, 'backups')
+  expect(await countBackups(), 'backups').toEqual(before + 1)
   await cluster.expectConverged(minor)
-  equal((await lab.start('verify').done).exit, 0, 'exit status of verify')
+  expect((await lab.start('verify').done).exit, 'exit status of verify').toBe(0)
 }
 
 async function keepVersion(): Promise<void> {
   await cluster.declare()
-  equal(failures(await lab.up('--check')), ['version-not-pinned'], 'errors without a version')
+  expect(failures(await lab.up('--check')), 'errors without a version').toEqual(['version-not-pinned'])
   await cluster.declare(minor, ['worker3'])
-  equal((await lab.up()).exit, 0, 'exit status of up')
+  expect((await lab.up()).exit, 'exit status of up').toBe(0)
   await cluster.expectConverged(minor)
 }
 
-const steps = {
-  build: ['a lab of the default version runs a service with two replicas', () => cluster.build()],
-  refuse: ['check names what blocks a drain, and up asks', refuseEarly],
-  patch: [`five killed runs and one more upgrade it to ${patch}`, upgradeWithKills],
-  back: ['a downgrade is refused before any change', refuseDowngrade],
-  minor: [`one run upgrades it to ${minor}, as predicted`, upgradeAsPredicted],
-  keep: ['the lab needs its pin, and a new worker gets its version', keepVersion],
-} as const
-
-await proof('upgrades of Kubernetes', selectSteps(steps, positionals), () => lab.end())
+step('build: a lab of the default version runs a service with two replicas', () => cluster.build())
+step('refuse: check names what blocks a drain, and up asks', refuseEarly)
+step(`patch: five killed runs and one more upgrade it to ${patch}`, upgradeWithKills)
+step('back: a downgrade is refused before any change', refuseDowngrade)
+step(`minor: one run upgrades it to ${minor}, as predicted`, upgradeAsPredicted)
+step('keep: the lab needs its pin, and a new worker gets its version', keepVersion)

@@ -3,10 +3,13 @@
  * variables must be equal. For random login settings, the import must log in as ssh does when Ansible starts it.
  * Installs ansible-core into a folder of its own, once. `npm run e2e -- ansible-import [COUNT [SEED]]`.
  */
+
+import assert from 'node:assert'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { afterAll } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { readAnsible } from '../../engine/inventory/ansible/read.ts'
 import { inventories, inventoryFolders } from '../../engine/inventory/ansible/testing/inventories.ts'
@@ -14,59 +17,56 @@ import { listOf } from '../../engine/inventory/ansible/testing/list.ts'
 import { pythonEnvironment } from '../../engine/play/testing/python.ts'
 import { loginsOfAnsible, loginsOfImport, randomLogins } from '../support/ansible/logins.ts'
 import { oracle } from '../support/ansible/oracle.ts'
-import { figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
+import { step } from '../support/step.ts'
 
 const version = '2.19.15'
 const [count = 300, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
 
 const folder = await mkdtemp(join(tmpdir(), 'ansible-import-'))
 
-await proof(
-  'importing Ansible inventories',
-  async () => {
-    const environment = await pythonEnvironment({ name: 'ansible-core', packages: [`ansible-core==${version}`] })
-    const program = join(environment, 'bin', 'python')
-    for (const [kind, ending] of [
-      ['INI', ''],
-      ['YAML', '.yaml'],
-    ] as const) {
-      await prove(`${count} inventories in ${kind} are read as Ansible reads them (seed ${seed})`, async () => {
-        const texts = inventories(kind, count, seed)
-        const files = texts.map((_, i) => join(folder, `${kind}-${i}${ending}`))
-        await Promise.all(files.map((file, i) => writeFile(file, texts[i] ?? '')))
-        await compare(kind, program, files, texts)
-      })
+const environment = await pythonEnvironment({ name: 'ansible-core', packages: [`ansible-core==${version}`] })
+const program = join(environment, 'bin', 'python')
+for (const [kind, ending] of [
+  ['INI', ''],
+  ['YAML', '.yaml'],
+] as const) {
+  step(`${count} inventories in ${kind} are read as Ansible reads them (seed ${seed})`, async () => {
+    const texts = inventories(kind, count, seed)
+    const files = texts.map((_, i) => join(folder, `${kind}-${i}${ending}`))
+    await Promise.all(files.map((file, i) => writeFile(file, texts[i] ?? '')))
+    await compare(kind, program, files, texts)
+  })
+}
+
+step(`${count} folders are read as Ansible reads them`, async () => {
+  const all = inventoryFolders(count, seed)
+  const paths = all.map((_, i) => join(folder, `folder-${i}`))
+  for (const [i, files] of all.entries())
+    for (const [name, text] of Object.entries(files)) {
+      const file = join(paths[i] ?? '', name)
+      await mkdir(dirname(file), { recursive: true })
+      await writeFile(file, text)
     }
+  const shown = all.map(files => JSON.stringify(files, undefined, 2))
+  await compare('folders', program, paths, shown)
+})
 
-    await prove(`${count} folders are read as Ansible reads them`, async () => {
-      const all = inventoryFolders(count, seed)
-      const paths = all.map((_, i) => join(folder, `folder-${i}`))
-      for (const [i, files] of all.entries())
-        for (const [name, text] of Object.entries(files)) {
-          const file = join(paths[i] ?? '', name)
-          await mkdir(dirname(file), { recursive: true })
-          await writeFile(file, text)
-        }
-      const shown = all.map(files => JSON.stringify(files, undefined, 2))
-      await compare('folders', program, paths, shown)
-    })
+step(`${count} hosts get the login that Ansible passes to ssh`, async () => {
+  const logins = await randomLogins(join(folder, 'keys'), count, seed)
+  const theirs = await loginsOfAnsible(program, logins)
+  const [unset] = await loginsOfAnsible(program, [{}])
+  const ours = loginsOfImport(logins, { ...unset, user: userInfo().username })
+  const misses = logins.flatMap((vars, i) =>
+    isDeepStrictEqual(ours[i], theirs[i])
+      ? []
+      : [[vars, ours[i], theirs[i]].map(one => JSON.stringify(one)).join('\n')],
+  )
+  figure('logins alike', count - misses.length, { atLeast: count }, `of ${count}`)
+  assert(misses.length === 0, misses.slice(0, 3).join('\n---\n'))
+})
 
-    await prove(`${count} hosts get the login that Ansible passes to ssh`, async () => {
-      const logins = await randomLogins(join(folder, 'keys'), count, seed)
-      const theirs = await loginsOfAnsible(program, logins)
-      const [unset] = await loginsOfAnsible(program, [{}])
-      const ours = loginsOfImport(logins, { ...unset, user: userInfo().username })
-      const misses = logins.flatMap((vars, i) =>
-        isDeepStrictEqual(ours[i], theirs[i])
-          ? []
-          : [[vars, ours[i], theirs[i]].map(one => JSON.stringify(one)).join('\n')],
-      )
-      figure('logins alike', count - misses.length, { atLeast: count }, `of ${count}`)
-      holds(misses.length === 0, misses.slice(0, 3).join('\n---\n'))
-    })
-  },
-  () => rm(folder, { recursive: true }),
-)
+afterAll(() => rm(folder, { recursive: true }))
 
 async function compare(
   kind: string,
@@ -90,7 +90,7 @@ async function compare(
   }
   say(`${refused} of them refused by both; ${hosts} hosts with variables in the others`)
   figure(`${kind}: read alike`, paths.length - misses.length, { atLeast: paths.length }, `of ${paths.length}`)
-  holds(misses.length === 0, misses.slice(0, 3).join('\n---\n'))
+  assert(misses.length === 0, misses.slice(0, 3).join('\n---\n'))
 }
 
 /** Returns whether the import refuses or skips a file; Ansible must report an error then. */

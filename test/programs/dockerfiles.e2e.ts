@@ -1,8 +1,10 @@
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -13,8 +15,9 @@ import { workshopOf } from '../../lab/steps/mirror.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 // Builds ordinary Dockerfiles on base images of the mirror, with the package sources of this machine, and runs what came
 // of them in a chroot. No image may keep anything of this machine's settings.   npm run e2e -- dockerfiles   (root)
@@ -94,19 +97,20 @@ const inside = async ({ root, config }: Built, command: string): Promise<string>
 /** None of the settings that RUN used may be in what a build added. */
 async function keepsNothing({ own, description }: Built): Promise<void> {
   const traces = ['/media/', password, '_PROXY', '_proxy', 'APT_CONFIG', 'NPM_CONFIG', 'PIP_CONFIG', 'SSL_CERT_FILE']
-  for (const trace of traces) holds(!description.includes(trace), `${trace} is not in the image's description`)
-  equal(readdirSync(own).includes('media'), false, 'a folder for the settings')
+  for (const trace of traces) assert(!description.includes(trace), `${trace} is not in the image's description`)
+  expect(readdirSync(own).includes('media'), 'a folder for the settings').toBe(false)
   const command = `grep -rlF -e ${password} -e /media/ca.crt ${own} || true`
-  equal((await runTool('sh', ['-c', command], patient)).trim(), '', 'files with settings of this machine')
+  expect((await runTool('sh', ['-c', command], patient)).trim(), 'files with settings of this machine').toBe('')
 }
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'andamio-dockerfiles-'))
   await needImageBuilder()
+})
 
-  await prove('debian:12 with apt-get install', async () => {
-    const image = await built('notes', {
-      Dockerfile: `FROM debian:12
+step('debian:12 with apt-get install', async () => {
+  const image = await built('notes', {
+    Dockerfile: `FROM debian:12
 RUN apt-get update \\
   # A comment between the lines.
   && apt-get install -y --no-install-recommends sqlite3 \\
@@ -115,17 +119,17 @@ WORKDIR /data
 USER www-data
 CMD ["sqlite3", "--version"]
 `,
-    })
-    holds(/^3\.\d+/.test(await inside(image, 'sqlite3 --version')), 'sqlite3 runs')
-    equal([image.config.WorkingDir, image.config.User], ['/data', 'www-data'], 'the working directory and user')
-    await keepsNothing(image)
-    const sources = await readFile(join(image.root, 'etc/apt/sources.list.d/debian.sources'), 'utf8')
-    holds(sources.includes('http://deb.debian.org/debian\n'), 'apt has the sources of the official image')
   })
+  assert(/^3\.\d+/.test(await inside(image, 'sqlite3 --version')), 'sqlite3 runs')
+  expect([image.config.WorkingDir, image.config.User], 'the working directory and user').toEqual(['/data', 'www-data'])
+  await keepsNothing(image)
+  const sources = await readFile(join(image.root, 'etc/apt/sources.list.d/debian.sources'), 'utf8')
+  assert(sources.includes('http://deb.debian.org/debian\n'), 'apt has the sources of the official image')
+})
 
-  await prove('debian:13-slim with heredocs and a .dockerignore', async () => {
-    const image = await built('heredocs', {
-      Dockerfile: `FROM debian:13-slim
+step('debian:13-slim with heredocs and a .dockerignore', async () => {
+  const image = await built('heredocs', {
+    Dockerfile: `FROM debian:13-slim
 RUN <<EOF
 set -e
 echo one >/one
@@ -139,77 +143,65 @@ COPY <<"page.html" /srv/index.html
 page.html
 COPY . /app
 `,
-      '.dockerignore': '*.log\nnode_modules\n!kept.log\n',
-      'app.txt': 'x',
-      'a.log': 'x',
-      'kept.log': 'x',
-      'node_modules/x/index.js': 'x',
-    })
-    equal(await inside(image, 'cat /two /three /srv/index.html'), 'one two\n$HOME\nend\n<p>"Hello"', 'the files')
-    equal(await inside(image, 'cd /app && ls'), 'Dockerfile\napp.txt\nkept.log', 'the files of the context')
-    await keepsNothing(image)
+    '.dockerignore': '*.log\nnode_modules\n!kept.log\n',
+    'app.txt': 'x',
+    'a.log': 'x',
+    'kept.log': 'x',
+    'node_modules/x/index.js': 'x',
   })
+  expect(await inside(image, 'cat /two /three /srv/index.html'), 'the files').toBe('one two\n$HOME\nend\n<p>"Hello"')
+  expect(await inside(image, 'cd /app && ls'), 'the files of the context').toBe('Dockerfile\napp.txt\nkept.log')
+  await keepsNothing(image)
+})
 
-  await prove('python:3.13-slim with pip install: the application of docs/guides/apps.md', async () => {
-    const guide = await readFile(join(project, 'docs/guides/apps.md'), 'utf8')
-    const shown = [...guide.matchAll(/^`guestbook\/([\w.]+)`:\n\n```\w+\n(.+?)^```$/gms)]
-    const image = await built('guestbook', Object.fromEntries(shown.map(([, path, text]) => [path, text])))
-    equal(await inside(image, 'python -c "import sys; print(sys.version_info[:2])"'), '(3, 13)', 'the version')
-    const command = ['chroot', '--userspec=10001:10001', image.root, '/usr/bin/env', '-i', ...image.config.Env]
-    const serve = ['sh', '-c', `cd /app && exec uvicorn app:app --host ${address} --port ${port}`]
-    const server = spawn(command[0] ?? '', [...command.slice(1), ...serve], { stdio: 'inherit' })
-    try {
-      const curl = [
-        '--silent',
-        '--fail',
-        '--noproxy',
-        '*',
-        '--retry',
-        '60',
-        '--retry-delay',
-        '1',
-        '--retry-connrefused',
-      ]
-      const sign = [...curl, '-X', 'POST', `http://${address}:${port}/ada`]
-      equal(await runTool('curl', sign, patient), '["ada"]', 'the guests')
-    } finally {
-      server.kill()
-    }
-    await keepsNothing(image)
+step('python:3.13-slim with pip install: the application of docs/guides/apps.md', async () => {
+  const guide = await readFile(join(project, 'docs/guides/apps.md'), 'utf8')
+  const shown = [...guide.matchAll(/^`guestbook\/([\w.]+)`:\n\n```\w+\n(.+?)^```$/gms)]
+  const image = await built('guestbook', Object.fromEntries(shown.map(([, path, text]) => [path, text])))
+  expect(await inside(image, 'python -c "import sys; print(sys.version_info[:2])"'), 'the version').toBe('(3, 13)')
+  const command = ['chroot', '--userspec=10001:10001', image.root, '/usr/bin/env', '-i', ...image.config.Env]
+  const serve = ['sh', '-c', `cd /app && exec uvicorn app:app --host ${address} --port ${port}`]
+  const server = spawn(command[0] ?? '', [...command.slice(1), ...serve], { stdio: 'inherit' })
+  try {
+    const curl = ['--silent', '--fail', '--noproxy', '*', '--retry', '60', '--retry-delay', '1', '--retry-connrefused']
+    const sign = [...curl, '-X', 'POST', `http://${address}:${port}/ada`]
+    expect(await runTool('curl', sign, patient), 'the guests').toBe('["ada"]')
+  } finally {
+    server.kill()
+  }
+  await keepsNothing(image)
+})
+
+step('python:3.11 compiles an extension in C', async () => {
+  const install = 'pip install --no-cache-dir --no-binary markupsafe markupsafe==3.0.2'
+  const image = await built('extension', { Dockerfile: `FROM python:3.11\nRUN ${install}\n` })
+  expect(await inside(image, 'python -c "import markupsafe._speedups as m; print(m.__name__)"'), 'it').toBe(
+    'markupsafe._speedups',
+  )
+  await keepsNothing(image)
+})
+
+step('node:24-slim with npm ci', async () => {
+  const isNumber = 'sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=='
+  const app = { name: 'app', version: '1.0.0', dependencies: { 'is-number': '7.0.0' } }
+  const packages = { '': app, 'node_modules/is-number': { version: '7.0.0', integrity: isNumber } }
+  const image = await built('node', {
+    Dockerfile:
+      'FROM node:24-slim\nWORKDIR /app\nCOPY package*.json ./\nRUN npm ci --omit=dev\nCOPY . .\nUSER node\nCMD ["main.ts"]\n',
+    'package.json': JSON.stringify(app),
+    'package-lock.json': JSON.stringify({ name: 'app', lockfileVersion: 3, requires: true, packages }),
+    'main.ts':
+      "import isNumber from 'is-number'\nconst is: boolean = isNumber('5')\nconsole.log(is, process.version)\n",
   })
+  assert(/^true v24\./.test(await inside(image, 'cd /app && docker-entrypoint.sh main.ts')), 'the program runs')
+  expect(image.config.User, 'the user').toBe('node')
+  expect(await inside(image, 'id -u node'), "the user's number").toBe('1000')
+  await keepsNothing(image)
+})
 
-  await prove('python:3.11 compiles an extension in C', async () => {
-    const install = 'pip install --no-cache-dir --no-binary markupsafe markupsafe==3.0.2'
-    const image = await built('extension', { Dockerfile: `FROM python:3.11\nRUN ${install}\n` })
-    equal(
-      await inside(image, 'python -c "import markupsafe._speedups as m; print(m.__name__)"'),
-      'markupsafe._speedups',
-      'it',
-    )
-    await keepsNothing(image)
-  })
-
-  await prove('node:24-slim with npm ci', async () => {
-    const isNumber = 'sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=='
-    const app = { name: 'app', version: '1.0.0', dependencies: { 'is-number': '7.0.0' } }
-    const packages = { '': app, 'node_modules/is-number': { version: '7.0.0', integrity: isNumber } }
-    const image = await built('node', {
-      Dockerfile:
-        'FROM node:24-slim\nWORKDIR /app\nCOPY package*.json ./\nRUN npm ci --omit=dev\nCOPY . .\nUSER node\nCMD ["main.ts"]\n',
-      'package.json': JSON.stringify(app),
-      'package-lock.json': JSON.stringify({ name: 'app', lockfileVersion: 3, requires: true, packages }),
-      'main.ts':
-        "import isNumber from 'is-number'\nconst is: boolean = isNumber('5')\nconsole.log(is, process.version)\n",
-    })
-    holds(/^true v24\./.test(await inside(image, 'cd /app && docker-entrypoint.sh main.ts')), 'the program runs')
-    equal(image.config.User, 'node', 'the user')
-    equal(await inside(image, 'id -u node'), '1000', "the user's number")
-    await keepsNothing(image)
-  })
-
-  await prove('golang:1.26 and a second stage', async () => {
-    const image = await built('go', {
-      Dockerfile: `ARG GO=1.26
+step('golang:1.26 and a second stage', async () => {
+  const image = await built('go', {
+    Dockerfile: `ARG GO=1.26
 FROM golang:$GO AS build
 WORKDIR /src
 COPY go.* ./
@@ -220,73 +212,72 @@ FROM debian:13-slim
 COPY --from=build /out/app /usr/local/bin/app
 ENTRYPOINT ["app"]
 `,
-      'go.mod': 'module example.org/app\n\ngo 1.25\n\nrequire github.com/google/uuid v1.6.0\n',
-      'go.sum':
-        'github.com/google/uuid v1.6.0 h1:NIvaJDMOsjHA8n1jAhLSgzrAzy1Hgr+hNrb57e+94F0=\ngithub.com/google/uuid v1.6.0/go.mod h1:TIyPZe4MgqvfeYDBFedMoGGpEw/LqOeaOT+nhxU+yHo=\n',
-      'main.go':
-        'package main\n\nimport (\n\t"fmt"\n\t"github.com/google/uuid"\n)\n\nfunc main() { fmt.Println(len(uuid.NewString())) }\n',
-    })
-    equal(await inside(image, 'app'), '36', 'what the program prints')
-    equal(readdirSync(join(image.own, 'usr/local')), ['bin'], 'what the last stage adds')
-    await keepsNothing(image)
+    'go.mod': 'module example.org/app\n\ngo 1.25\n\nrequire github.com/google/uuid v1.6.0\n',
+    'go.sum':
+      'github.com/google/uuid v1.6.0 h1:NIvaJDMOsjHA8n1jAhLSgzrAzy1Hgr+hNrb57e+94F0=\ngithub.com/google/uuid v1.6.0/go.mod h1:TIyPZe4MgqvfeYDBFedMoGGpEw/LqOeaOT+nhxU+yHo=\n',
+    'main.go':
+      'package main\n\nimport (\n\t"fmt"\n\t"github.com/google/uuid"\n)\n\nfunc main() { fmt.Println(len(uuid.NewString())) }\n',
   })
+  expect(await inside(image, 'app'), 'what the program prints').toBe('36')
+  expect(readdirSync(join(image.own, 'usr/local')), 'what the last stage adds').toEqual(['bin'])
+  await keepsNothing(image)
+})
 
-  await prove('a build sees the settings of this machine, and the image keeps none', async () => {
-    const before = { ...process.env }
-    const npmrc = join(folder, 'npmrc')
-    await writeFile(npmrc, `//npm.example.org/:_authToken=${password}\nprefix=/home/me\n`)
-    Object.assign(process.env, {
-      https_proxy: `http://me:${password}@127.0.0.1:9`,
-      NPM_CONFIG_USERCONFIG: npmrc,
-      PIP_INDEX_URL: `https://me:${password}@pip.example.org/simple`,
-    })
-    const seen = `test "\${https_proxy#*@}" = 127.0.0.1:9 && test -s "$SSL_CERT_FILE" \\
+step('a build sees the settings of this machine, and the image keeps none', async () => {
+  const before = { ...process.env }
+  const npmrc = join(folder, 'npmrc')
+  await writeFile(npmrc, `//npm.example.org/:_authToken=${password}\nprefix=/home/me\n`)
+  Object.assign(process.env, {
+    https_proxy: `http://me:${password}@127.0.0.1:9`,
+    NPM_CONFIG_USERCONFIG: npmrc,
+    PIP_INDEX_URL: `https://me:${password}@pip.example.org/simple`,
+  })
+  const seen = `test "\${https_proxy#*@}" = 127.0.0.1:9 && test -s "$SSL_CERT_FILE" \\
   && grep -q '^//npm.example.org/:_authToken=.' "$NPM_CONFIG_GLOBALCONFIG" && ! grep prefix "$NPM_CONFIG_GLOBALCONFIG" \\
   && grep -q '^index-url = https://me:.*@pip.example.org/simple$' "$PIP_CONFIG_FILE"`
-    try {
-      const dockerfile = 'FROM debian:12\nCOPY see.sh /\nRUN sh -e /see.sh\n'
-      await keepsNothing(await built('settings', { Dockerfile: dockerfile, 'see.sh': seen }))
-      const careless = built('careless', { Dockerfile: 'FROM debian:12\nRUN env >/settings\n' })
-      equal(await codeOf(careless), 'image-holds-secret', 'an image with a password')
-      const talking = await failed('talking', 'FROM debian:12\nRUN env; false\n')
-      holds(talking.includes('me:***@') && !talking.includes(password), 'output shows no password')
-    } finally {
-      for (const name of Object.keys(process.env)) if (!(name in before)) delete process.env[name]
-      Object.assign(process.env, before)
-    }
-  })
+  try {
+    const dockerfile = 'FROM debian:12\nCOPY see.sh /\nRUN sh -e /see.sh\n'
+    await keepsNothing(await built('settings', { Dockerfile: dockerfile, 'see.sh': seen }))
+    const careless = built('careless', { Dockerfile: 'FROM debian:12\nRUN env >/settings\n' })
+    expect(await codeOf(careless), 'an image with a password').toBe('image-holds-secret')
+    const talking = await failed('talking', 'FROM debian:12\nRUN env; false\n')
+    assert(talking.includes('me:***@') && !talking.includes(password), 'output shows no password')
+  } finally {
+    for (const name of Object.keys(process.env)) if (!(name in before)) delete process.env[name]
+    Object.assign(process.env, before)
+  }
+})
 
-  await prove('an edit repeats only the instructions after it', async () => {
-    const Dockerfile = 'FROM debian:13\nRUN date +%N >/installed\nCOPY source /\n'
-    const read = async (source: string) => {
-      const { root } = await built(source, { Dockerfile, source }, { layerFolder: join(folder, 'layers') })
-      return Promise.all(['installed', 'source'].map(name => readFile(join(root, name), 'utf8')))
-    }
-    const [installed] = await read('first')
-    equal(await read('edited'), [installed, 'edited'], 'the second image')
-  })
+step('an edit repeats only the instructions after it', async () => {
+  const Dockerfile = 'FROM debian:13\nRUN date +%N >/installed\nCOPY source /\n'
+  const read = async (source: string) => {
+    const { root } = await built(source, { Dockerfile, source }, { layerFolder: join(folder, 'layers') })
+    return Promise.all(['installed', 'source'].map(name => readFile(join(root, name), 'utf8')))
+  }
+  const [installed] = await read('first')
+  expect(await read('edited'), 'the second image').toEqual([installed, 'edited'])
+})
 
-  await prove('errors name the line of the Dockerfile', async () => {
-    const told = await failed('broken', 'FROM debian:12\n\nRUN true\nRUN echo why it failed; \\\n  exit 3\n')
-    for (const part of ['/broken/Dockerfile:4"', 'why it failed', 'image-build-failed'])
-      holds(told.includes(part), `the error has ${part}: ${told}`)
-    const unknown = await failed('unknown', 'FROM scratch\nFROM 127.0.0.1:9/alpine:3.22\n')
-    for (const part of ['/unknown/Dockerfile:2"', 'registry-unreachable', 'python:3.13-slim'])
-      holds(unknown.includes(part), `the error has ${part}: ${unknown}`)
-  })
+step('errors name the line of the Dockerfile', async () => {
+  const told = await failed('broken', 'FROM debian:12\n\nRUN true\nRUN echo why it failed; \\\n  exit 3\n')
+  for (const part of ['/broken/Dockerfile:4"', 'why it failed', 'image-build-failed'])
+    assert(told.includes(part), `the error has ${part}: ${told}`)
+  const unknown = await failed('unknown', 'FROM scratch\nFROM 127.0.0.1:9/alpine:3.22\n')
+  for (const part of ['/unknown/Dockerfile:2"', 'registry-unreachable', 'python:3.13-slim'])
+    assert(unknown.includes(part), `the error has ${part}: ${unknown}`)
+})
 
-  await prove('a second build has nothing to do', async () => {
-    for (const name of ['notes', 'heredocs', 'guestbook', 'node', 'go']) {
-      const began = performance.now()
-      const { tag, bases = [] } = imageContext(name, 'linux/amd64', join(folder, name))
-      const took = performance.now() - began
-      figure(`reading the tag of ${name}`, took, { atMost: 200 }, 'ms')
-      equal(tag, imageContext(name, 'linux/amd64', join(folder, name)).tag, 'its tag')
-      const steps = bases.flatMap(({ reference }) => stepsForBase(reference))
-      equal(await stepsToBuild(cacheFolder(), steps), [], 'base images to build')
-    }
-  })
-}
+step('a second build has nothing to do', async () => {
+  for (const name of ['notes', 'heredocs', 'guestbook', 'node', 'go']) {
+    const began = performance.now()
+    const { tag, bases = [] } = imageContext(name, 'linux/amd64', join(folder, name))
+    const took = performance.now() - began
+    figure(`reading the tag of ${name}`, took, { atMost: 200 }, 'ms')
+    expect(tag, 'its tag').toEqual(imageContext(name, 'linux/amd64', join(folder, name)).tag)
+    const steps = bases.flatMap(({ reference }) => stepsForBase(reference))
+    expect(await stepsToBuild(cacheFolder(), steps), 'base images to build').toEqual([])
+  }
+})
 
 const codeOf = (build: Promise<unknown>) =>
   build.then(
@@ -301,4 +292,4 @@ const failed = (name: string, dockerfile: string): Promise<string> =>
     error => JSON.stringify(failureOf(error)),
   )
 
-await proof('dockerfiles', steps, () => rm(folder, { recursive: true, force: true }))
+afterAll(() => rm(folder, { recursive: true, force: true }))

@@ -1,7 +1,9 @@
+import assert from 'node:assert'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
@@ -18,9 +20,10 @@ import { registryProgram } from '../../mirror/image-programs.ts'
 import { CredentialsStore } from '../../roles/credentials.ts'
 import { credentials } from '../../roles/systems/file-manager/variants.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
+import { figure, say } from '../support/log.ts'
 import { startTokenRegistry, type TokenRegistry } from '../support/outside/token-registry.ts'
 import { type StoredImage, storedImage, unpack } from '../support/outside/unpacked.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { step } from '../support/step.ts'
 
 // Builds the file manager's images with the tools of this machine, and pushes them to a real registry outside the lab,
 // which requires tokens as Docker Hub does. Then runs them as user 10001 on a read-only root. Needs root.
@@ -34,84 +37,83 @@ let folder = ''
 let registry: TokenRegistry
 const stored = new Map<string, StoredImage>()
 
-async function steps(): Promise<void> {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-file-manager-'))
-  const passwordFile = join(folder, 'password')
+folder = await mkdtemp(join(tmpdir(), 'andamio-file-manager-'))
+const passwordFile = join(folder, 'password')
 
-  await prove('a registry outside the lab is running', async () => {
-    const emit: Emit = event => event.type === 'notice' && say(event.text)
-    const bases = contexts.flatMap(buildsFor).flatMap(({ bases }) => bases)
-    await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [
-      registryProgram,
-      ...bases.flatMap(({ reference }) => stepsForBase(reference)),
-    ])
-    await needImageBuilder()
-    const program = (await mirrorArtifacts(cacheFolder())).registryProgram
-    await writeFile(passwordFile, 'a password\n', { mode: 0o600 })
-    registry = await startTokenRegistry(program, folder, account, 'a password')
-  })
+step('a registry outside the lab is running', async () => {
+  const emit: Emit = event => event.type === 'notice' && say(event.text)
+  const bases = contexts.flatMap(buildsFor).flatMap(({ bases }) => bases)
+  await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [
+    registryProgram,
+    ...bases.flatMap(({ reference }) => stepsForBase(reference)),
+  ])
+  await needImageBuilder()
+  const program = (await mirrorArtifacts(cacheFolder())).registryProgram
+  await writeFile(passwordFile, 'a password\n', { mode: 0o600 })
+  registry = await startTokenRegistry(program, folder, account, 'a password')
+})
 
-  for (const context of contexts) {
-    await prove(`${context.name} is pushed to the account, and found there`, async () => {
-      const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
-      const wish = image(context, place, new Late('workshop', () => workshop))
-      equal(wish.id, `${registry.name}/${account}/${context.name}`, 'the name')
-      const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
-      if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
-      const { reader, writerFor, close } = session.state
-      equal((await look(wish, reader)).is, 'absent', 'tag before the push')
-      const began = performance.now()
-      await wish.apply(writerFor('registry'), { is: 'absent' })
-      figure(`build and push of ${context.name}`, (performance.now() - began) / 1000, { atMost: 180 }, 's')
-      equal(await look(wish, reader), { is: 'present', state: { tag: context.tag } }, 'tag after the push')
-      await close()
-      stored.set(context.name, await storedImage(registry.store, `${account}/${context.name}`, context.tag))
-      equal(
-        [...new Set(registry.given)],
-        [...stored.keys()].map(name => `${account}: repository:${account}/${name}:pull,push`),
-        'tokens',
-      )
-    })
-  }
-
-  await prove('the images are small, share their first layer, and have the right commands', async () => {
-    const [broker, server] = [of('broker'), of('server')]
-    for (const [name, { layers }] of stored)
-      figure(`size of ${name}`, layers.reduce((sum, { size }) => sum + size, 0) / 1e6, { atMost: 60 }, 'MB')
-    equal(broker.layers[0], server.layers[0], 'first layer')
-    equal([broker.config.User, server.config.User], ['10001:10001', '10001:10001'], 'users')
-    equal([broker.config.ExposedPorts, server.config.ExposedPorts], [{ '32002/tcp': {} }, { '32001/tcp': {} }], 'ports')
-    equal(broker.config.Cmd, ['/usr/bin/node', '/app/broker.mjs'], 'command of the broker')
-    const entry = ['/usr/bin/node', '/app/server.mjs', '--health-listen', '32003']
-    equal(server.config.Entrypoint, entry, 'entry point of the server')
-  })
-
-  await prove('both run on a read-only root, and connect to each other', async () => {
-    const broker = await start('broker', of('broker').config.Cmd ?? [], ['--listen', '127.77.14.1:32002'])
-    await saying(broker, /listening on .*32002/)
-    const server = await start('server', of('server').config.Entrypoint ?? [], [
-      '127.77.14.1',
-      '--listen',
-      '127.77.14.1:32001',
-    ])
-    await saying(server, /registered at the broker/)
-    const files = await stat(join(folder, 'server/app/FileManagerDir'))
-    equal([files.uid, files.gid], [10001, 10001], "owner of the server's folder")
-  })
-
-  await prove('a wrong password pushes nothing, and is not printed', async () => {
-    await writeFile(passwordFile, 'another password\n')
+for (const context of contexts) {
+  step(`${context.name} is pushed to the account, and found there`, async () => {
     const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
+    const wish = image(context, place, new Late('workshop', () => workshop))
+    expect(wish.id, 'the name').toBe(`${registry.name}/${account}/${context.name}`)
     const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
     if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
-    const [context] = contexts
-    if (!context) throw new Error('the answer is not "absent"')
-    const answer = JSON.stringify(await look(image(context, place), session.state.reader))
-    await session.state.close()
-    holds(answer.includes('"unknown"') && answer.includes('401'), 'the answer is unknown, with the status')
-    holds(!answer.includes('another password'), 'the password is not in the answer')
+    const { reader, writerFor, close } = session.state
+    expect((await look(wish, reader)).is, 'tag before the push').toBe('absent')
+    const began = performance.now()
+    await wish.apply(writerFor('registry'), { is: 'absent' })
+    figure(`build and push of ${context.name}`, (performance.now() - began) / 1000, { atMost: 180 }, 's')
+    expect(await look(wish, reader), 'tag after the push').toEqual({ is: 'present', state: { tag: context.tag } })
+    await close()
+    stored.set(context.name, await storedImage(registry.store, `${account}/${context.name}`, context.tag))
+    expect([...new Set(registry.given)], 'tokens').toEqual(
+      [...stored.keys()].map(name => `${account}: repository:${account}/${name}:pull,push`),
+    )
   })
 }
+
+step('the images are small, share their first layer, and have the right commands', async () => {
+  const [broker, server] = [of('broker'), of('server')]
+  for (const [name, { layers }] of stored)
+    figure(`size of ${name}`, layers.reduce((sum, { size }) => sum + size, 0) / 1e6, { atMost: 60 }, 'MB')
+  expect(broker.layers[0], 'first layer').toEqual(server.layers[0])
+  expect([broker.config.User, server.config.User], 'users').toEqual(['10001:10001', '10001:10001'])
+  expect([broker.config.ExposedPorts, server.config.ExposedPorts], 'ports').toEqual([
+    { '32002/tcp': {} },
+    { '32001/tcp': {} },
+  ])
+  expect(broker.config.Cmd, 'command of the broker').toEqual(['/usr/bin/node', '/app/broker.mjs'])
+  const entry = ['/usr/bin/node', '/app/server.mjs', '--health-listen', '32003']
+  expect(server.config.Entrypoint, 'entry point of the server').toEqual(entry)
+})
+
+step('both run on a read-only root, and connect to each other', async () => {
+  const broker = await start('broker', of('broker').config.Cmd ?? [], ['--listen', '127.77.14.1:32002'])
+  await saying(broker, /listening on .*32002/)
+  const server = await start('server', of('server').config.Entrypoint ?? [], [
+    '127.77.14.1',
+    '--listen',
+    '127.77.14.1:32001',
+  ])
+  await saying(server, /registered at the broker/)
+  const files = await stat(join(folder, 'server/app/FileManagerDir'))
+  expect([files.uid, files.gid], "owner of the server's folder").toEqual([10001, 10001])
+})
+
+step('a wrong password pushes nothing, and is not printed', async () => {
+  await writeFile(passwordFile, 'another password\n')
+  const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
+  const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
+  if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
+  const [context] = contexts
+  if (!context) throw new Error('the answer is not "absent"')
+  const answer = JSON.stringify(await look(image(context, place), session.state.reader))
+  await session.state.close()
+  assert(answer.includes('"unknown"') && answer.includes('401'), 'the answer is unknown, with the status')
+  assert(!answer.includes('another password'), 'the password is not in the answer')
+})
 
 const of = (name: string): StoredImage => {
   const found = stored.get(`file-manager-${name}`)
@@ -170,7 +172,7 @@ async function saying(child: ChildProcess, line: RegExp): Promise<void> {
   })
 }
 
-await proof('the file manager’s images', steps, async () => {
+afterAll(async () => {
   for (const child of running) child.kill()
   registry?.stop()
   await rm(folder, { recursive: true, force: true })

@@ -1,9 +1,11 @@
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -19,8 +21,9 @@ import { mirrorArtifacts } from '../../mirror/artifacts.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { registryProgram } from '../../mirror/image-programs.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 // Builds the probe's image with the tools of this machine, pushes it to a real registry with the role's own
 // configuration files, and inspects the result.   npm run e2e -- images   (needs root and Go)
@@ -43,77 +46,77 @@ const running: ReturnType<typeof spawn>[] = []
 let folder = ''
 let identity: RegistryIdentity
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'andamio-images-'))
+})
 
-  await prove('the probe passes its own tests', async () => {
-    await runTool('go', ['test', './...'], { cwd: join(project, 'images/probe'), timeoutSeconds: 300 })
-  })
+step('the probe passes its own tests', async () => {
+  await runTool('go', ['test', './...'], { cwd: join(project, 'images/probe'), timeoutSeconds: 300 })
+})
 
-  await prove('the registry runs with the role’s configuration files', async () => {
-    identity = await openRegistryIdentity(folder, 'proof', address)
-    const emit: Emit = event => event.type === 'notice' && say(event.text)
-    await buildMirror({ cacheFolder: cacheFolder(), signal: reach.signal, emit }, [registryProgram])
-    await needImageBuilder()
-    await mkdir(join(folder, 'store'))
-    await writeFile(join(folder, 'tls.crt'), identity.certificate)
-    await writeFile(join(folder, 'tls.key'), identity.key.reveal(), { mode: 0o600 })
-    await writeFile(join(folder, 'htpasswd'), identity.passwordFile.reveal(), { mode: 0o600 })
-    await serve('pull', labRegistry.pullPort)
-    await serve('push', labRegistry.pushPort)
-  })
+step('the registry runs with the role’s configuration files', async () => {
+  identity = await openRegistryIdentity(folder, 'proof', address)
+  const emit: Emit = event => event.type === 'notice' && say(event.text)
+  await buildMirror({ cacheFolder: cacheFolder(), signal: reach.signal, emit }, [registryProgram])
+  await needImageBuilder()
+  await mkdir(join(folder, 'store'))
+  await writeFile(join(folder, 'tls.crt'), identity.certificate)
+  await writeFile(join(folder, 'tls.key'), identity.key.reveal(), { mode: 0o600 })
+  await writeFile(join(folder, 'htpasswd'), identity.passwordFile.reveal(), { mode: 0o600 })
+  await serve('pull', labRegistry.pullPort)
+  await serve('push', labRegistry.pushPort)
+})
 
-  await prove('a missing image is absent, and one push adds it', async () => {
-    const session = await open()
-    equal(await look(session.reader), 'absent', 'tag before the push')
-    const began = performance.now()
-    await wish.apply(session.writerFor('registry'), { is: 'absent' })
-    figure('build and push of the probe', (performance.now() - began) / 1000, { atMost: 120 }, 's')
-    equal(await look(session.reader), 'present', 'tag after the push')
-    await session.close()
-  })
+step('a missing image is absent, and one push adds it', async () => {
+  const session = await open()
+  expect(await look(session.reader), 'tag before the push').toBe('absent')
+  const began = performance.now()
+  await wish.apply(session.writerFor('registry'), { is: 'absent' })
+  figure('build and push of the probe', (performance.now() - began) / 1000, { atMost: 120 }, 's')
+  expect(await look(session.reader), 'tag after the push').toBe('present')
+  await session.close()
+})
 
-  await prove('a second build gives the same layers', async () => {
-    const before = await manifestLayers()
-    const session = await open()
-    await wish.apply(session.writerFor('registry'), { is: 'absent' })
-    await session.close()
-    equal(await manifestLayers(), before, 'the layers')
-  })
+step('a second build gives the same layers', async () => {
+  const before = await manifestLayers()
+  const session = await open()
+  await wish.apply(session.writerFor('registry'), { is: 'absent' })
+  await session.close()
+  expect(await manifestLayers(), 'the layers').toEqual(before)
+})
 
-  await prove('the image has only the static program, and runs as an unprivileged user', async () => {
-    const manifest = await get(`manifests/${context.tag}`)
-    const config = JSON.parse((await get(`blobs/${JSON.parse(manifest).config.digest}`)).toString())
-    equal(config.config.User, '10001:10001', 'the user')
-    equal(config.config.Entrypoint, ['/probe'], 'entry point')
-    equal(config.rootfs.diff_ids.length, 1, 'number of layers')
-  })
+step('the image has only the static program, and runs as an unprivileged user', async () => {
+  const manifest = await get(`manifests/${context.tag}`)
+  const config = JSON.parse((await get(`blobs/${JSON.parse(manifest).config.digest}`)).toString())
+  expect(config.config.User, 'the user').toBe('10001:10001')
+  expect(config.config.Entrypoint, 'entry point').toEqual(['/probe'])
+  expect(config.rootfs.diff_ids.length, 'number of layers').toBe(1)
+})
 
-  await prove('the pull port accepts no push, and the push port none without the password', async () => {
-    const place = { address, name: labRegistry.name, ca: identity.ca }
-    const content = await readFile(join(project, 'package.json'))
-    const digest = `sha256:${createHash('sha256').update(content).digest('hex')}`
-    const blobs = [{ digest, bytes: content.length, file: join(project, 'package.json') }]
-    const untrusting = { manifest: { mediaType: 'x', content, digest }, blobs }
-    const statusOf = (port: number) =>
-      new RegistryClient({ ...place, port }).push('probe', 'x', untrusting).then(
-        () => 200,
-        error => error.status,
-      )
-    equal(await statusOf(labRegistry.pullPort), 405, 'a push to the pull port')
-    equal(await statusOf(labRegistry.pushPort), 401, 'a push without the password')
-  })
-
-  await prove('a registry with another certificate gets no request', async () => {
-    const other = await openRegistryIdentity(join(folder, 'other'), 'other', address)
-    const client = new RegistryClient({ address, port: labRegistry.pullPort, name: labRegistry.name, ca: other.ca })
-    const output = await client.digestOf('probe', context.tag).catch(error => (error as Error).message)
-    holds(
-      typeof output === 'string' && /unable to|self-signed|certificate/.test(output),
-      `the connection is refused, not ${output}`,
+step('the pull port accepts no push, and the push port none without the password', async () => {
+  const place = { address, name: labRegistry.name, ca: identity.ca }
+  const content = await readFile(join(project, 'package.json'))
+  const digest = `sha256:${createHash('sha256').update(content).digest('hex')}`
+  const blobs = [{ digest, bytes: content.length, file: join(project, 'package.json') }]
+  const untrusting = { manifest: { mediaType: 'x', content, digest }, blobs }
+  const statusOf = (port: number) =>
+    new RegistryClient({ ...place, port }).push('probe', 'x', untrusting).then(
+      () => 200,
+      error => error.status,
     )
-  })
-}
+  expect(await statusOf(labRegistry.pullPort), 'a push to the pull port').toBe(405)
+  expect(await statusOf(labRegistry.pushPort), 'a push without the password').toBe(401)
+})
+
+step('a registry with another certificate gets no request', async () => {
+  const other = await openRegistryIdentity(join(folder, 'other'), 'other', address)
+  const client = new RegistryClient({ address, port: labRegistry.pullPort, name: labRegistry.name, ca: other.ca })
+  const output = await client.digestOf('probe', context.tag).catch(error => (error as Error).message)
+  assert(
+    typeof output === 'string' && /unable to|self-signed|certificate/.test(output),
+    `the connection is refused, not ${output}`,
+  )
+})
 
 async function open() {
   const session = await registry.open({ ...reach, stateFolder: folder })
@@ -166,7 +169,7 @@ async function get(path: string): Promise<string> {
 const manifestLayers = async (): Promise<readonly string[]> =>
   JSON.parse(await get(`manifests/${context.tag}`)).layers.map(({ digest }: { digest: string }) => digest)
 
-await proof('images', steps, async () => {
+afterAll(async () => {
   for (const child of running) child.kill()
   await rm(folder, { recursive: true, force: true })
 })

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -5,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { afterAll, beforeAll, expect, vi } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { DebianRelease } from '../../engine/provider/local/apt-sources.ts'
@@ -15,8 +17,11 @@ import { partsOf } from '../../mirror/images/image.ts'
 import { mirrorSource, mirrorState, type ServeOptions, startMirror, stopMirror } from '../../mirror/serve.ts'
 import { isBuilt } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
+import { minutes, step } from '../support/step.ts'
+
+vi.setConfig({ testTimeout: minutes(60) })
 
 // Builds missing parts of the mirror, serves it, and reads it with the tools that hosts use: the real apt, and a client
 // that checks every digest. Then kills its builds and starts them again.   npm run e2e -- mirror   (root)
@@ -29,7 +34,7 @@ const kills = 8
 let folder = ''
 let options: ServeOptions
 
-async function steps(): Promise<void> {
+beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'andamio-mirror-'))
   options = {
     address,
@@ -37,68 +42,65 @@ async function steps(): Promise<void> {
     cacheFolder: cacheFolder(),
     authority: await openAuthority(folder, 'proof'),
   }
+})
 
-  await prove('missing parts are built, and a second call does nothing', async () => {
-    await buildMirror({ cacheFolder: cacheFolder(), signal, emit: event => event.type === 'notice' && say(event.text) })
-    equal(await stepsToBuild(cacheFolder()), [], 'steps that are still missing')
-    const begun = performance.now()
-    await run('npx', ['zx', 'scripts/mirror.mjs'], { cwd: project })
-    figure('second call', (performance.now() - begun) / 1000, { atMost: 3 }, 's')
-    const looks = await Promise.all(mirrorSteps.map(look))
-    figure('the longest check whether a step is built', Math.max(...looks), { atMost: 50 }, 'ms')
-  })
+step('missing parts are built, and a second call does nothing', async () => {
+  await buildMirror({ cacheFolder: cacheFolder(), signal, emit: event => event.type === 'notice' && say(event.text) })
+  expect(await stepsToBuild(cacheFolder()), 'steps that are still missing').toEqual([])
+  const begun = performance.now()
+  await run('npx', ['zx', 'scripts/mirror.mjs'], { cwd: project })
+  figure('second call', (performance.now() - begun) / 1000, { atMost: 3 }, 's')
+  const looks = await Promise.all(mirrorSteps.map(look))
+  figure('the longest check whether a step is built', Math.max(...looks), { atMost: 50 }, 'ms')
+})
 
-  await prove('both servers start once, and keep running', async () => {
-    equal(await mirrorState(options), { apt: 'stopped', registry: 'stopped' }, 'before')
-    await startMirror(options, signal)
-    equal(await mirrorState(options), { apt: 'running', registry: 'running' }, 'after')
-    await startMirror(options, signal)
-  })
+step('both servers start once, and keep running', async () => {
+  expect(await mirrorState(options), 'before').toEqual({ apt: 'stopped', registry: 'stopped' })
+  await startMirror(options, signal)
+  expect(await mirrorState(options), 'after').toEqual({ apt: 'running', registry: 'running' })
+  await startMirror(options, signal)
+})
 
-  await prove('the real apt accepts every package, with the pinned keys', async () => {
-    const apt = await aptOf('bookworm')
-    await apt('update')
-    await apt(
-      'download',
-      ...['kubeadm', 'kubelet', 'kubectl'].map(name => `${name}=${versions.kubernetes.version}-1.1`),
-    )
-    await apt('download', 'kubernetes-cni', 'containerd.io')
-    const newer = await aptOf('trixie')
-    await newer('update')
-    await newer('download', 'containerd.io')
-  })
+step('the real apt accepts every package, with the pinned keys', async () => {
+  const apt = await aptOf('bookworm')
+  await apt('update')
+  await apt('download', ...['kubeadm', 'kubelet', 'kubectl'].map(name => `${name}=${versions.kubernetes.version}-1.1`))
+  await apt('download', 'kubernetes-cni', 'containerd.io')
+  const newer = await aptOf('trixie')
+  await newer('update')
+  await newer('download', 'containerd.io')
+})
 
-  await prove('every image has its upstream name, and blobs with the right digests', async () => {
-    for (const reference of Object.values(images)) await pull(reference)
-    const push = await curl(
-      ['--request', 'POST', '--output', '/dev/null', '--write-out', '%{http_code}'],
-      '/v2/x/blobs/uploads/',
-    )
-    equal(push.toString(), '405', 'status of a push')
-  })
+step('every image has its upstream name, and blobs with the right digests', async () => {
+  for (const reference of Object.values(images)) await pull(reference)
+  const push = await curl(
+    ['--request', 'POST', '--output', '/dev/null', '--write-out', '%{http_code}'],
+    '/v2/x/blobs/uploads/',
+  )
+  expect(push.toString(), 'status of a push').toBe('405')
+})
 
-  await prove('both servers stop, and leave nothing', async () => {
-    await stopMirror(folder)
-    equal(await mirrorState(options), { apt: 'stopped', registry: 'stopped' }, 'after')
-    holds(!(await run('ss', ['-ltn'])).stdout.includes(address), 'nothing listens on the port')
-  })
+step('both servers stop, and leave nothing', async () => {
+  await stopMirror(folder)
+  expect(await mirrorState(options), 'after').toEqual({ apt: 'stopped', registry: 'stopped' })
+  assert(!(await run('ss', ['-ltn'])).stdout.includes(address), 'nothing listens on the port')
+})
 
-  await prove(`a build that was killed ${kills} times is complete in the end`, async () => {
-    const cache = join(folder, 'cache')
-    for (let kill = 1; kill <= kills; kill++) {
-      const build = buildQuickSteps(cache)
-      const milliseconds = Math.round(Math.random() * 4000)
-      const ended = await Promise.race([once(build, 'close'), pause(milliseconds, undefined)])
-      say(ended ? `kill ${kill} was too late: everything was built` : `killed after ${milliseconds} ms`)
-      if (!ended) build.kill('SIGKILL')
-      await (ended ?? once(build, 'close'))
-    }
-    const [status] = (await once(buildQuickSteps(cache), 'close')) as [number | null]
-    equal(status, 0, 'exit status of the run after the kills')
-    for (const step of mirrorSteps.filter(({ name }) => quickSteps.includes(name)))
-      holds(await isBuilt(cache, step), `${step.name} is built`)
-  })
-}
+step(`a build that was killed ${kills} times is complete in the end`, async () => {
+  const cache = join(folder, 'cache')
+  for (let kill = 1; kill <= kills; kill++) {
+    const build = buildQuickSteps(cache)
+    const milliseconds = Math.round(Math.random() * 4000)
+    const ended = await Promise.race([once(build, 'close'), pause(milliseconds, undefined)])
+    say(ended ? `kill ${kill} was too late: everything was built` : `killed after ${milliseconds} ms`)
+    if (!ended) build.kill('SIGKILL')
+    await (ended ?? once(build, 'close'))
+  }
+  const [status] = (await once(buildQuickSteps(cache), 'close')) as [number | null]
+  expect(status, 'exit status of the run after the kills').toBe(0)
+  for (const step of mirrorSteps.filter(({ name }) => quickSteps.includes(name)))
+    assert(await isBuilt(cache, step), `${step.name} is built`)
+})
 
 async function look(step: (typeof mirrorSteps)[number]): Promise<number> {
   const begun = performance.now()
@@ -121,7 +123,7 @@ async function aptOf(release: DebianRelease): Promise<(...args: string[]) => Pro
   for (const { name, key, fingerprint } of repositories) {
     const file = join(home, `${name}.asc`)
     await writeFile(file, key)
-    holds(
+    assert(
       (await run('gpg', ['--show-keys', '--with-colons', file])).stdout.includes(fingerprint),
       `${name} has the pinned key`,
     )
@@ -144,7 +146,7 @@ async function pull(reference: string): Promise<void> {
   const manifest = JSON.parse((await curl(accept, `/v2/${name}/manifests/${tag}`)).toString()) as Manifest
   for (const { digest, size } of [manifest.config, ...manifest.layers]) {
     const blob = await curl([], `/v2/${name}/blobs/${digest}`)
-    equal([sha256(blob), blob.length], [digest, size], `digest of a blob of ${reference}`)
+    expect([sha256(blob), blob.length], `digest of a blob of ${reference}`).toEqual([digest, size])
   }
 }
 
@@ -181,7 +183,7 @@ function buildQuickSteps(cache: string): ReturnType<typeof spawn> {
   })
 }
 
-await proof('the mirror', steps, async () => {
+afterAll(async () => {
   await stopMirror(folder)
   await rm(folder, { recursive: true })
 })

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -8,8 +9,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { equal, holds, proof, prove, say } from '../support/proof.ts'
+import { afterAll, expect } from 'vitest'
+import { say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 /**
  * The notebook of images/fullstack with a real PostgreSQL, started by the image's own script, and a real Valkey or Redis,
@@ -90,7 +93,7 @@ async function ask(port = 0, method: string, path: string, body?: unknown): Prom
 async function until(port = 0, path: string, status: number): Promise<void> {
   const limit = performance.now() + 60_000
   while ((await ask(port, 'GET', path).catch(() => undefined))?.status !== status) {
-    holds(performance.now() < limit, `${path} answers ${status} within a minute`)
+    assert(performance.now() < limit, `${path} answers ${status} within a minute`)
     await setTimeout(50)
   }
 }
@@ -99,7 +102,7 @@ const write = (port: number | undefined, text: string) => ask(port, 'POST', '/ap
 
 async function texts(port: number | undefined, from?: string): Promise<readonly string[]> {
   const answer = await ask(port, 'GET', '/api/entries')
-  if (from) equal(answer.from, from, 'source of the answer')
+  if (from) expect(answer.from, 'source of the answer').toEqual(from)
   return JSON.parse(answer.text).entries.map(({ text }: { text: string }) => text)
 }
 
@@ -121,111 +124,106 @@ async function underLoad(port: number | undefined, act: () => Promise<void>) {
 const inDatabase = async (sql: string): Promise<string> =>
   (await promisify(execFile)('psql', ['-At', '-c', sql], { env })).stdout.trim()
 
-async function steps(): Promise<void> {
-  await prove('the packages of the lock file can be installed', async () => {
-    await cp(join(images, 'api'), join(scratch, 'api'), { recursive: true })
-    await promisify(execFile)('npm', ['ci', '--omit=dev'], { cwd: join(scratch, 'api') })
-  })
+step('the packages of the lock file can be installed', async () => {
+  await cp(join(images, 'api'), join(scratch, 'api'), { recursive: true })
+  await promisify(execFile)('npm', ['ci', '--omit=dev'], { cwd: join(scratch, 'api') })
+})
 
-  let server = database()
-  await prove('a first start that is killed again and again still creates the database', async () => {
-    for (let pause = 50; pause < 3000; pause *= 1.35) {
-      await setTimeout(pause)
+let server: ChildProcess
+step('a first start that is killed again and again still creates the database', async () => {
+  server = database()
+  for (let pause = 50; pause < 3000; pause *= 1.35) {
+    await setTimeout(pause)
+    await end(server, 'SIGKILL')
+    server = database()
+  }
+})
+
+let store: ChildProcess
+let one: ChildProcess
+let other: ChildProcess
+step('two replicas share their pages by the cache', async () => {
+  store = cache()
+  one = replica(onePort)
+  other = replica(otherPort)
+  await Promise.all([until(onePort, '/readyz', 200), until(otherPort, '/readyz', 200)])
+  expect((await write(onePort, 'first')).status, 'status').toBe(201)
+  expect(await texts(otherPort, 'database'), 'entries').toEqual(['first'])
+  expect(await texts(onePort, 'cache'), 'entries').toEqual(['first'])
+  await write(otherPort, 'second')
+  expect(await texts(onePort, 'database'), 'entries').toEqual(['second', 'first'])
+})
+
+step('an entry that is sent twice is stored once', async () => {
+  const entry = { text: 'twice', key: randomUUID() }
+  const answers = [
+    await ask(onePort, 'POST', '/api/entries', entry),
+    await ask(otherPort, 'POST', '/api/entries', entry),
+  ]
+  expect(answers[1]?.text, 'the second answer').toEqual(answers[0]?.text)
+  expect(await inDatabase("SELECT count(*) FROM entries WHERE text = 'twice'"), 'entries').toBe('1')
+  await ask(onePort, 'DELETE', `/api/entries/${JSON.parse(answers[0]?.text ?? '').number}`)
+})
+
+step('answers stay right while the cache hangs, is killed, and comes back', async () => {
+  store.kill('SIGSTOP')
+  await write(onePort, 'third')
+  expect(await texts(otherPort, 'database'), 'entries').toEqual(['third', 'second', 'first'])
+  store.kill('SIGCONT')
+  expect(await texts(onePort), 'entries').toEqual(['third', 'second', 'first'])
+  expect(await texts(otherPort), 'entries').toEqual(['third', 'second', 'first'])
+  await end(store, 'SIGKILL')
+  await write(onePort, 'fourth')
+  expect((await texts(otherPort, 'database'))[0], 'newest entry').toBe('fourth')
+  store = cache()
+})
+
+step('no acknowledged entry is lost when the database is killed', async () => {
+  const { acknowledged, failures, longest } = await underLoad(onePort, async () => {
+    for (let round = 0; round < 3; round++) {
+      await setTimeout(1000)
       await end(server, 'SIGKILL')
       server = database()
     }
+    await setTimeout(2000)
   })
+  const kept = new Set((await inDatabase('SELECT number FROM entries')).split('\n').map(Number))
+  expect(
+    acknowledged.filter(number => !kept.has(number)),
+    'lost entries',
+  ).toEqual([])
+  expect(failures, 'failed requests').toBe(0)
+  say(`${acknowledged.length} entries, the longest wait ${longest.toFixed(1)} s`)
+})
 
-  let store = cache()
-  let one = replica(onePort)
-  const other = replica(otherPort)
-  await prove('two replicas share their pages by the cache', async () => {
-    await Promise.all([until(onePort, '/readyz', 200), until(otherPort, '/readyz', 200)])
-    equal((await write(onePort, 'first')).status, 201, 'status')
-    equal(await texts(otherPort, 'database'), ['first'], 'entries')
-    equal(await texts(onePort, 'cache'), ['first'], 'entries')
-    await write(otherPort, 'second')
-    equal(await texts(onePort, 'database'), ['second', 'first'], 'entries')
+step('a replica that ends still answers until load balancers have noticed', async () => {
+  const { acknowledged, failures } = await underLoad(otherPort, async () => {
+    other.kill('SIGTERM')
+    await until(otherPort, '/readyz', 503)
+    await setTimeout(500)
   })
+  expect(failures, 'failed requests').toBe(0)
+  assert(acknowledged.length > 0, 'requests were answered')
+  if (running.has(other)) await once(other, 'exit')
+  expect(other.exitCode, 'exit status').toBe(0)
+})
 
-  await prove('an entry that is sent twice is stored once', async () => {
-    const entry = { text: 'twice', key: randomUUID() }
-    const answers = [
-      await ask(onePort, 'POST', '/api/entries', entry),
-      await ask(otherPort, 'POST', '/api/entries', entry),
-    ]
-    equal(answers[1]?.text, answers[0]?.text, 'the second answer')
-    equal(await inDatabase("SELECT count(*) FROM entries WHERE text = 'twice'"), '1', 'entries')
-    await ask(onePort, 'DELETE', `/api/entries/${JSON.parse(answers[0]?.text ?? '').number}`)
-  })
+step('a backup is restored into an empty database', async () => {
+  const files = { ...env, BACKUPS: join(scratch, 'backups'), KEEP: '1' }
+  const script = (name: string) => promisify(execFile)(join(images, 'postgres', name), [], { env: files })
+  for (let count = 0; count < 2; count++) say((await script('backup.sh')).stdout.trim())
+  const { stdout } = await script('restore.sh')
+  expect(stdout.split(': ')[1]?.trim(), 'restored').toBe(`${await inDatabase('SELECT count(*) FROM entries')} entries`)
+})
 
-  await prove('answers stay right while the cache hangs, is killed, and comes back', async () => {
-    store.kill('SIGSTOP')
-    await write(onePort, 'third')
-    equal(await texts(otherPort, 'database'), ['third', 'second', 'first'], 'entries')
-    store.kill('SIGCONT')
-    equal(await texts(onePort), ['third', 'second', 'first'], 'entries')
-    equal(await texts(otherPort), ['third', 'second', 'first'], 'entries')
-    await end(store, 'SIGKILL')
-    await write(onePort, 'fourth')
-    equal((await texts(otherPort, 'database'))[0], 'fourth', 'newest entry')
-    store = cache()
-  })
-
-  await prove('no acknowledged entry is lost when the database is killed', async () => {
-    const { acknowledged, failures, longest } = await underLoad(onePort, async () => {
-      for (let round = 0; round < 3; round++) {
-        await setTimeout(1000)
-        await end(server, 'SIGKILL')
-        server = database()
-      }
-      await setTimeout(2000)
-    })
-    const kept = new Set((await inDatabase('SELECT number FROM entries')).split('\n').map(Number))
-    equal(
-      acknowledged.filter(number => !kept.has(number)),
-      [],
-      'lost entries',
-    )
-    equal(failures, 0, 'failed requests')
-    say(`${acknowledged.length} entries, the longest wait ${longest.toFixed(1)} s`)
-  })
-
-  await prove('a replica that ends still answers until load balancers have noticed', async () => {
-    const { acknowledged, failures } = await underLoad(otherPort, async () => {
-      other.kill('SIGTERM')
-      await until(otherPort, '/readyz', 503)
-      await setTimeout(500)
-    })
-    equal(failures, 0, 'failed requests')
-    holds(acknowledged.length > 0, 'requests were answered')
-    if (running.has(other)) await once(other, 'exit')
-    equal(other.exitCode, 0, 'exit status')
-  })
-
-  await prove('a backup is restored into an empty database', async () => {
-    const files = { ...env, BACKUPS: join(scratch, 'backups'), KEEP: '1' }
-    const script = (name: string) => promisify(execFile)(join(images, 'postgres', name), [], { env: files })
-    for (let count = 0; count < 2; count++) say((await script('backup.sh')).stdout.trim())
-    const { stdout } = await script('restore.sh')
-    equal(stdout.split(': ')[1]?.trim(), `${await inDatabase('SELECT count(*) FROM entries')} entries`, 'restored')
-  })
-
-  await prove('a changed password is valid after a restart', async () => {
-    await end(server, 'SIGINT')
-    env.PGPASSWORD = 'changed'
-    server = database()
-    await end(one, 'SIGTERM')
-    one = replica(onePort)
-    await until(onePort, '/readyz', 200)
-  })
-}
-
-async function cleanUp(): Promise<void> {
-  agent.destroy()
-  await Promise.all([...running].map(child => end(child, 'SIGKILL')))
-  await rm(scratch, { recursive: true, force: true })
-}
+step('a changed password is valid after a restart', async () => {
+  await end(server, 'SIGINT')
+  env.PGPASSWORD = 'changed'
+  server = database()
+  await end(one, 'SIGTERM')
+  one = replica(onePort)
+  await until(onePort, '/readyz', 200)
+})
 
 async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
@@ -244,4 +242,9 @@ for (const folder of ['data', 'backups']) {
   await mkdir(join(scratch, folder))
   if (isRoot) await chown(join(scratch, folder), nobody, nobody)
 }
-await proof('the notebook with PostgreSQL and a cache on loopback', steps, cleanUp)
+
+afterAll(async () => {
+  agent.destroy()
+  await Promise.all([...running].map(child => end(child, 'SIGKILL')))
+  await rm(scratch, { recursive: true, force: true })
+})

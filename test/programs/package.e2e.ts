@@ -3,16 +3,20 @@
  * and 24, compared with this checkout. With `--lab`, a real lab is built from the archive, which needs root and a built
  * mirror. `npm run e2e -- package [--lab]`. The package from git contains the last commit.
  */
+
+import assert from 'node:assert'
 import { execFile } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Change, Event, ResourceEnd } from '../../engine/report/events.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
+import { step } from '../support/step.ts'
 
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-package-'))
 const homes = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(scratch, 'config') }
@@ -36,7 +40,7 @@ function run(cwd: string, words: readonly string[], more: NodeJS.ProcessEnv = {}
 
 async function succeeds(cwd: string, words: readonly string[], more: NodeJS.ProcessEnv = {}): Promise<string> {
   const { exit, stdout, stderr } = await run(cwd, words, more)
-  holds(exit === 0, `${words.join(' ')} ends with 0, not with ${exit}:\n${stdout.slice(-2000)}\n${stderr}`)
+  assert(exit === 0, `${words.join(' ')} ends with 0, not with ${exit}:\n${stdout.slice(-2000)}\n${stderr}`)
   return stdout
 }
 
@@ -56,7 +60,7 @@ const eventsOf = (stdout: string): Event[] => stdout.split('\n').flatMap(line =>
 /** Returns the whole plan of `up --check`, with all values. */
 async function planOf(cwd: string, program: readonly string[]): Promise<string[]> {
   const { exit, stdout, stderr } = await run(cwd, [...program, 'up', '--check', '--json'])
-  equal(exit, 2, `exit status of ${program.join(' ')} up --check (${stderr.slice(-1000)})`)
+  expect(exit, `exit status of ${program.join(' ')} up --check (${stderr.slice(-1000)})`).toBe(2)
   const ends = eventsOf(stdout).filter((event): event is ResourceEnd => event.type === 'resource.end')
   const shown = ({ attribute, before, after }: Change) => `${attribute}: ${JSON.stringify([before, after])}`
   return ends.map(({ host, role, kind, id, outcome, changes }) =>
@@ -77,155 +81,152 @@ async function processorSeconds(cwd: string, words: readonly string[]): Promise<
 
 const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN
 
-async function steps(): Promise<void> {
-  let archive = ''
-  await prove('the archive contains everything that runs, and nothing else', async () => {
-    const pack = ['npm', 'pack', '--json', '--pack-destination', scratch]
-    const [packed] = JSON.parse(await succeeds(project, pack)) as { filename: string; files: { path: string }[] }[]
-    const paths = packed?.files.map(({ path }) => path) ?? []
-    archive = join(scratch, packed?.filename ?? '')
-    const needless =
-      /(\.test\.\w+|_test\.go|\/test_\w+\.py|\.e2e\.ts|\.tgz)$|(^|\/)(test|testing|bench|fixtures|samples|node_modules)\//
-    equal(
-      paths.filter(path => needless.test(path)),
-      [],
-      'files that only development needs',
-    )
-    for (const path of [
-      'LICENSE',
-      'README.md',
-      'docs/errors.md',
-      'playbooks/lib/index.d.mts',
-      'manifests/probe/30-deployment.yaml',
-    ])
-      holds(paths.includes(path), `${path} is in the archive`)
-    figure('files in the archive', paths.length, { atMost: 1200 }, '')
-  })
+const archive = join(scratch, 'andamio.tgz')
+step('the archive contains everything that runs, and nothing else', async () => {
+  const pack = ['npm', 'pack', '--json', '--pack-destination', scratch]
+  const [packed] = JSON.parse(await succeeds(project, pack)) as { filename: string; files: { path: string }[] }[]
+  const paths = packed?.files.map(({ path }) => path) ?? []
+  await rename(join(scratch, packed?.filename ?? ''), archive)
+  const needless =
+    /(\.test\.\w+|_test\.go|\/test_\w+\.py|\.e2e\.ts|\.tgz)$|(^|\/)(test|testing|bench|fixtures|samples|node_modules)\//
+  expect(
+    paths.filter(path => needless.test(path)),
+    'files that only development needs',
+  ).toEqual([])
+  for (const path of [
+    'LICENSE',
+    'README.md',
+    'docs/errors.md',
+    'playbooks/lib/index.d.mts',
+    'manifests/probe/30-deployment.yaml',
+  ])
+    assert(paths.includes(path), `${path} is in the archive`)
+})
 
-  await prove('its types are those of the sources', async () => {
-    const file = join(project, 'playbooks/lib/index.d.mts')
-    const committed = await readFile(file, 'utf8')
-    await succeeds(project, ['npm', 'run', 'types'])
-    const made = await readFile(file, 'utf8')
-    await writeFile(file, committed)
-    holds(made === committed, '`npm run types` changes nothing')
-  })
+step('its types are those of the sources', async () => {
+  const file = join(project, 'playbooks/lib/index.d.mts')
+  const committed = await readFile(file, 'utf8')
+  await succeeds(project, ['npm', 'run', 'types'])
+  const made = await readFile(file, 'utf8')
+  await writeFile(file, committed)
+  assert(made === committed, '`npm run types` changes nothing')
+})
 
-  const conda = join(scratch, 'node')
+const conda = join(scratch, 'node')
+const node24 = join(conda, 'bin/node')
+const nodes = [process.execPath, node24]
+let wanted: readonly string[]
+
+beforeAll(async () => {
   await succeeds(scratch, ['micromamba', 'create', '--yes', '--prefix', conda, '--channel', 'conda-forge', 'nodejs=24'])
-  const node24 = join(conda, 'bin/node')
-  const nodes = [process.execPath, node24]
-  const wanted = await planOf(project, [process.execPath, checkout])
-  holds(wanted.length > 100, `the checkout plans a lab (${wanted.length} resources)`)
+  wanted = await planOf(project, [process.execPath, checkout])
+  assert(wanted.length > 100, `the checkout plans a lab (${wanted.length} resources)`)
+})
 
-  const installed = join(scratch, 'archive')
-  for (const [name, address] of [
-    ['archive', archive],
-    ['git', `git+file://${project}`],
-  ] as const) {
-    await prove(`installed from ${name}, up --check plans the same as the checkout`, async () => {
-      const folder = await projectWith(name, address)
-      for (const node of nodes) {
-        const plan = await planOf(folder, [node, 'node_modules/.bin/andamio'])
-        const differ = [...plan.filter(line => !wanted.includes(line)), ...wanted.filter(line => !plan.includes(line))]
-        equal(differ, [], `differences on ${node}`)
-      }
-      equal((await run(folder, ['npx', 'andamio', 'drift', '--quiet'])).exit, 2, 'exit status of drift')
-      const { stdout } = await run(folder, ['npx', 'andamio', 'up', '--check'])
-      holds(!/npx zx|playbooks\//.test(stdout), 'its output names no command of a checkout')
-      const client = await run(folder, ['npx', 'clienteFileManager', '127.0.0.1:1', 'lls'])
-      holds(client.exit === 69 || client.stderr.includes('no credentials'), `the client runs: ${client.stderr}`)
-    })
-  }
-
-  await prove("a project's playbook and role run, and the compiler checks them", async () => {
-    await writeGuideProject(installed)
-    const call = ['--inventory', 'site.yaml', '--check', '--json']
-    const planned = async (node: string, file: string) => {
-      const { stdout, stderr } = await run(installed, [node, file, ...call])
-      const hosts = eventsOf(stdout).flatMap(event =>
-        'role' in event && event.role === 'load-log' ? [event.host] : [],
-      )
-      equal([...new Set(hosts)], ['worker1', 'worker2'], `hosts of the role on ${node} (${stderr.slice(-500)})`)
+const installed = join(scratch, 'archive')
+for (const [name, address] of [
+  ['archive', archive],
+  ['git', `git+file://${project}`],
+] as const) {
+  step(`installed from ${name}, up --check plans the same as the checkout`, async () => {
+    const folder = await projectWith(name, address)
+    for (const node of nodes) {
+      const plan = await planOf(folder, [node, 'node_modules/.bin/andamio'])
+      const differ = [...plan.filter(line => !wanted.includes(line)), ...wanted.filter(line => !plan.includes(line))]
+      expect(differ, `differences on ${node}`).toEqual([])
     }
-    for (const node of nodes) await planned(node, 'site.mjs')
-
-    for (const name of ['site', 'load-log/role']) {
-      const text = await readFile(join(installed, `${name}.mjs`), 'utf8')
-      await writeFile(join(installed, `${name}.ts`), text.replace('role.mjs', 'role.ts'))
-    }
-    await planned(node24, 'site.ts')
-    const compilerOptions = {
-      ...{ module: 'nodenext', target: 'es2023', strict: true, noEmit: true, allowImportingTsExtensions: true },
-      ...{ types: ['node'], typeRoots: [join(project, 'node_modules/@types')] },
-    }
-    await writeFile(join(installed, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['site.ts'] }))
-    const compiler = [join(project, 'node_modules/.bin/tsc')]
-    await succeeds(installed, compiler)
-    const role = join(installed, 'load-log/role.ts')
-    await writeFile(role, (await readFile(role, 'utf8')).replace('running: true', 'runing: true'))
-    const { stdout } = await run(installed, compiler)
-    holds(stdout.includes("Did you mean to write 'running'?"), `the compiler finds a misspelt name: ${stdout}`)
+    expect((await run(folder, ['npx', 'andamio', 'drift', '--quiet'])).exit, 'exit status of drift').toBe(2)
+    const { stdout } = await run(folder, ['npx', 'andamio', 'up', '--check'])
+    assert(!/npx zx|playbooks\//.test(stdout), 'its output names no command of a checkout')
+    const client = await run(folder, ['npx', 'clienteFileManager', '127.0.0.1:1', 'lls'])
+    assert(client.exit === 69 || client.stderr.includes('no credentials'), `the client runs: ${client.stderr}`)
   })
-
-  await prove('it starts as fast as the checkout, from one bundle', async () => {
-    const programs = join(scratch, 'cache/andamio/program')
-    const before = await readdir(programs, { recursive: true })
-    const both: readonly [string, string][] = [
-      [project, checkout],
-      [installed, 'node_modules/.bin/andamio'],
-    ]
-    for (const [args, atMost] of [
-      [['up', '--help'], 0.5],
-      [['up', '--check'], 2],
-    ] as const) {
-      const seconds: [number[], number[]] = [[], []]
-      for (let round = 0; round < 7; round++)
-        for (const [i, [folder, program]] of both.entries())
-          seconds[i]?.push(await processorSeconds(folder, [process.execPath, program, ...args]))
-      const [here = 0, there = 0] = seconds.map(median)
-      figure(`${args.join(' ')} in the checkout`, here, { atMost }, 's of processor')
-      figure(`${args.join(' ')} from the package`, there / here, { atMost: 1.15 }, 'times that')
-    }
-    const after = await readdir(programs, { recursive: true })
-    equal(
-      after.filter(path => !before.includes(path)),
-      [],
-      'files that later runs add to the cache',
-    )
-  })
-
-  if (process.argv.includes('--lab')) await lab(installed)
 }
 
+step("a project's playbook and role run, and the compiler checks them", async () => {
+  await writeGuideProject(installed)
+  const call = ['--inventory', 'site.yaml', '--check', '--json']
+  const planned = async (node: string, file: string) => {
+    const { stdout, stderr } = await run(installed, [node, file, ...call])
+    const hosts = eventsOf(stdout).flatMap(event => ('role' in event && event.role === 'load-log' ? [event.host] : []))
+    expect([...new Set(hosts)], `hosts of the role on ${node} (${stderr.slice(-500)})`).toEqual(['worker1', 'worker2'])
+  }
+  for (const node of nodes) await planned(node, 'site.mjs')
+
+  for (const name of ['site', 'load-log/role']) {
+    const text = await readFile(join(installed, `${name}.mjs`), 'utf8')
+    await writeFile(join(installed, `${name}.ts`), text.replace('role.mjs', 'role.ts'))
+  }
+  await planned(node24, 'site.ts')
+  const compilerOptions = {
+    ...{ module: 'nodenext', target: 'es2023', strict: true, noEmit: true, allowImportingTsExtensions: true },
+    ...{ types: ['node'], typeRoots: [join(project, 'node_modules/@types')] },
+  }
+  await writeFile(join(installed, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['site.ts'] }))
+  const compiler = [join(project, 'node_modules/.bin/tsc')]
+  await succeeds(installed, compiler)
+  const role = join(installed, 'load-log/role.ts')
+  await writeFile(role, (await readFile(role, 'utf8')).replace('running: true', 'runing: true'))
+  const { stdout } = await run(installed, compiler)
+  assert(stdout.includes("Did you mean to write 'running'?"), `the compiler finds a misspelt name: ${stdout}`)
+})
+
+step('it starts as fast as the checkout, from one bundle', async () => {
+  const programs = join(scratch, 'cache/andamio/program')
+  const before = await readdir(programs, { recursive: true })
+  const both: readonly [string, string][] = [
+    [project, checkout],
+    [installed, 'node_modules/.bin/andamio'],
+  ]
+  for (const [args, atMost] of [
+    [['up', '--help'], 0.5],
+    [['up', '--check'], 2],
+  ] as const) {
+    const seconds: [number[], number[]] = [[], []]
+    for (let round = 0; round < 7; round++)
+      for (const [i, [folder, program]] of both.entries())
+        seconds[i]?.push(await processorSeconds(folder, [process.execPath, program, ...args]))
+    const [here = 0, there = 0] = seconds.map(median)
+    figure(`${args.join(' ')} in the checkout`, here, { atMost }, 's of processor')
+    figure(`${args.join(' ')} from the package`, there / here, { atMost: 1.15 }, 'times that')
+  }
+  const after = await readdir(programs, { recursive: true })
+  expect(
+    after.filter(path => !before.includes(path)),
+    'files that later runs add to the cache',
+  ).toEqual([])
+})
+
+if (process.argv.includes('--lab')) testLab(installed)
+
 /** Builds a lab with the role of the guide, using the guide's commands. */
-async function lab(folder: string): Promise<void> {
+function testLab(folder: string): void {
   const name = nameOfThisRun('pkg')
   const inventory = join(folder, 'site.yaml')
-  await writeFile(inventory, (await readFile(inventory, 'utf8')).replace('lab: site', `lab: ${name}`))
   // The mirror is large; sharing it is safe, because its keys depend on the content.
   const shared = { XDG_CACHE_HOME: process.env.XDG_CACHE_HOME }
   const andamio = (...args: readonly string[]) => ['npx', 'andamio', ...args, '--inventory', 'site.yaml']
-  try {
-    await prove('a lab is built from the package', async () => {
-      say((await succeeds(folder, ['node', 'site.mjs', '--inventory', 'site.yaml'], shared)).slice(-1500))
-      equal((await run(folder, ['node', 'site.mjs', '--inventory', 'site.yaml', '--check'], shared)).exit, 0, 'a check')
-      const load = await succeeds(
-        folder,
-        [...andamio('ssh', 'worker1'), '--', 'tail', '-n', '1', '/var/log/load'],
-        shared,
-      )
-      holds(load.startsWith(`${name} worker1 `), `the project's role works: ${load}`)
-    })
-    await prove('verify runs from the package', async () => {
-      say((await succeeds(folder, andamio('verify'), shared)).slice(-1500))
-    })
-  } finally {
-    await prove('down leaves nothing', async () => {
-      await succeeds(folder, andamio('down', '--yes'), shared)
-      equal(await leftovers(name, homes.XDG_STATE_HOME), [], 'files left of the lab')
-    })
-  }
+  step('a lab is built from the package', async () => {
+    await writeFile(inventory, (await readFile(inventory, 'utf8')).replace('lab: site', `lab: ${name}`))
+    say((await succeeds(folder, ['node', 'site.mjs', '--inventory', 'site.yaml'], shared)).slice(-1500))
+    expect(
+      (await run(folder, ['node', 'site.mjs', '--inventory', 'site.yaml', '--check'], shared)).exit,
+      'a check',
+    ).toBe(0)
+    const load = await succeeds(
+      folder,
+      [...andamio('ssh', 'worker1'), '--', 'tail', '-n', '1', '/var/log/load'],
+      shared,
+    )
+    assert(load.startsWith(`${name} worker1 `), `the project's role works: ${load}`)
+  })
+  step('verify runs from the package', async () => {
+    say((await succeeds(folder, andamio('verify'), shared)).slice(-1500))
+  })
+  test('down leaves nothing', async () => {
+    await succeeds(folder, andamio('down', '--yes'), shared)
+    expect(await leftovers(name, homes.XDG_STATE_HOME), 'files left of the lab').toEqual([])
+  })
 }
 
-await proof('andamio as an npm package', steps, () => rm(scratch, { recursive: true }))
+afterAll(() => rm(scratch, { recursive: true }))

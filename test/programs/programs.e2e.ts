@@ -4,12 +4,14 @@
  * only wrap another project's program, which takes several minutes each.
  * npm run e2e -- programs [--all]
  */
+
+import assert from 'node:assert'
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { expect, test } from 'vitest'
 import { $, glob } from 'zx'
 import { pythonEnvironment } from '../../engine/play/testing/python.ts'
 import { goEnvironment } from '../../kube/images/go-program.ts'
-import { equal, holds, proof, prove } from '../support/proof.ts'
 import { project } from '../support/run-playbook.ts'
 
 const images = join(project, 'images')
@@ -30,36 +32,27 @@ async function findFoldersWith(pattern: string): Promise<string[]> {
   return [...new Set(files.map(dirname))].sort()
 }
 
-async function testGo(): Promise<void> {
-  for (const module of await findFoldersWith('**/go.mod')) {
-    const ownFiles = wrappers.includes(module) && !process.argv.includes('--all') ? '*_test.go' : '*.go'
-    if ((await findFoldersWith(`${module}/**/${ownFiles}`)).length === 0) continue
-    await prove(`go test in images/${module}`, async () => {
-      const inModule = $({ cwd: join(images, module), env: { ...process.env, ...goEnvironment }, stdio: 'inherit' })
-      // With the flags of image builds, so that both share Go's cache.
-      await inModule`go test -trimpath -vet=off -count=1 ./...`
-    })
-  }
+for (const module of await findFoldersWith('**/go.mod')) {
+  const ownFiles = wrappers.includes(module) && !process.argv.includes('--all') ? '*_test.go' : '*.go'
+  if ((await findFoldersWith(`${module}/**/${ownFiles}`)).length === 0) continue
+  test(`go test in images/${module}`, async () => {
+    const inModule = $({ cwd: join(images, module), env: { ...process.env, ...goEnvironment }, stdio: 'inherit' })
+    // With the flags of image builds, so that both share Go's cache.
+    await inModule`go test -trimpath -vet=off -count=1 ./...`
+  })
 }
 
-async function testPython(): Promise<void> {
-  equal(
-    await findFoldersWith('**/test_*.py'),
+test('every folder with Python tests is listed', async () => {
+  expect(await findFoldersWith('**/test_*.py'), 'folders with Python tests').toEqual(
     pythonSuites.map(({ folder }) => folder),
-    'folders with Python tests',
   )
-  for (const { folder, requirements, extra } of pythonSuites)
-    await prove(`unittest in images/${folder}`, async () => {
-      const cwd = join(images, folder)
-      const packages = (await readFile(join(cwd, requirements), 'utf8')).trim().split('\n')
-      const environment = await pythonEnvironment({ name: dirname(folder), packages: [...packages, ...extra] })
-      const { stderr } = await $({ cwd })`${join(environment, 'bin/python')} -B -m unittest`
-      holds(/Ran [1-9]\d* tests/.test(stderr), 'it has found tests')
-    })
-}
+})
 
-await proof(
-  'the Go and Python programs',
-  () => testGo().then(testPython),
-  async () => {},
-)
+for (const { folder, requirements, extra } of pythonSuites)
+  test(`unittest in images/${folder}`, async () => {
+    const cwd = join(images, folder)
+    const packages = (await readFile(join(cwd, requirements), 'utf8')).trim().split('\n')
+    const environment = await pythonEnvironment({ name: dirname(folder), packages: [...packages, ...extra] })
+    const { stderr } = await $({ cwd })`${join(environment, 'bin/python')} -B -m unittest`
+    assert(/Ran [1-9]\d* tests/.test(stderr), 'it has found tests')
+  })

@@ -3,11 +3,14 @@
  * writes and each mistake, so that the guesses can be judged. Needs root, and no lab.
  * npm run e2e -- projects FOLDER...
  */
+
+import assert from 'node:assert'
 import { spawnSync } from 'node:child_process'
 import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
-import { figure, holds, proof, prove, say } from '../support/proof.ts'
+import { afterAll, test } from 'vitest'
+import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
 
 const folders = process.argv.slice(2).map(folder => resolve(folder))
@@ -31,16 +34,13 @@ async function tryProject(folder: string): Promise<number | null> {
   return status
 }
 
-await proof(
-  'init and up --check on unchanged projects',
-  () =>
-    prove('each project gets a plan, or a list of its mistakes', async () => {
-      holds(folders.length > 0, 'folders of projects are given')
-      const exits: (number | null)[] = []
-      for (const folder of folders) exits.push(await tryProject(folder))
-      const [planned = 0, refused = 0] = [2, 64].map(status => exits.filter(exit => exit === status).length)
-      say(`${planned} of ${folders.length} planned, ${refused} refused`)
-      figure('projects with neither a plan nor a refusal', folders.length - planned - refused, { atMost: 0 }, '')
-    }),
-  () => rm(scratch, { recursive: true }),
-)
+test('each project gets a plan, or a list of its mistakes', async () => {
+  assert(folders.length > 0, 'folders of projects are given')
+  const exits: (number | null)[] = []
+  for (const folder of folders) exits.push(await tryProject(folder))
+  const [planned = 0, refused = 0] = [2, 64].map(status => exits.filter(exit => exit === status).length)
+  say(`${planned} of ${folders.length} planned, ${refused} refused`)
+  figure('projects with neither a plan nor a refusal', folders.length - planned - refused, { atMost: 0 }, '')
+})
+
+afterAll(() => rm(scratch, { recursive: true }))

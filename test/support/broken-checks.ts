@@ -3,10 +3,12 @@
  * same checks have passed.
  */
 
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
 import { adminConfPath } from '../../kube/api/cluster.ts'
-import { equal, holds, say } from './proof.ts'
-import type { SystemsLab } from './systems-lab.ts'
+import type { TestLab } from './lab.ts'
+import { say } from './log.ts'
 
 /** The scripts run as root on the control plane. */
 interface Fault {
@@ -171,32 +173,29 @@ const raft: readonly Round[] = [
 export const faults = { site, fullstack, microservicios, raft }
 
 /** Injects each round, expects its checks to fail for the right reason, and repairs the lab. */
-export async function expectChecksToFail(
-  lab: Pick<SystemsLab, 'run' | 'ssh'>,
-  rounds: readonly Round[],
-): Promise<void> {
-  const asRoot = (script?: string) =>
-    script && lab.ssh('cp', `sudo KUBECONFIG=${adminConfPath} timeout 600 sh -ec ${quote(script)}`)
+export async function expectChecksToFail(lab: TestLab, rounds: readonly Round[]): Promise<void> {
+  const asRoot = (script?: string) => script && lab.on('cp', `KUBECONFIG=${adminConfPath} sh -ec ${quote(script)}`, 600)
 
   async function verify({ title, fails, saw, disturb, during }: Fault): Promise<void> {
     const args = ['--id', fails.join(','), ...(disturb ? ['--disturb', '--yes'] : [])]
     const [{ exit, events }] = await Promise.all([lab.run('verify', ...args), asRoot(during)])
     for (const id of fails) {
       const end = events.filter(event => event.type === 'check.end').find(event => event.id === id)
-      holds(
+      assert(
         end?.passed === false && saw.test(end.saw),
         `${id} fails with ${saw} when ${title}, but it saw: ${end?.saw}`,
       )
       say(`${id} fails when ${title}: ${end.saw}`)
     }
-    equal(exit, 70, 'exit status of verify')
+    expect(exit, 'exit status of verify').toBe(70)
   }
 
   for (const round of rounds) {
     for (const { before } of round) await asRoot(before)
     const results = await Promise.allSettled(round.map(verify))
     for (const { undo } of round) await asRoot(undo)
-    if (round.some(({ undo }) => undo === undefined)) equal((await lab.run('up', '--yes')).exit, 0, 'exit status of up')
+    if (round.some(({ undo }) => undo === undefined))
+      expect((await lab.run('up', '--yes')).exit, 'exit status of up').toBe(0)
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 }

@@ -13,10 +13,8 @@ import { readApps } from '../../roles/apps/app.ts'
 import type { Cluster, Lab } from './manifests/cluster.ts'
 
 const [folder, pattern = ''] = process.argv.slice(2)
-if (!folder || !['course', 'other', 'install'].every(part => existsSync(join(folder, part)))) {
-  console.error('Name a folder with the subfolders course, other and install: see test/support/corpus.ts.')
-  process.exit(64)
-}
+if (!folder || !['course', 'other', 'install'].every(part => existsSync(join(folder, part))))
+  throw new Error('Name a folder with the subfolders course, other and install: see test/support/corpus.ts.')
 const root = resolve(folder)
 
 /** Some students keep a copy of their project for each exercise. */

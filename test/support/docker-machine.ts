@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -17,7 +18,6 @@ import { hostImages } from '../../mirror/host-image.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { convergePlan } from './converge-plan.ts'
 import { nameOfThisRun } from './lab-name.ts'
-import { holds } from './proof.ts'
 import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
 import { type ScratchLab, type ScratchSize, scratchLab } from './scratch-lab.ts'
 import type { SecondUpstream } from './second-upstream/second-upstream.ts'
@@ -137,7 +137,7 @@ async function startEngine(
 ): Promise<string> {
   const { tool, variable, start } = engines[engine]
   const [found] = [...(await machine.provider.find()).values()]
-  holds(found?.is === 'running', 'the local host is running')
+  assert(found?.is === 'running', 'the local host is running')
   if (upstream) await runOn(found, sh`echo nameserver ${upstream.address} | sudo -n tee /etc/resolv.conf`)
   const place = `tcp://${found.address}:2375`
   const [root] = await Promise.all([

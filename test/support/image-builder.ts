@@ -1,7 +1,7 @@
 import { failureOf } from '../../engine/play/stop.ts'
 import { findBuilder } from '../../kube/images/build.ts'
 import { installBuilder } from '../../lab/steps/image-builder.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 /** Installs an image builder if this machine has none, as `up` does for local hosts. Needs root. */
 export async function needImageBuilder(): Promise<void> {

@@ -1,7 +1,8 @@
+import assert from 'node:assert'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Event } from '../../engine/report/events.ts'
-import { holds, say } from './proof.ts'
-import type { SmallLab } from './small-lab.ts'
+import type { TestLab } from './lab.ts'
+import { say } from './log.ts'
 
 /** A phase of a run, defined by the events at its beginning and end. */
 export interface Stretch {
@@ -51,7 +52,7 @@ const tries = 3
  * Kills a run and all its child processes at a random time within a phase, based on the phase's duration in earlier
  * runs. If the phase was over before, it is reverted and tried again with the new duration.
  */
-export async function killWithin(lab: SmallLab, moment: Moment, random: () => number, lengths: Lengths): Promise<void> {
+export async function killWithin(lab: TestLab, moment: Moment, random: () => number, lengths: Lengths): Promise<void> {
   const [from, to] = moment.within
   for (let attempt = 1; attempt <= tries; attempt++) {
     await moment.undo()
@@ -59,7 +60,7 @@ export async function killWithin(lab: SmallLab, moment: Moment, random: () => nu
     const seconds = (from + (to - from) * random()) * known
     const run = lab.start(moment.playbook ?? 'up', '--yes')
     const ended = run.until(moment.ends)
-    holds(
+    assert(
       (await run.until(moment.begins)) !== undefined,
       `a run that is to be killed in ${moment.name} reaches that phase`,
     )
@@ -69,7 +70,7 @@ export async function killWithin(lab: SmallLab, moment: Moment, random: () => nu
     timer.abort()
     run.kill('SIGKILL')
     const { exit, events } = await run.done
-    holds(exit === null, `the run was killed, and did not end by itself (exit status ${exit})`)
+    assert(exit === null, `the run was killed, and did not end by itself (exit status ${exit})`)
     if (within) return say(`killed ${seconds.toFixed(2)} s into ${moment.name}, of about ${known.toFixed(1)} s`)
     say(`${moment.name} ended before ${seconds.toFixed(2)} s had passed: trying again`)
     lengths.saw(events, moment)

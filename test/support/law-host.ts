@@ -8,7 +8,7 @@ import { compose } from '../../engine/resource/questions.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { type ListResult, runList } from '../../engine/resources/testing/run-list.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 /** A running host for tests of resources, with the same SSH connection and writer as in a run. */
 export class RealHost {

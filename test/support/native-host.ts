@@ -23,7 +23,7 @@ import { sourcesFor } from '../../engine/provider/local/apt-sources.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 export interface NativeHost {
   readonly name: string

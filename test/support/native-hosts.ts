@@ -1,7 +1,7 @@
 /** Keeps native hosts running for trials by hand, until it is interrupted: `npx tsx test/support/native-hosts.ts NAME...`. */
 import { once } from 'node:events'
+import { say } from './log.ts'
 import { startNativeHosts } from './native-host.ts'
-import { say } from './proof.ts'
 
 const volumes = ['/var/lib/docker', '/var/lib/containers']
 const { hosts, sshConfig, remove } = await startNativeHosts(process.argv.slice(2), { volumes })

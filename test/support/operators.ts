@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
@@ -5,7 +6,6 @@ import type { Connection } from '../../engine/connection/connection.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { Lease } from '../../engine/play/lease.ts'
 import type { Found } from '../../engine/provider/provider.ts'
-import { holds } from './proof.ts'
 import { type RunningPlaybook, startPlaybook } from './run-playbook.ts'
 
 /** Operators of one lab, each with a state folder of its own, as on separate machines; they use a static inventory. */
@@ -22,7 +22,7 @@ export class Operators {
     const hosts: Record<string, unknown> = {}
     let known = ''
     for (const [name, host] of found) {
-      holds(host.is === 'running', `${name} runs`)
+      assert(host.is === 'running', `${name} runs`)
       const { address, user, identityFiles, knownHostsFile, hostKeyAlias } = host.endpoint
       const groups = name === 'cp' ? ['control-plane'] : ['workers']
       hosts[name] = { groups, address, user, key: identityFiles[0], agent: false }
@@ -54,7 +54,7 @@ export class Operators {
 
   async connect(): Promise<Connection> {
     const cp = this.#found.get('cp')
-    holds(cp?.is === 'running', 'cp runs')
+    assert(cp?.is === 'running', 'cp runs')
     return connectSsh('cp', cp.endpoint)
   }
 }

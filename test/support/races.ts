@@ -1,8 +1,9 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import type { Connection } from '../../engine/connection/connection.ts'
 import type { Lease } from '../../engine/play/lease.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
 import { leaseOver } from './operators.ts'
-import { equal, holds } from './proof.ts'
 import { randomFrom } from './random.ts'
 
 /**
@@ -23,9 +24,10 @@ export async function races(count: number, connections: readonly Connection[], s
     if (winners.length !== 1) unfair++
     for (const end of ends) {
       if (typeof end === 'number') {
-        holds(end > last, `the token increases: ${end} after ${last}`)
+        assert(end > last, `the token increases: ${end} after ${last}`)
         last = end
-      } else equal(end.failure.message.includes(`a race by ${winners[0]?.name}, since `), true, end.failure.message)
+      } else
+        expect(end.failure.message.includes(`a race by ${winners[0]?.name}, since `), end.failure.message).toBe(true)
     }
     for (const { lease } of winners) await lease.release()
   }
@@ -37,7 +39,7 @@ async function ask(lease: Lease, delay: number): Promise<number | LeaseRefused> 
   await new Promise(resolve => setTimeout(resolve, delay))
   try {
     const permit = await lease.permit()
-    holds(permit !== undefined, 'an existing host grants or refuses the lease')
+    assert(permit !== undefined, 'an existing host grants or refuses the lease')
     return permit.token
   } catch (error) {
     if (error instanceof LeaseRefused && error.failure.code === 'lease-held') return error

@@ -9,7 +9,7 @@ import { versions } from '../../kube/versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { etcdPrograms, kubernetesPrograms } from '../../mirror/go-modules.ts'
 import { folderOf } from '../../mirror/step-key.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 /** A real etcd and kube-apiserver on loopback, with the certificates and the admin.conf that kubeadm creates. */
 export interface ControlPlane {

@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { buildStep } from '../../mirror/build-step.ts'
 import { kernel } from '../../mirror/kernel.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
 
 const run = promisify(execFile)

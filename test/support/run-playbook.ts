@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Event, PlayEnd, ResourceEnd, RunEnd } from '../../engine/report/events.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 export const project = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -94,12 +94,37 @@ export function secondsOfPlay({ events }: PlaybookResult, play: string): number 
   return end.seconds
 }
 
-/** Returns all changes, actual or predicted, as `host kind id`. */
-export function changedIds({ events }: PlaybookResult): string[] {
-  return events
-    .filter(
-      (event): event is ResourceEnd => event.type === 'resource.end' && /^(changed|would-change)$/.test(event.outcome),
-    )
+export const minutesAfterMirror = (up: PlaybookResult): number =>
+  (up.seconds - secondsOfPlay(up, 'Build the mirror')) / 60
+
+const ends = ({ events }: PlaybookResult): ResourceEnd[] => events.filter(event => event.type === 'resource.end')
+
+const idsWith = (result: PlaybookResult, ...outcomes: readonly ResourceEnd['outcome'][]): string[] =>
+  ends(result)
+    .filter(({ outcome }) => outcomes.includes(outcome))
     .map(({ host, kind, id }) => `${host} ${kind} ${id}`)
     .sort()
+
+/** Returns all changes, actual or predicted, as `host kind id`. */
+export const changedIds = (result: PlaybookResult): string[] => idsWith(result, 'changed', 'would-change')
+
+export const unknownIds = (result: PlaybookResult): string[] => idsWith(result, 'unknown')
+
+export const attributes = (result: PlaybookResult): readonly string[] =>
+  ends(result).flatMap(({ host, changes }) => changes.map(({ attribute }) => `${host}: ${attribute}`))
+
+/** Returns the error codes of a run. */
+export const failures = (result: PlaybookResult): readonly string[] =>
+  [...ends(result).map(({ failure }) => failure), result.end?.failure].flatMap(failure => failure?.code ?? []).sort()
+
+/** Changes that were predicted and did not happen, or that happened where the plan had not said `unknown`. */
+export function findMispredicted(plan: PlaybookResult, actual: readonly string[]): string[] {
+  const [predicted, unknown] = [changedIds(plan), unknownIds(plan)]
+  const wrong = [
+    ...predicted.filter(id => !actual.includes(id)),
+    ...actual.filter(id => !predicted.includes(id) && !unknown.includes(id)),
+  ]
+  for (const id of wrong) say(`  ${actual.includes(id) ? 'not predicted' : 'did not happen'}: ${id}`)
+  say(`  ${actual.length} changes; ${predicted.length} predicted, ${unknown.length} unknown`)
+  return wrong
 }

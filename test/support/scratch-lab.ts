@@ -11,7 +11,7 @@ import { buildStep } from '../../mirror/build-step.ts'
 import { hostImages, type ImageFlavour } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
-import { say } from './proof.ts'
+import { say } from './log.ts'
 
 export interface ScratchLab {
   readonly name: string

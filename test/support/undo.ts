@@ -1,4 +1,4 @@
-import type { SmallLab } from './small-lab.ts'
+import type { TestLab } from './lab.ts'
 
 /**
  * Reverts single phases of a lab, so that they can be repeated without building it again. Uses an operator's programs,
@@ -17,23 +17,23 @@ for link in cni0 flannel.1; do ip link delete "$link" 2>/dev/null || :; done
 [ ! -e /etc/kubernetes/kubelet.conf ]`
 
 /** A new control plane is another cluster, in which no worker may be a node of the old one: all of them leave. */
-export async function newClusterWanted(lab: SmallLab): Promise<void> {
+export async function newClusterWanted(lab: TestLab): Promise<void> {
   await lab.on('worker1', leaveCluster)
   await lab.on('cp', leaveCluster)
 }
 
-export async function notJoined(lab: SmallLab, worker: string): Promise<void> {
+export async function notJoined(lab: TestLab, worker: string): Promise<void> {
   await lab.on(worker, leaveCluster)
   await lab.on('cp', `${kubectl} delete node ${worker}`)
 }
 
 /** Removes pushed images and their parts from the registry; images on nodes stay. */
-export async function nothingPushed(lab: SmallLab): Promise<void> {
+export async function nothingPushed(lab: TestLab): Promise<void> {
   await lab.on('nfs', 'rm -rf /var/lib/docker-registry/docker')
 }
 
 /** Deletes the probe's objects. Its pods may take long to stop, so this waits in short requests. */
-export async function nothingApplied(lab: SmallLab): Promise<void> {
+export async function nothingApplied(lab: TestLab): Promise<void> {
   const objects = 'namespace/probe persistentvolume/probe-volume'
   await lab.on('cp', `${kubectl} delete --wait=false --ignore-not-found ${objects}`)
   for (let look = 1; look <= 8; look++) {

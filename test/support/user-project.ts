@@ -1,9 +1,9 @@
 /** A user's project outside the checkout, with andamio installed from its archive. */
+import assert from 'node:assert'
 import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { holds } from './proof.ts'
 import { project } from './run-playbook.ts'
 
 export async function createUserProject() {
@@ -23,8 +23,9 @@ export async function createUserProject() {
       )
     })
     if (process.argv.includes('--verbose')) process.stdout.write(`$ ${line}\n${output}`)
-    holds(code === exit, `${line} exits with ${exit}, not ${code}:\n${output}`)
-    for (const text of expected) holds(output.replace(/\s+/g, ' ').includes(text), `${line} prints ${text}:\n${output}`)
+    assert(code === exit, `${line} exits with ${exit}, not ${code}:\n${output}`)
+    for (const text of expected)
+      assert(output.replace(/\s+/g, ' ').includes(text), `${line} prints ${text}:\n${output}`)
     return output
   }
   const write = async (path: string, content: string): Promise<void> => {

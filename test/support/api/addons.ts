@@ -1,12 +1,14 @@
+import assert from 'node:assert'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { Late } from '../../../engine/resource/late.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../../../kube/api/objects.ts'
 import { type AddonName, addons, addonTrouble, kubeadmAddon, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { readParts } from '../../../kube/kubeadm/cluster-parts.ts'
 import { initConfig, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { versions } from '../../../kube/versions.ts'
-import { equal, holds, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { controlPlane, play, root, runKubernetes, session, setStatus } from './stage.ts'
 
 const settings = {
@@ -52,12 +54,12 @@ async function played(): Promise<readonly string[]> {
 }
 
 /** kubeadm's addons: a missing one is reported and created as kubeadm does it, and the user's settings are kept. */
-export async function addonsOf(): Promise<void> {
+export function addonsOf(): void {
   const deployment = addons.CoreDNS.workload
   const get = (ref: ObjectRef) =>
     session.reader.get(ref) as Promise<AnyObject & { spec: { replicas: number }; data: object }>
 
-  await prove('kubeadm itself creates the addons', async () => {
+  step('kubeadm itself creates the addons', async () => {
     // kubeadm requires the folder of patches in every phase; this machine has none.
     const config = initConfig({ ...settings, address: '192.0.2.1' }).replace(nodePaths().patches, root)
     writeFileSync(join(root, 'init.yaml'), config)
@@ -66,7 +68,7 @@ export async function addonsOf(): Promise<void> {
       /(\n *)server: .*:(\d+)/,
       '$1server: https://127.0.0.1:$2$1tls-server-name: kubernetes',
     )
-    holds(
+    assert(
       server.includes('https://127.0.0.1:') && !server.includes('https://192'),
       'the configuration has the loopback address',
     )
@@ -75,56 +77,54 @@ export async function addonsOf(): Promise<void> {
     for (const phase of ['upload-config all', 'bootstrap-token', 'addon all'])
       await runKubernetes('kubeadm', ['init', 'phase', ...phase.split(' '), ...files])
     await allAvailable()
-    equal((await readParts(session.reader, 'cp')).missing, ['mark of its control plane'], 'what misses')
+    expect((await readParts(session.reader, 'cp')).missing, 'what misses').toEqual(['mark of its control plane'])
     for (const name of names)
-      equal(await readAddon(session.reader, name), { missing: [], off: false, ready: true }, name)
-    equal(await play(list), [], 'changes')
+      expect(await readAddon(session.reader, name), name).toEqual({ missing: [], off: false, ready: true })
+    expect(await play(list), 'changes').toEqual([])
   })
 
-  await prove("the user's settings are kept", async () => {
+  step("the user's settings are kept", async () => {
     await session.writer.patch(deployment, { spec: { replicas: 3 } })
     await session.writer.patch(addons.CoreDNS.objects[3] as ObjectRef, { data: { Corefile: '.:53 { whoami }' } })
     await allAvailable()
-    equal(await play(list, true), [], 'changes foreseen')
+    expect(await play(list, true), 'changes foreseen').toEqual([])
   })
 
-  await prove('each deleted object is predicted, and created again unchanged', async () => {
+  step('each deleted object is predicted, and created again unchanged', async () => {
     for (const { objects } of Object.values(addons))
       for (const ref of objects) {
         const before = await get(ref)
         await session.writer.delete(ref)
         const foreseen = await play(list, true)
-        equal(
+        expect(
           foreseen.map(change => change.replace(/^.*?: /, '')),
-          [showRef(ref)],
           'changes foreseen',
-        )
-        equal(await played(), foreseen, 'changes')
+        ).toEqual([showRef(ref)])
+        expect(await played(), 'changes').toEqual(foreseen)
         const after = await get(ref)
-        equal(Object.keys(after), Object.keys(before), `fields of ${showRef(ref)}`)
-        equal(await play(list, true), [], 'changes after that')
+        expect(Object.keys(after), `fields of ${showRef(ref)}`).toEqual(Object.keys(before))
+        expect(await play(list, true), 'changes after that').toEqual([])
       }
-    equal((await get(deployment)).spec.replicas, 2, 'replicas of a new Deployment')
+    expect((await get(deployment)).spec.replicas, 'replicas of a new Deployment').toBe(2)
   })
 
-  await prove('a disabled addon is reported, and enabled again', async () => {
+  step('a disabled addon is reported, and enabled again', async () => {
     await session.writer.patch(deployment, { spec: { replicas: 0 } })
     const nowhere = { spec: { template: { spec: { nodeSelector: { 'no-such': 'node' } } } } }
     await session.writer.patch(addons['kube-proxy'].workload, nowhere)
     await setStatus(addons['kube-proxy'].workload, {
       ...{ currentNumberScheduled: 0, desiredNumberScheduled: 0, numberMisscheduled: 0, numberReady: 0 },
     })
-    equal(
+    expect(
       await Promise.all(names.map(async name => addonTrouble(name, await readAddon(session.reader, name)))),
-      [
-        'CoreDNS is scaled to 0 replicas: names do not resolve in pods',
-        'kube-proxy is set to run on no node: Services do not route to their pods',
-      ],
       'reported problems',
-    )
+    ).toEqual([
+      'CoreDNS is scaled to 0 replicas: names do not resolve in pods',
+      'kube-proxy is set to run on no node: Services do not route to their pods',
+    ])
     const foreseen = ['kubeadm-addon CoreDNS: replicas', 'kubeadm-addon kube-proxy: nodes']
-    equal(await play(list, true), foreseen, 'changes foreseen')
-    equal(await played(), foreseen, 'changes')
-    equal(await play(list), [], 'changes of the second run')
+    expect(await play(list, true), 'changes foreseen').toEqual(foreseen)
+    expect(await played(), 'changes').toEqual(foreseen)
+    expect(await play(list), 'changes of the second run').toEqual([])
   })
 }

@@ -1,7 +1,8 @@
+import { expect } from 'vitest'
 import { controlPlaneTrouble } from '../../../kube/api/control-plane-trouble.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { joinTrouble } from '../../../kube/kubeadm/join.ts'
-import { equal, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { refusal, session, setStatus, waits } from './stage.ts'
 
 const ref = (component: string): ObjectRef => ({
@@ -28,12 +29,12 @@ async function put(component: string, ready: boolean, containers: object): Promi
 }
 
 /** A wait reports an unhealthy component of the control plane if that causes the delay. */
-export async function controlPlaneOf(): Promise<void> {
+export function controlPlaneOf(): void {
   const clusterInfo = { name: 'cluster-info', namespace: 'kube-public' }
   const sign = (data: object) =>
     session.writer.apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata: clusterInfo, data } as unknown as AnyObject)
 
-  await prove('a wait names a controller-manager that crash-loops, before the missing condition', async () => {
+  step('a wait names a controller-manager that crash-loops, before the missing condition', async () => {
     await put('kube-scheduler', true, {})
     await put('kube-controller-manager', false, {
       restartCount: 4,
@@ -44,27 +45,24 @@ export async function controlPlaneOf(): Promise<void> {
     const failed = await refusal(
       session.writer.until('the Deployment', 9, async () => 'its controller has not seen it yet'),
     )
-    equal(failed.failure.cause, cause, 'the cause')
-    equal(
+    expect(failed.failure.cause, 'the cause').toEqual(cause)
+    expect(
       waits.filter(wait => wait.startsWith('the Deployment: ')),
-      ['the Deployment: its controller has not seen it yet', `the Deployment: ${cause}`],
       'reported causes',
-    )
+    ).toEqual(['the Deployment: its controller has not seen it yet', `the Deployment: ${cause}`])
   })
 
-  await prove('a join reports the same, and that its token is not signed', async () => {
+  step('a join reports the same, and that its token is not signed', async () => {
     await sign({ kubeconfig: '' })
-    equal(
-      await joinTrouble(session.reader, 'abcdef'),
+    expect(await joinTrouble(session.reader, 'abcdef'), 'reported causes').toBe(
       'kube-controller-manager on cp is in CrashLoopBackOff (4 restarts); its token is not signed in kube-public/cluster-info yet',
-      'reported causes',
     )
     await put('kube-controller-manager', true, {
       restartCount: 4,
       state: { running: { startedAt: '2020-01-01T00:00:00Z' } },
     })
-    equal(await controlPlaneTrouble(session.reader), undefined, 'the healthy control plane')
+    expect(await controlPlaneTrouble(session.reader), 'the healthy control plane').toEqual(undefined)
     await sign({ kubeconfig: '', 'jws-kubeconfig-abcdef': 'signature' })
-    equal(await joinTrouble(session.reader, 'abcdef'), undefined, 'the join')
+    expect(await joinTrouble(session.reader, 'abcdef'), 'the join').toEqual(undefined)
   })
 }

@@ -1,3 +1,5 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { ask } from '../../../engine/resource/ask.ts'
 import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
@@ -7,7 +9,7 @@ import { type Credentials, credentialsFact } from '../../../roles/credentials.ts
 import { manifests } from '../../../roles/manifests/role.ts'
 import { resourcesOf } from '../../../roles/role-fixture.ts'
 import { variants } from '../../../roles/systems/file-manager/variants.ts'
-import { equal, holds, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { play, refusal, session } from './stage.ts'
 
 const identity = (clientToken: string): Credentials => ({
@@ -61,22 +63,22 @@ const entries = [
 const volume = (name: string) => [`PersistentVolume ${name}-pv`, `PersistentVolumeClaim ${name}-pvc`]
 
 /** The file manager's manifests, in all variants. */
-export async function fileManager(): Promise<void> {
-  await prove(
+export function fileManager(): void {
+  step(
     'each variant of the file manager is accepted, can replace another one, and leaves only data behind',
     async () => {
       const data = new Set<string>()
       for (const variant of ['advanced2', 'basic', 'advanced1', 'advanced2']) {
         const [own = ''] = variants[variant]?.claim?.split('-') ?? []
         await play(resources(variant))
-        equal(await play(resources(variant)), [], `changes of the second ${variant}`)
+        expect(await play(resources(variant)), `changes of the second ${variant}`).toEqual([])
         for (const name of own ? volume(own) : []) data.add(name)
-        equal(await ours(), [...programs, ...entries, ...data].sort(), `objects of ${variant}`)
+        expect(await ours(), `objects of ${variant}`).toEqual([...programs, ...entries, ...data].sort())
       }
     },
   )
 
-  await prove(
+  step(
     'Pod Security `restricted` accepts the pods of every variant, and would refuse them with one more right',
     async () => {
       const metadata = { name: 'restricted', labels: { 'pod-security.kubernetes.io/enforce': 'restricted' } }
@@ -89,7 +91,7 @@ export async function fileManager(): Promise<void> {
           const refused = await refusal(
             session.reader.dryRun({ ...pod, spec: { ...(pod.spec as object), hostNetwork: true } }),
           )
-          holds(
+          assert(
             `${refused.failure.cause} ${refused.message}`.includes('restricted'),
             `${name} of ${variant} is refused`,
           )
@@ -98,7 +100,7 @@ export async function fileManager(): Promise<void> {
     },
   )
 
-  await prove('a changed token is shown as a hash, and written to the cluster', async () => {
+  step('a changed token is shown as a hash, and written to the cluster', async () => {
     await play(resources('advanced2'))
     const changed = resources('advanced2', 'another token of clients')
     const answers = await ask(changed, { session: async () => present(session) })
@@ -108,10 +110,10 @@ export async function fileManager(): Promise<void> {
       return is && is.is !== 'unknown' ? [one.diff(is, nothing), one.texts?.(is)] : []
     })
     const text = JSON.stringify(shown)
-    holds(text.includes('data.client-token'), 'the change is reported')
+    assert(text.includes('data.client-token'), 'the change is reported')
     for (const secret of ['another token of clients', 'token of servers', 'KEY'])
-      holds(!text.includes(secret) && !text.includes(btoa(secret)), `${secret} is not in the output`)
-    equal((await play(changed)).length, 2, 'changed objects')
+      assert(!text.includes(secret) && !text.includes(btoa(secret)), `${secret} is not in the output`)
+    expect((await play(changed)).length, 'changed objects').toBe(2)
     const { data } = (await session.reader.get({
       apiVersion: 'v1',
       kind: 'Secret',
@@ -119,13 +121,13 @@ export async function fileManager(): Promise<void> {
     })) as KubeObject & {
       readonly data: Readonly<Record<string, string>>
     }
-    equal(atob(data['client-token'] ?? ''), 'another token of clients', 'the token')
+    expect(atob(data['client-token'] ?? ''), 'the token').toBe('another token of clients')
   })
 
-  await prove('a lab without the system keeps only its data', async () => {
+  step('a lab without the system keeps only its data', async () => {
     await play(resources('none'))
-    equal(await ours(), [...volume('local'), ...volume('nfs')].sort(), 'objects')
-    equal(await play(resources('none')), [], 'changes of the second run')
+    expect(await ours(), 'objects').toEqual([...volume('local'), ...volume('nfs')].sort())
+    expect(await play(resources('none')), 'changes of the second run').toEqual([])
   })
 }
 

@@ -1,18 +1,19 @@
+import { expect } from 'vitest'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { readFolder } from '../../../kube/manifest/folders.ts'
 import { applied } from '../../../kube/manifest/pipeline.ts'
 import { podSubnet } from '../../../kube/nodes/pod-network.ts'
 import { images } from '../../../kube/versions.ts'
-import { equal, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { play } from './stage.ts'
 
 /** The manifests of the project. */
-export async function own(): Promise<void> {
-  await prove("the project's own manifests are accepted unchanged, and a second run changes nothing", async () => {
+export function own(): void {
+  step("the project's own manifests are accepted unchanged, and a second run changes nothing", async () => {
     const storage = { address: '10.0.0.20', path: '/srv' }
     const data = { images, podSubnet, apiAddress: '10.0.0.10', workers: 3, image: (name: string) => name, storage }
     const resources = applied(new Catalog('lab', [readFolder('flannel', data), readFolder('probe', data)]))
-    equal((await play(resources)).length, resources.length, 'objects')
-    equal(await play(resources), [], 'changes of the second run')
+    expect((await play(resources)).length, 'objects').toEqual(resources.length)
+    expect(await play(resources), 'changes of the second run').toEqual([])
   })
 }

@@ -1,13 +1,15 @@
+import assert from 'node:assert'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
-import { equal, holds, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { settings, volume } from './objects.ts'
 import { list, namespaceRef, play, root, session, setStatus, write } from './stage.ts'
 
 /** Objects that are no longer in any file. */
-export async function pruning(): Promise<void> {
-  await prove('a custom resource definition is applied before its objects, and both are found again', async () => {
+export function pruning(): void {
+  step('a custom resource definition is applied before its objects, and both are found again', async () => {
     const names = { plural: 'lamps', singular: 'lamp', kind: 'Lamp' }
     const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } }
     write('40-kind.yaml', {
@@ -28,10 +30,10 @@ export async function pruning(): Promise<void> {
       on: true,
     })
     await play(list())
-    equal(await play(list()), [], 'changes of the second run')
+    expect(await play(list()), 'changes of the second run').toEqual([])
   })
 
-  await prove(
+  step(
     'objects of any API group are found again, including those of Kubernetes projects and rare built-in ones',
     async () => {
       const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } }
@@ -65,15 +67,14 @@ export async function pruning(): Promise<void> {
         ...endpoints,
       } as unknown as AnyObject)
       for (const name of ['43-gateway.yaml', '44-outside.yaml']) rmSync(join(root, 'app', name))
-      equal(
-        [...(await play(list()))].sort(),
-        ['manifests-pruned lab: EndpointSlice app/outer', 'manifests-pruned lab: Gateway app/outer'],
-        'what went',
-      )
+      expect([...(await play(list()))].sort(), 'what went').toEqual([
+        'manifests-pruned lab: EndpointSlice app/outer',
+        'manifests-pruned lab: Gateway app/outer',
+      ])
     },
   )
 
-  await prove('objects that left the files are deleted, except for those with data', async () => {
+  step('objects that left the files are deleted, except for those with data', async () => {
     write('50-volume.yaml', volume)
     const volumeRef: ObjectRef = { apiVersion: 'v1', kind: 'PersistentVolume', name: 'shared' }
     const applying = play(list())
@@ -85,15 +86,14 @@ export async function pruning(): Promise<void> {
     await setStatus(volumeRef, { phase: 'Available', observedGeneration: undefined })
     await applying
     for (const name of ['20-settings.yaml', '41-lamp.yaml', '50-volume.yaml']) rmSync(join(root, 'app', name))
-    equal(
-      [...(await play(list()))].sort(),
-      ['manifests-pruned lab: ConfigMap app/settings', 'manifests-pruned lab: Lamp app/hall'],
-      'what went',
-    )
-    holds((await session.reader.get(volumeRef)) !== undefined, 'the volume exists')
-    holds((await session.reader.get({ ...settings, name: 'theirs' })) !== undefined, "the other owner's object exists")
+    expect([...(await play(list()))].sort(), 'what went').toEqual([
+      'manifests-pruned lab: ConfigMap app/settings',
+      'manifests-pruned lab: Lamp app/hall',
+    ])
+    assert((await session.reader.get(volumeRef)) !== undefined, 'the volume exists')
+    assert((await session.reader.get({ ...settings, name: 'theirs' })) !== undefined, "the other owner's object exists")
     const going = play(list(false))
-    equal(
+    expect(
       await Promise.race([
         going,
         session.writer
@@ -103,8 +103,7 @@ export async function pruning(): Promise<void> {
           })
           .then(() => going),
       ]),
-      ['manifests-pruned lab: PersistentVolume shared'],
       'objects that are deleted with --prune-data',
-    )
+    ).toEqual(['manifests-pruned lab: PersistentVolume shared'])
   })
 }

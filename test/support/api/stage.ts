@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -19,7 +20,6 @@ import { applied } from '../../../kube/manifest/pipeline.ts'
 import { pruned } from '../../../kube/manifest/prune.ts'
 import { kubernetesPrograms } from '../../../mirror/go-modules.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { holds } from '../proof.ts'
 import { type ControlPlane, startControlPlane } from '../real-control-plane.ts'
 
 export const root = mkdtempSync(join(tmpdir(), 'andamio-manifests-'))
@@ -51,7 +51,7 @@ const reach = (adminConf: () => string): Reach => ({
 
 export async function open(adminConf: () => string) {
   const answer = await cluster.open(reach(adminConf))
-  holds(answer.is === 'present', 'the cluster is present')
+  assert(answer.is === 'present', 'the cluster is present')
   return { ...answer.state, writer: answer.state.writerFor(cluster.name) }
 }
 

@@ -1,10 +1,10 @@
+import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import { sh } from '../../../engine/shell/sh.ts'
 import { labRegistry, registryAccess } from '../../../kube/registry/identity.ts'
-import { holds } from '../proof.ts'
 
 export const sourceOf = (message: string): string => `const message = '${message}'
 require('node:http').createServer((_, response) => response.end(message)).listen(8080, () => console.log('serving', message))
@@ -67,7 +67,7 @@ export class ByHand {
   static async open(lab: Lab): Promise<ByHand> {
     const byHand = new ByHand(lab)
     const access = await registryAccess(lab.stateFolder)
-    holds(access !== undefined, 'the state folder has the login of the registry')
+    assert(access !== undefined, 'the state folder has the login of the registry')
     const registry = `${lab.registry}:${labRegistry.pushPort}`
     // The first version stands in for the base image, which a lab of the mirror has in no registry.
     const base = await byHand.#kubectl('get', 'deployment/manual', '-o', 'jsonpath={..image}')
@@ -102,7 +102,7 @@ buildah bud --layers --pull=never --network host -t "$registry"/${image} app`)
 
   async #run(script: string): Promise<void> {
     this.#shell.stdin.write(`{ ${script}\n} >/dev/null </dev/null; echo done\n`)
-    holds((await this.#lines.next()).value === 'done', 'the commands by hand succeed')
+    assert((await this.#lines.next()).value === 'done', 'the commands by hand succeed')
   }
 
   async #kubectl(...args: readonly string[]): Promise<string> {

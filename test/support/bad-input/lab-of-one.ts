@@ -1,13 +1,13 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { labLayout } from '../../../engine/provider/lab/layout.ts'
 import { findHost } from '../../../engine/provider/local/host.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { leftovers } from '../local-lab.ts'
-import { equal } from '../proof.ts'
 import { type PlaybookResult, type RunningPlaybook, runPlaybook, startPlaybook } from '../run-playbook.ts'
 import { runOn } from '../system-ssh.ts'
 import { prepare } from './reaching.ts'
@@ -84,7 +84,7 @@ until [ -e /run/held ]; do sleep 0.2; done`)
     await this.#endRuns()
     if (this.#begun.length === 0) return
     await runPlaybook('down', ['--inventory', await this.#inventory({}), '--yes'], this.#env)
-    equal(await leftovers(this.#name, this.#env.XDG_STATE_HOME), [], 'things left after down')
+    expect(await leftovers(this.#name, this.#env.XDG_STATE_HOME), 'things left after down').toEqual([])
   }
 
   /** Ends all runs: after a failed step, one may still be running and hold the lab's lock. */

@@ -7,8 +7,8 @@ import { promisify } from 'node:util'
 import { stringify } from 'yaml'
 import { freePort } from '../../../engine/connection/testing/sshd.ts'
 import type { Event, RunEnd } from '../../../engine/report/events.ts'
-import { prove } from '../proof.ts'
 import { type PlaybookResult, project, runPlaybook } from '../run-playbook.ts'
+import { step } from '../step.ts'
 import { refused } from './refused.ts'
 
 export const prepare = 'test/support/bad-input/prepare.mjs'
@@ -28,8 +28,8 @@ export async function staticInventory(folder: string, host: Readonly<Record<stri
 }
 
 /** Unreachable hosts. Each one takes the whole timeout, so they are tried in parallel. */
-export async function reachingSteps(scratch: string, env: NodeJS.ProcessEnv): Promise<void> {
-  await prove('hosts that refuse connections, stay silent, or drop all packets are reported after 30 s', async () => {
+export function reachingSteps(scratch: string, env: NodeJS.ProcessEnv): void {
+  step('hosts that refuse connections, stay silent, or drop all packets are reported after 30 s', async () => {
     const silent = createServer(socket => socket.on('error', () => undefined)).listen(0, '127.0.0.1')
     await once(silent, 'listening')
     const address = silent.address()

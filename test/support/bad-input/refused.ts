@@ -1,5 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import type { Event, Failure } from '../../../engine/report/events.ts'
-import { equal, holds, say } from '../proof.ts'
+import { say } from '../log.ts'
 import type { PlaybookResult } from '../run-playbook.ts'
 
 export interface Refusal {
@@ -12,20 +14,19 @@ export interface Refusal {
 /** Fails unless a run ended with exactly one error, with this code and status, its place, its cause and a next step. */
 export function refused(result: PlaybookResult, { exit, code, names }: Refusal): void {
   const failures = failuresOf(result)
-  equal(
+  expect(
     failures.map(failure => failure.code),
-    [code],
     'error codes',
-  )
+  ).toEqual([code])
   const [failure] = failures as [Failure]
   say(`saw: exit ${result.exit}, ${failure.code}: ${failure.message}; ${failure.cause ?? ''} (at ${failure.place})`)
-  equal(result.exit, exit, 'exit status')
-  holds(Boolean(failure.place), 'the error has a place')
-  holds(Boolean(failure.next), 'the error has a next step')
+  expect(result.exit, 'exit status').toEqual(exit)
+  assert(Boolean(failure.place), 'the error has a place')
+  assert(Boolean(failure.next), 'the error has a next step')
   // For a usage error, the message itself has the cause.
-  holds(exit === 64 || Boolean(failure.cause), 'the error has a cause')
+  assert(exit === 64 || Boolean(failure.cause), 'the error has a cause')
   if (names)
-    holds(names.test(Object.values(failure).flat().join('\n')), `it names ${names}: ${JSON.stringify(failure)}`)
+    assert(names.test(Object.values(failure).flat().join('\n')), `it names ${names}: ${JSON.stringify(failure)}`)
 }
 
 /** Returns the failures from the events, or from the text output if there was no run. */

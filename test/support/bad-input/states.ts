@@ -1,7 +1,10 @@
+import assert from 'node:assert'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { equal, holds, prove, say } from '../proof.ts'
+import { expect } from 'vitest'
+import { say } from '../log.ts'
 import { runPlaybook } from '../run-playbook.ts'
+import { step } from '../step.ts'
 import type { LabOfOne } from './lab-of-one.ts'
 import { prepare, staticInventory } from './reaching.ts'
 import { type Refusal, refused } from './refused.ts'
@@ -51,45 +54,48 @@ mount -t cgroup -o none,name=old cgroup /sys/fs/cgroup/systemd`,
 ]
 
 /** States of a host that check mode and the real run refuse with the same error, without any change. */
-export async function stateSteps(lab: LabOfOne): Promise<void> {
+export function stateSteps(lab: LabOfOne): void {
   for (const { what, make, undo, refusal } of states) {
-    await prove(`a host with ${what} is refused and not changed`, async () => {
+    step(`a host with ${what} is refused and not changed`, async () => {
       await lab.root(make)
       const before = await lab.checksum()
       refused(await lab.run(['--check']), refusal)
       refused(await lab.run(), refusal)
-      equal(await lab.checksum(), before, 'the host is unchanged')
+      expect(await lab.checksum(), 'the host is unchanged').toEqual(before)
       await lab.root(undo)
-      equal((await lab.run()).exit, 0, 'exit status after it was fixed')
+      expect((await lab.run()).exit, 'exit status after it was fixed').toBe(0)
     })
   }
 
-  await prove('if a disk is full during a write, the old file stays complete', async () => {
+  step('if a disk is full during a write, the old file stays complete', async () => {
     await lab.root(`echo '# mine' >>/etc/hosts; ${fillDisk}`)
     const before = await lab.checksum()
     const refusal = { exit: 70, code: 'upload-failed', names: /\/etc\/hosts[\s\S]*No space left/ }
     refused(await lab.run([], { base: { minFreeMiB: 0 } }), refusal)
-    equal(await lab.checksum(), before, 'the host is unchanged')
-    equal(await lab.root('ls -A /etc | grep -c andamio- || :'), '0', 'half files')
+    expect(await lab.checksum(), 'the host is unchanged').toEqual(before)
+    expect(await lab.root('ls -A /etc | grep -c andamio- || :'), 'half files').toBe('0')
     await lab.root('rm -r /var/fill')
-    equal((await lab.run()).exit, 0, 'exit status with free space again')
+    expect((await lab.run()).exit, 'exit status with free space again').toBe(0)
   })
 }
 
 /** The identity of the host, and the user's rights there: a static inventory that names the same host. */
-export async function loginSteps(lab: LabOfOne, scratch: string, env: NodeJS.ProcessEnv): Promise<void> {
-  const found = await lab.found()
-  if (found.is !== 'running') throw new Error('the host is not running')
-  const { address, identityFiles, knownHostsFile } = found.endpoint
-  const [key] = identityFiles
+export function loginSteps(lab: LabOfOne, scratch: string, env: NodeJS.ProcessEnv): void {
+  async function readLogin() {
+    const found = await lab.found()
+    assert(found.is === 'running', 'the host runs')
+    const { address, identityFiles, knownHostsFile } = found.endpoint
+    const own = (await readFile(knownHostsFile, 'utf8')).trim().split(' ').slice(1, 3).join(' ')
+    return { address, key: identityFiles[0], own }
+  }
   const home = join(scratch, 'home')
   const known = async (line: string) => {
     await mkdir(join(home, '.ssh'), { recursive: true, mode: 0o700 })
     await writeFile(join(home, '.ssh', 'known_hosts'), `${line}\n`)
   }
-  const own = (await readFile(knownHostsFile, 'utf8')).trim().split(' ').slice(1, 3).join(' ')
 
-  await prove('a host with another key than the known one is refused, also if new keys are accepted', async () => {
+  step('a host with another key than the known one is refused, also if new keys are accepted', async () => {
+    const { address, key } = await readLogin()
     const other = (await readFile(join(scratch, 'key.pub'), 'utf8')).split(' ').slice(0, 2).join(' ')
     await known(`${address} ${other}`)
     const inventory = await staticInventory(scratch, { address, user: 'debian', key })
@@ -98,45 +104,43 @@ export async function loginSteps(lab: LabOfOne, scratch: string, env: NodeJS.Pro
     refused(result, { exit: 65, code: 'host-key-changed', names: /SHA256:[\s\S]*ssh-keygen -R/ })
   })
 
-  await prove('a user without sudo rights is refused', async () => {
+  step('a user without sudo rights is refused', async () => {
     await lab.root(`useradd --create-home guest; install -d -m 700 -o guest /home/guest/.ssh
 install -m 600 -o guest /home/debian/.ssh/authorized_keys /home/guest/.ssh/`)
+    const { address, key, own } = await readLogin()
     await known(`${address} ${own}`)
     const before = await lab.checksum()
     const inventory = await staticInventory(scratch, { address, user: 'guest', key })
     const result = await runPlaybook(prepare, ['--inventory', inventory], { ...env, HOME: home })
     refused(result, { exit: 69, code: 'no-sudo', names: /guest ALL=\(ALL\) NOPASSWD/ })
-    equal(await lab.checksum(), before, 'the host is unchanged')
+    expect(await lab.checksum(), 'the host is unchanged').toEqual(before)
     await lab.root('userdel --remove guest 2>/dev/null')
   })
 }
 
 /** Other programs that work on the host, or other runs on the lab. */
-export async function turnSteps(lab: LabOfOne): Promise<void> {
-  await prove('a run waits for a package lock and names its holder; a second run is refused meanwhile', async () => {
+export function turnSteps(lab: LabOfOne): void {
+  step('a run waits for a package lock and names its holder; a second run is refused meanwhile', async () => {
     await lab.root('dpkg --purge tree')
     await lab.holdApt()
     const first = await lab.start()
     const wait = await first.until(event => event.type === 'wait' && event.what === 'the package lock')
-    holds(wait?.type === 'wait' && /process \d+ \(python3\)/.test(wait.detail ?? ''), 'the holder of the lock is named')
+    assert(
+      wait?.type === 'wait' && /process \d+ \(python3\)/.test(wait.detail ?? ''),
+      'the holder of the lock is named',
+    )
     say(`saw: waiting for ${wait.what}: ${wait.detail}, at most ${wait.limitSeconds} s`)
     refused(await lab.run(), { exit: 75, code: 'lab-locked', names: /prepare by \S+, process \d+, since/ })
     await lab.releaseApt()
-    equal((await first.done).exit, 0, 'exit status of the run that held the lab')
-    equal(await lab.root("dpkg-query -Wf '$" + "{Status}' tree"), 'install ok installed', 'the package')
+    expect((await first.done).exit, 'exit status of the run that held the lab').toBe(0)
+    expect(await lab.root("dpkg-query -Wf '$" + "{Status}' tree"), 'the package').toBe('install ok installed')
   })
-}
 
-/** The timeout is ten minutes, so this starts early and is awaited at the end. */
-export async function lockThatStays(lab: LabOfOne): Promise<() => Promise<void>> {
-  await lab.root('dpkg --purge tree')
-  await lab.holdApt()
-  const running = await lab.start()
-  return () =>
-    prove('a package lock that is never released is an error after ten minutes', async () => {
-      const result = await running.done
-      refused(result, { exit: 75, code: 'apt-locked', names: /10 minutes[\s\S]*lock-frontend[\s\S]*python3/ })
-      await lab.releaseApt()
-      equal((await lab.run()).exit, 0, 'exit status after the lock was released')
-    })
+  step('a package lock that is never released is an error after ten minutes', async () => {
+    await lab.root('dpkg --purge tree')
+    await lab.holdApt()
+    refused(await lab.run(), { exit: 75, code: 'apt-locked', names: /10 minutes[\s\S]*lock-frontend[\s\S]*python3/ })
+    await lab.releaseApt()
+    expect((await lab.run()).exit, 'exit status after the lock was released').toBe(0)
+  })
 }

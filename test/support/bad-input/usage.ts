@@ -1,7 +1,8 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { equal, prove } from '../proof.ts'
+import { expect } from 'vitest'
 import { project, runPlaybook } from '../run-playbook.ts'
+import { step } from '../step.ts'
 import { type Refusal, refused } from './refused.ts'
 
 const host = '{ memory: 1G, cpus: 1 }'
@@ -44,15 +45,15 @@ function unknown(code: string, names: RegExp): Refusal {
 }
 
 /** Invalid input is refused before the run connects to a host or creates anything. */
-export async function usageSteps(scratch: string, env: NodeJS.ProcessEnv): Promise<void> {
-  await prove('an unknown flag and an unknown host are refused', async () => {
+export function usageSteps(scratch: string, env: NodeJS.ProcessEnv): void {
+  step('an unknown flag and an unknown host are refused', async () => {
     refused(await runPlaybook('up', ['--chekc'], env), { exit: 64, code: 'usage', names: /--check/ })
     const limited = await runPlaybook('up', ['--limit', 'worker9'], env)
     refused(limited, { exit: 64, code: 'limit-unknown', names: /worker9/ })
   })
 
   for (const [what, text, names] of inventories) {
-    await prove(`an inventory is refused for ${what}`, async () => {
+    step(`an inventory is refused for ${what}`, async () => {
       const file = join(scratch, 'bad.yaml')
       await writeFile(file, text)
       refused(await runPlaybook('up', ['--inventory', file], env), { exit: 64, code: 'inventory-invalid', names })
@@ -60,16 +61,15 @@ export async function usageSteps(scratch: string, env: NodeJS.ProcessEnv): Promi
   }
 
   for (const [what, steps, refusal] of playbooks) {
-    await prove(`a playbook is refused for ${what} that does not exist`, async () => {
+    step(`a playbook is refused for ${what} that does not exist`, async () => {
       const file = join(scratch, 'mine.mjs')
       const words = join(project, 'playbooks/lib/playbook.mjs')
       await writeFile(file, `import { playbook } from '${words}'\nawait playbook('mine', { summary: '.' }, ${steps})\n`)
       const result = await runPlaybook(file, [], env)
-      equal(
+      expect(
         result.events.map(event => event.type),
-        ['run.end'],
         'its whole output',
-      )
+      ).toEqual(['run.end'])
       refused(result, refusal)
     })
   }

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -11,7 +12,6 @@ import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { registryProgram } from '../../../mirror/image-programs.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { holds } from '../proof.ts'
 
 const hubHost = 'registry-1.docker.io'
 /** Has the same images, and needs this login. */
@@ -31,7 +31,7 @@ export async function startHub(store: string, address: string) {
   await writeFile(settings, JSON.stringify({ version: '0.1', storage, http: { net: 'unix', addr: socketPath } }))
   const program = join(await folderOf(cacheFolder(), registryProgram), 'docker-registry')
   const registry = spawn('setpriv', ['--pdeathsig', 'KILL', program, 'serve', settings], { stdio: 'ignore' })
-  await pRetry(() => holds(existsSync(socketPath), 'the registry listens'), { minTimeout: 50 })
+  await pRetry(() => assert(existsSync(socketPath), 'the registry listens'), { minTimeout: 50 })
 
   const ca = await makeAuthority('stand-in for Docker Hub', 2)
   const { certificate, key } = await makeServer(ca, [hubHost, privateRegistry.name], 2)

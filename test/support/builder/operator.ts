@@ -1,14 +1,15 @@
+import assert from 'node:assert'
 import { once } from 'node:events'
 import { mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
+import { expect } from 'vitest'
 import { runHere } from '../../../engine/provider/local/command.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { put } from '../../../kube/images/buildah.ts'
 import type { NativeHost } from '../native-host.ts'
-import { equal, holds } from '../proof.ts'
 import { type PlaybookResult, runPlaybook } from '../run-playbook.ts'
 
 /** An operator with nothing but Node on the PATH, who builds images for hosts that exist. */
@@ -63,8 +64,8 @@ async function serveKeys() {
 /** Returns the failure of a run, which must have this code and a next step. */
 export function failureWith(code: string, { exit, events }: PlaybookResult): Failure {
   const [failure] = events.flatMap(event => ('failure' in event && event.failure) || [])
-  holds(exit !== 0 && failure?.next !== undefined, 'the run fails and names the next step')
-  equal(failure.code, code, 'error code')
+  assert(exit !== 0 && failure?.next !== undefined, 'the run fails and names the next step')
+  expect(failure.code, 'error code').toEqual(code)
   return failure
 }
 
@@ -89,6 +90,6 @@ export async function startPrograms(host: NativeHost, options?: readonly string[
   }
   for (const [name, command] of Object.entries(commands)) {
     const output = await host.sh(`${runInImage(host.address, name, [...command, '--odd'], options)} 2>&1 || :`)
-    holds(/Unknown option '--odd'|not defined: -odd/.test(output), `${name} starts: ${output}`)
+    assert(/Unknown option '--odd'|not defined: -odd/.test(output), `${name} starts: ${output}`)
   }
 }

@@ -2,14 +2,16 @@
  * The suite pulls images from docker.io and gcr.io, resolves public names, and names public addresses as endpoints and
  * name servers. None of that may leave the machine, and no test needs it to.
  */
+
+import assert from 'node:assert'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
+import { expect } from 'vitest'
 import { runProgram } from '../../../engine/process/run.ts'
 import { addressIn, operatorNumber, switchNumber } from '../../../engine/provider/lab/subnet.ts'
 import { runHere } from '../../../engine/provider/local/command.ts'
 import { labNames } from '../../../engine/provider/local/names.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
-import { equal, holds } from '../proof.ts'
 
 export interface LabNetwork {
   readonly name: string
@@ -66,7 +68,9 @@ export async function assertIsolated(network: LabNetwork, hosts: ReadonlyMap<str
   const fromLab = ['from', addressIn(network.subnet, switchNumber), 'iif', uplink]
   await assertNoRoute('this machine forwards nothing for the lab', ['route', 'get', outside, ...fromLab])
   await assertNoRoute("the lab's namespace has no route out", ['-n', namespace, 'route', 'get', outside])
-  equal(await runHere('reading the IPv6 addresses', sh`ip -6 address show dev ${uplink}`), '', `IPv6 of ${uplink}`)
+  expect(await runHere('reading the IPv6 addresses', sh`ip -6 address show dev ${uplink}`), `IPv6 of ${uplink}`).toBe(
+    '',
+  )
 
   const server = createServer(socket => socket.destroy()).listen(0, operator)
   await once(server, 'listening')
@@ -77,7 +81,7 @@ export async function assertIsolated(network: LabNetwork, hosts: ReadonlyMap<str
     await Promise.all(
       [...hosts, ["the lab's namespace", inNamespace] as const].map(async ([name, shell]) => {
         const found = (await shell(script)).trim().split('\n')
-        equal(found, ['open', 'closed'], `the mirror and another server of this machine, from ${name}`)
+        expect(found, `the mirror and another server of this machine, from ${name}`).toEqual(['open', 'closed'])
       }),
     )
   } finally {
@@ -87,5 +91,5 @@ export async function assertIsolated(network: LabNetwork, hosts: ReadonlyMap<str
 
 async function assertNoRoute(claim: string, args: readonly string[]): Promise<void> {
   const { stdout, stderr } = await runProgram('ip', args, { env: { ...process.env, LC_ALL: 'C' } })
-  holds(/No route to host|Network is unreachable/.test(stderr), `${claim}, but ip printed: ${stdout}${stderr}`)
+  assert(/No route to host|Network is unreachable/.test(stderr), `${claim}, but ip printed: ${stdout}${stderr}`)
 }

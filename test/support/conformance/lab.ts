@@ -1,6 +1,8 @@
+import assert from 'node:assert'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import pRetry from 'p-retry'
+import { expect } from 'vitest'
 import { startProgram } from '../../../engine/process/run.ts'
 import { labLayout } from '../../../engine/provider/lab/layout.ts'
 import { addressIn, readRecord, switchNumber } from '../../../engine/provider/lab/subnet.ts'
@@ -8,7 +10,6 @@ import { findHost } from '../../../engine/provider/local/host.ts'
 import { labNames } from '../../../engine/provider/local/names.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { httpStatus } from '../../../mirror/serve/daemon.ts'
-import { equal, holds } from '../proof.ts'
 import { runOn } from '../system-ssh.ts'
 import { imageRegistry } from './images.ts'
 import type { LabNetwork, Shell } from './isolation.ts'
@@ -23,7 +24,7 @@ export async function readLab(name: string, stateFolder: string): Promise<Lab> {
   const layout = labLayout(stateFolder)
   const record = readRecord(layout.network)
   const mirror = await readFile(join(stateFolder, 'mirror/registry.json'), 'utf8').catch(() => undefined)
-  holds(record !== undefined && mirror !== undefined, `the lab ${name} has provider: local and source: mirror`)
+  assert(record !== undefined && mirror !== undefined, `the lab ${name} has provider: local and source: mirror`)
   const shellOf =
     (host: string): Shell =>
     async script =>
@@ -74,7 +75,8 @@ export async function serveImages(
     await onHosts(sh`sudo -n rm -rf ${hostsFolder}`)
   }
   try {
-    const answers = async () => equal(await httpStatus(`http://${address}/v2/`), 200, "status of the images' registry")
+    const answers = async () =>
+      expect(await httpStatus(`http://${address}/v2/`), "status of the images' registry").toBe(200)
     await pRetry(answers, { retries: 120, factor: 1, minTimeout: 500 })
     await onHosts(sh`if [ -e /etc/containerd ]; then
   sudo -n mkdir -p ${hostsFolder}

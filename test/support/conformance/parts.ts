@@ -1,9 +1,11 @@
 /** A part is one run of Ginkgo with a list of tests and a time limit. */
+
+import assert from 'node:assert'
 import { createWriteStream, existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { runProgram } from '../../../engine/process/run.ts'
-import { holds, say } from '../proof.ts'
+import { say } from '../log.ts'
 import { imageRepository } from './images.ts'
 import { inNamespaceOf, type Lab } from './lab.ts'
 import { type Attempt, readReport, reportSuffix } from './results.ts'
@@ -33,7 +35,7 @@ const sample = [
 export const sampleOf = (names: readonly string[]): readonly string[] =>
   sample.map(words => {
     const [name, ...others] = names.filter(name => name.includes(words))
-    holds(name !== undefined && others.length === 0, `exactly one test has "${words}" in its name`)
+    assert(name !== undefined && others.length === 0, `exactly one test has "${words}" in its name`)
     return name
   })
 
@@ -95,6 +97,6 @@ export async function runPart(
     },
   )
   await new Promise(resolve => log.end(resolve))
-  holds(existsSync(report), `Ginkgo has written a report; see ${logFile}`)
+  assert(existsSync(report), `Ginkgo has written a report; see ${logFile}`)
   return readReport(report)
 }

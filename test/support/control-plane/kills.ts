@@ -1,6 +1,7 @@
+import assert from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Event } from '../../../engine/report/events.ts'
-import { holds, say } from '../proof.ts'
+import { say } from '../log.ts'
 import type { RunningPlaybook } from '../run-playbook.ts'
 
 type Matcher = (event: Event) => boolean
@@ -27,7 +28,7 @@ export const waitsFor =
 export async function killAt(moments: readonly Moment[], start: () => RunningPlaybook): Promise<void> {
   for (const [name, matches, seconds] of moments) {
     const run = start()
-    holds((await run.until(matches)) !== undefined, `the run gets to the moment ${name}`)
+    assert((await run.until(matches)) !== undefined, `the run gets to the moment ${name}`)
     await sleep(seconds * 1000)
     run.kill('SIGKILL')
     await run.done

@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
-import { equal } from '../proof.ts'
+import type { TestLab } from '../lab.ts'
 import { changedIds, runPlaybook } from '../run-playbook.ts'
-import type { SmallLab } from '../small-lab.ts'
 
 type Hosts = Readonly<Record<string, { readonly groups: readonly string[] }>>
 
@@ -13,7 +13,7 @@ grep /var/lib/kubelet /proc/mounts || :; ls -d /etc/kubernetes /var/lib/etcd /sy
 iptables-save 2>/dev/null | grep -E 'KUBE|FLANNEL' || :`
 
 /** Uninstalls a running lab by an inventory that takes its hosts for existing ones. `file` is on the export. */
-export async function proveUninstall(lab: SmallLab, hosts: Hosts, file: string): Promise<void> {
+export async function proveUninstall(lab: TestLab, hosts: Hosts, file: string): Promise<void> {
   const names = Object.keys(hosts)
   const inventory = join(lab.folder, 'static.yaml')
   const document = {
@@ -30,11 +30,14 @@ export async function proveUninstall(lab: SmallLab, hosts: Hosts, file: string):
   const env = { XDG_STATE_HOME: join(lab.folder, 'static-state') }
   const down = (flag: string) => runPlaybook('down', ['--inventory', inventory, '--uninstall', flag], env)
   const [predicted, actual] = [await down('--check'), await down('--yes')]
-  equal([predicted.exit, actual.exit], [2, 0], 'exit status of check and of down')
-  equal(changedIds(actual), changedIds(predicted), 'changes, and those that check has predicted')
+  expect([predicted.exit, actual.exit], 'exit status of check and of down').toEqual([2, 0])
+  expect(changedIds(actual), 'changes, and those that check has predicted').toEqual(changedIds(predicted))
   // The storage host has kubeadm from its disk image.
   for (const host of names.filter(name => name !== 'nfs'))
-    equal((await lab.on(host, leftovers)).trim(), '', `leftovers on ${host}`)
-  equal((await lab.on('nfs', 'exportfs 2>/dev/null || :; pidof docker-registry || :')).trim(), '', 'leftovers on nfs')
-  equal(await lab.on('nfs', `cat ${file}`), content, 'the exported file')
+    expect((await lab.on(host, leftovers)).trim(), `leftovers on ${host}`).toBe('')
+  expect(
+    (await lab.on('nfs', 'exportfs 2>/dev/null || :; pidof docker-registry || :')).trim(),
+    'leftovers on nfs',
+  ).toBe('')
+  expect(await lab.on('nfs', `cat ${file}`), 'the exported file').toEqual(content)
 }

@@ -1,13 +1,14 @@
 import { join } from 'node:path'
 import pRetry from 'p-retry'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { companionsOf, images } from '../../../kube/versions.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { patchSteps } from '../../../mirror/other-kubernetes.ts'
-import { equal, figure, say } from '../proof.ts'
+import { smallHosts, type TestLab } from '../lab.ts'
+import { figure, say } from '../log.ts'
 import { changedIds } from '../run-playbook.ts'
-import { SmallLab, smallHosts } from '../small-lab.ts'
 
 export const [patch, minor] = ['1.36.8', '1.37.3']
 export const workers = ['worker1', 'worker2']
@@ -57,27 +58,16 @@ export const compile = (version: string): Promise<void> =>
 
 /** A lab with two workers, and a service with two replicas that an upgrade must not disturb. */
 export class UpgradeLab {
-  readonly lab: SmallLab
+  readonly lab: TestLab
   readonly #controlPlanes: readonly string[]
 
-  private constructor(lab: SmallLab, controlPlanes: number) {
+  constructor(lab: TestLab, controlPlanes = 1) {
     this.lab = lab
     this.#controlPlanes = ['cp', 'cp2', 'cp3'].slice(0, controlPlanes)
   }
 
-  static async make(folder?: string, controlPlanes = 1): Promise<UpgradeLab> {
-    const lab = await SmallLab.make({ name: 'upgrade', folder })
-    // For the backups and their key.
-    process.env.XDG_DATA_HOME = process.env.XDG_CONFIG_HOME = lab.folder
-    return new UpgradeLab(lab, controlPlanes)
-  }
-
   get backups(): string {
-    return join(this.lab.folder, 'andamio', 'backups')
-  }
-
-  kubectl(command: string): Promise<string> {
-    return this.lab.on('cp', `kubectl --kubeconfig /etc/kubernetes/admin.conf ${command}`)
+    return join(this.lab.env.XDG_DATA_HOME, 'andamio', 'backups')
   }
 
   declare(version?: string, moreWorkers: readonly string[] = []): Promise<void> {
@@ -94,14 +84,14 @@ export class UpgradeLab {
 
   async build(version?: string): Promise<void> {
     await this.declare(version)
-    equal((await this.lab.up()).exit, 0, 'exit status of up')
-    await this.kubectl(`apply -f - <<'END'\n${objects.map(object => stringify(object)).join('---\n')}END`)
-    await pRetry(() => this.kubectl('rollout status deployment/web --timeout 100s'), { retries: 3 })
+    expect((await this.lab.up()).exit, 'exit status of up').toBe(0)
+    await this.lab.kubectl(`apply -f - <<'END'\n${objects.map(object => stringify(object)).join('---\n')}END`)
+    await pRetry(() => this.lab.kubectl('rollout status deployment/web --timeout 100s'), { retries: 3 })
   }
 
   /** Sends a request, each on a new connection, five times a second. Returns how many were sent, and have failed. */
   async underLoad(work: () => Promise<void>): Promise<{ sent: number; failed: number }> {
-    const address = await this.kubectl("get node cp --output 'jsonpath={.status.addresses[0].address}'")
+    const address = await this.lab.kubectl("get node cp --output 'jsonpath={.status.addresses[0].address}'")
     const options = () => ({ headers: { connection: 'close' }, signal: AbortSignal.timeout(10_000) })
     const request = () =>
       fetch(`http://${address.trim()}:${nodePort}/health`, options())
@@ -122,12 +112,12 @@ export class UpgradeLab {
   async upgradeAsPredicted(version: string): Promise<number> {
     await this.declare(version)
     const check = await this.lab.up('--check')
-    equal(check.exit, 2, 'exit status of check')
+    expect(check.exit, 'exit status of check').toBe(2)
     let seconds = 0
     await this.loseNoRequest(version, async () => {
       const up = await this.lab.up()
-      equal(up.exit, 0, 'exit status of up')
-      equal(changedIds(up), changedIds(check), 'changes of the run, and those that check has predicted')
+      expect(up.exit, 'exit status of up').toBe(0)
+      expect(changedIds(up), 'changes of the run, and those that check has predicted').toEqual(changedIds(check))
       seconds = up.seconds
       say(`${version}: ${changedIds(up).length} changes as predicted, ${Math.round(seconds)} s`)
     })
@@ -136,23 +126,25 @@ export class UpgradeLab {
 
   async expectVersion(version: string): Promise<void> {
     const list = async (what: string, path: string) => {
-      const words = await this.kubectl(`get ${what} --output 'jsonpath={.items[*]${path}}'`)
+      const words = await this.lab.kubectl(`get ${what} --output 'jsonpath={.items[*]${path}}'`)
       return words.split(/\s+/).filter(Boolean)
     }
     const distinct = (words: readonly unknown[]) => [...new Set(words)].sort()
-    equal(distinct(await list('nodes', '.status.nodeInfo.kubeletVersion')), [`v${version}`], "the kubelets' versions")
-    equal(await list('nodes', '.spec.unschedulable'), [], 'cordoned nodes')
+    expect(distinct(await list('nodes', '.status.nodeInfo.kubeletVersion')), "the kubelets' versions").toEqual([
+      `v${version}`,
+    ])
+    expect(await list('nodes', '.spec.unschedulable'), 'cordoned nodes').toEqual([])
     const { etcd, coredns } = companionsOf(version)
     const running = await list('pods --namespace kube-system', '.spec.containers[*].image')
     const tags = distinct(running.map(image => image.split(':')[1]))
-    equal(tags, [`${etcd}-0`, `v${coredns}`, `v${version}`], 'tags of the images in kube-system')
-    equal(atob(await this.kubectl("get secret web --output 'jsonpath={.data.word}'")), 'kept', 'the Secret')
+    expect(tags, 'tags of the images in kube-system').toEqual([`${etcd}-0`, `v${coredns}`, `v${version}`])
+    expect(atob(await this.lab.kubectl("get secret web --output 'jsonpath={.data.word}'")), 'the Secret').toBe('kept')
   }
 
   async expectConverged(version: string): Promise<void> {
     await this.expectVersion(version)
     const second = await this.lab.up()
-    equal(second.exit, 0, 'exit status of a second up')
+    expect(second.exit, 'exit status of a second up').toBe(0)
     figure(`${version}: changes of a second up`, changedIds(second).length, { atMost: 0 }, '')
   }
 }

@@ -1,4 +1,5 @@
-import { equal, say } from '../proof.ts'
+import { expect } from 'vitest'
+import { say } from '../log.ts'
 import { randomFrom } from '../random.ts'
 import type { ApplicationBed } from './application.ts'
 import { injectedState } from './host-states.ts'
@@ -124,7 +125,7 @@ const draws: readonly Draw[] = [
 export async function applicationStates(bed: ApplicationBed, count: number, seed: number): Promise<void> {
   const score = new Score()
   const [predicted, happened] = [await bed.account('check'), await bed.account('run')]
-  equal(happened.why, undefined, 'failure of the first run')
+  expect(happened.why, 'failure of the first run').toEqual(undefined)
   score.add('the first run of the application', predicted, happened)
   const unused = new Set(draws)
   for (let number = 1; number <= count; number++) {
@@ -137,5 +138,5 @@ export async function applicationStates(bed: ApplicationBed, count: number, seed
   }
   say(`${draws.length - unused.size} of ${draws.length} kinds of faults were drawn`)
   say(`${score.changes} changes, ${score.percent} % predicted; ${score.unknownPercent.toFixed(1)} % listed as unknown`)
-  equal([...score.misses, ...score.faults], [], 'wrong predictions and faults')
+  expect([...score.misses, ...score.faults], 'wrong predictions and faults').toEqual([])
 }

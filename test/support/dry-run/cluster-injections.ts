@@ -1,4 +1,4 @@
-import type { SmallLab } from '../small-lab.ts'
+import type { TestLab } from '../lab.ts'
 import { leaveCluster } from '../undo.ts'
 
 /**
@@ -153,7 +153,7 @@ export function someOfCluster(count: number, random: () => number): readonly Clu
   return [...chosen.values()]
 }
 
-export async function inject(lab: SmallLab, { host, script, until }: ClusterInjection): Promise<void> {
+export async function inject(lab: TestLab, { host, script, until }: ClusterInjection): Promise<void> {
   await lab.on(host, script)
   if (until !== undefined) await lab.on('cp', until)
 }

@@ -1,15 +1,16 @@
+import assert from 'node:assert'
 import type { RunEnd } from '../../../engine/report/events.ts'
-import { holds, say } from '../proof.ts'
+import type { TestLab } from '../lab.ts'
+import { say } from '../log.ts'
 import { randomFrom } from '../random.ts'
 import type { PlaybookResult } from '../run-playbook.ts'
-import type { SmallLab } from '../small-lab.ts'
 import { inject, someOfCluster } from './cluster-injections.ts'
 import { accountOf, type Score } from './score.ts'
 
 const mostAtOnce = 7
 
 /** Tests this many random states of a small complete lab, with faults in its hosts, its nodes and its objects. */
-export async function clusterStates(lab: SmallLab, count: number, seed: number, score: Score): Promise<void> {
+export async function clusterStates(lab: TestLab, count: number, seed: number, score: Score): Promise<void> {
   for (let number = 1; number <= count; number++) {
     const random = randomFrom(seed * 10_000 + 5_000 + number)
     const chosen = someOfCluster(1 + Math.floor(random() * mostAtOnce), random)
@@ -17,7 +18,7 @@ export async function clusterStates(lab: SmallLab, count: number, seed: number, 
     for (const one of chosen) await inject(lab, one)
     const check = await lab.up('--check')
     const up = await lab.up()
-    holds(up.exit === 0, `${state}: up repairs it (exit status ${up.exit}: ${failureOf(up)})`)
+    assert(up.exit === 0, `${state}: up repairs it (exit status ${up.exit}: ${failureOf(up)})`)
     const differs = score.add(state, accountOf(check.events), accountOf(up.events))
     const after = await lab.up('--check')
     if (after.exit !== 0)

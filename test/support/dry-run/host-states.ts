@@ -1,4 +1,4 @@
-import { say } from '../proof.ts'
+import { say } from '../log.ts'
 import { randomFrom } from '../random.ts'
 import type { Bed, Host } from './bed.ts'
 import { beforeFirstRun } from './blank-injections.ts'

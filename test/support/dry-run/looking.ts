@@ -1,8 +1,10 @@
+import assert from 'node:assert'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { readExecLog } from '../exec-log.ts'
-import { equal, holds, say } from '../proof.ts'
+import type { TestLab } from '../lab.ts'
+import { say } from '../log.ts'
 import { changedIds, type PlaybookResult } from '../run-playbook.ts'
-import type { SmallLab } from '../small-lab.ts'
 import { nodeDiffers, noteNode } from './purity.ts'
 
 const hosts = ['cp', 'worker1', 'nfs'] as const
@@ -40,51 +42,53 @@ const ends = new Set<number | null>([0, 2, 3, 70])
  * Playbooks that only read change nothing: files, packages, units, mounts and settings of every host have the same
  * checksums, so have all objects of the cluster, and every command on a host was one that only reads.
  */
-export async function onlyLooks(lab: SmallLab): Promise<void> {
+export async function onlyLooks(lab: TestLab): Promise<void> {
   const before = await lab.on('cp', objects)
-  holds(before.split('\n').length > 100, 'there are objects to compare')
+  assert(before.split('\n').length > 100, 'there are objects to compare')
   for (const host of hosts) await lab.on(host, noteNode)
   const log = join(lab.folder, 'commands.jsonl')
   for (const [playbook, args, logs] of looks) {
     const { exit } = await lab.start(playbook, ...args, ...(logs ? ['--exec-log', log] : [])).done
-    holds(ends.has(exit), `${playbook} ${args.join(' ')} completes (exit status ${exit})`)
+    assert(ends.has(exit), `${playbook} ${args.join(' ')} completes (exit status ${exit})`)
     if (!logs) continue
     const { commands, writes } = await readExecLog(log)
-    equal(writes, [], `commands of ${playbook} ${args.join(' ')} that may write, of ${commands}`)
-    if (playbook !== 'down') holds(commands >= hosts.length, `${playbook} sent commands to every host`)
+    expect(writes, `commands of ${playbook} ${args.join(' ')} that may write, of ${commands}`).toEqual([])
+    if (playbook !== 'down') assert(commands >= hosts.length, `${playbook} sent commands to every host`)
   }
-  for (const host of hosts) equal(await lab.on(host, `(${nodeDiffers}\n) || :`), '', `differences on ${host}`)
-  equal(await lab.on('cp', objects), before, 'objects of the cluster')
+  for (const host of hosts) expect(await lab.on(host, `(${nodeDiffers}\n) || :`), `differences on ${host}`).toBe('')
+  expect(await lab.on('cp', objects), 'objects of the cluster').toEqual(before)
 }
 
 /** A plan for a lab with faults is applied, or refused if it is outdated; drift reports the same changes. */
-export async function plansAndDrift(lab: SmallLab): Promise<void> {
-  equal(await drift(lab), { exit: 0, differs: [] }, 'drift of a complete lab')
+export async function plansAndDrift(lab: TestLab): Promise<void> {
+  expect(await drift(lab), 'drift of a complete lab').toEqual({ exit: 0, differs: [] })
   const plan = join(lab.folder, 'plan.json')
   await lab.on('worker1', 'echo "# by hand" >>/etc/containerd/config.toml')
   await lab.on('cp', `${kubectl} -n probe delete service probe`)
   const planned = await lab.up('--check', '--out', plan)
-  equal(planned.exit, 2, 'exit status of the check')
-  equal(await drift(lab), { exit: 2, differs: changedIds(planned) }, 'drift and the plan')
+  expect(planned.exit, 'exit status of the check').toBe(2)
+  expect(await drift(lab), 'drift and the plan').toEqual({ exit: 2, differs: changedIds(planned) })
 
   await lab.on('nfs', 'chmod 0777 /mnt/nfs-share')
-  const refused = await lab.carryOut(plan)
-  equal(
-    [refused.exit, refused.end?.failure?.code, changedIds(refused)],
-    [70, 'plan-outdated', []],
-    'result after another change',
+  const refused = await lab.applyPlan(plan)
+  expect([refused.exit, refused.end?.failure?.code, changedIds(refused)], 'result after another change').toEqual([
+    70,
+    'plan-outdated',
+    [],
+  ])
+  assert(refused.end?.failure?.cause?.includes('/mnt/nfs-share') ?? false, 'the error names the other change')
+  expect(changedIds(await lab.up('--check')).length, 'nothing of the plan was applied').toEqual(
+    changedIds(planned).length + 1,
   )
-  holds(refused.end?.failure?.cause?.includes('/mnt/nfs-share') ?? false, 'the error names the other change')
-  equal(changedIds(await lab.up('--check')).length, changedIds(planned).length + 1, 'nothing of the plan was applied')
 
   await lab.on('nfs', 'chmod 0770 /mnt/nfs-share')
-  const done = await lab.carryOut(plan)
-  equal([done.exit, changedIds(done)], [0, changedIds(planned)], 'result of the plan')
-  equal(await drift(lab), { exit: 0, differs: [] }, 'drift after that')
+  const done = await lab.applyPlan(plan)
+  expect([done.exit, changedIds(done)], 'result of the plan').toEqual([0, changedIds(planned)])
+  expect(await drift(lab), 'drift after that').toEqual({ exit: 0, differs: [] })
   say(`planned and applied: ${changedIds(done).join(', ')}`)
 }
 
-async function drift(lab: SmallLab): Promise<{ readonly exit: number | null; readonly differs: readonly string[] }> {
-  const found: PlaybookResult = await lab.start('drift').done
+async function drift(lab: TestLab): Promise<{ readonly exit: number | null; readonly differs: readonly string[] }> {
+  const found: PlaybookResult = await lab.run('drift')
   return { exit: found.exit, differs: changedIds(found) }
 }

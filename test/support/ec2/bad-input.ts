@@ -1,7 +1,9 @@
+import assert from 'node:assert'
 import { readdir } from 'node:fs/promises'
+import { expect } from 'vitest'
 import { type Refusal, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import type { ResourceEnd } from '../../../engine/report/events.ts'
-import { equal, figure, holds, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import type { Faults } from './faults.ts'
 import { ofArm } from './images.ts'
@@ -162,14 +164,14 @@ export async function badInput(rig: Rig): Promise<void> {
     if (bad.early) await checkReports(rig, bad)
     const ran = await rig.up(bad.inventory)
     const { code, text } = failureOf(ran)
-    equal(code, bad.code, `${bad.what}: ${text}`)
-    holds(bad.names.test(text), `${bad.what} is named: ${text}`)
+    expect(code, `${bad.what}: ${text}`).toEqual(bad.code)
+    assert(bad.names.test(text), `${bad.what} is named: ${text}`)
     const after = await accountState(rig.account)
-    equal(after.untagged, before.untagged, `${bad.what}: things without our tags`)
-    if (bad.early) equal(after.tagged, [], `${bad.what}: things that were created`)
+    expect(after.untagged, `${bad.what}: things without our tags`).toEqual(before.untagged)
+    if (bad.early) expect(after.tagged, `${bad.what}: things that were created`).toEqual([])
     rig.proxy.setFaults({ clock: rig.clock })
     const down = await rig.down(bad.inventory)
-    equal([down.error, (await accountState(rig.account)).tagged], [undefined, []], `${bad.what}: down`)
+    expect([down.error, (await accountState(rig.account)).tagged], `${bad.what}: down`).toEqual([undefined, []])
     say(`${bad.what}: ${bad.code}`)
   }
   await subnetElsewhere(rig)
@@ -184,8 +186,8 @@ export async function badInput(rig: Rig): Promise<void> {
 async function checkReports(rig: Rig, bad: Bad): Promise<void> {
   const { error, reminders } = await rig.up(bad.inventory, { check: true })
   const message = error === undefined ? reminders.join(' ') : failureOf({ error }).text
-  holds(bad.names.test(message), `check reports ${bad.what}: ${message}`)
-  equal((await accountState(rig.account)).tagged, [], `${bad.what}: things that check created`)
+  assert(bad.names.test(message), `check reports ${bad.what}: ${message}`)
+  expect((await accountState(rig.account)).tagged, `${bad.what}: things that check created`).toEqual([])
 }
 
 async function subnetElsewhere(rig: Rig): Promise<void> {
@@ -193,10 +195,10 @@ async function subnetElsewhere(rig: Rig): Promise<void> {
   const { Subnets = [] } = await rig.account.describeSubnets({})
   const settings = `vpc: vpc-0ffffffffffffffff, subnet: ${Subnets[0]?.SubnetId}`
   const { code, text } = failureOf(await rig.up(withSetting(settings)))
-  equal(code, 'ec2-subnet-elsewhere', `a subnet of another network: ${text}`)
-  equal((await accountState(rig.account)).tagged, [], 'things created in another network')
+  expect(code, `a subnet of another network: ${text}`).toBe('ec2-subnet-elsewhere')
+  expect((await accountState(rig.account)).tagged, 'things created in another network').toEqual([])
   const inside = await rig.up(withSetting(`subnet: ${Subnets[0]?.SubnetId}`))
-  equal(failureOf(inside).text, '"undefined"', 'up in a subnet of the user')
+  expect(failureOf(inside).text, 'up in a subnet of the user').toBe('"undefined"')
 }
 
 /** No credentials in the environment, in the home folder, or from an AWS machine. */
@@ -207,8 +209,8 @@ async function noCredentials(rig: Rig): Promise<void> {
   process.env.HOME = rig.stateFolder
   const run = await rig.up()
   Object.assign(process.env, { AWS_ACCESS_KEY_ID: key, HOME: home })
-  equal(failureOf(run).code, 'ec2-no-credentials', `no credentials: ${failureOf(run).text}`)
-  equal(run.calls, [], 'calls without credentials')
+  expect(failureOf(run).code, `no credentials: ${failureOf(run).text}`).toBe('ec2-no-credentials')
+  expect(run.calls, 'calls without credentials').toEqual([])
 }
 
 /** An unknown region has no address. */
@@ -219,8 +221,8 @@ async function wrongRegion(rig: Rig): Promise<void> {
   const run = await rig.up(smallLab.replace('eu-west-1', 'eu-west-9'))
   process.env.AWS_ENDPOINT_URL_EC2 = endpoint
   const { code, text } = failureOf(run)
-  equal(code, 'ec2-not-reached', `an unknown region: ${text}`)
-  holds(/eu-west-9/.test(text), `the region is named: ${text}`)
+  expect(code, `an unknown region: ${text}`).toBe('ec2-not-reached')
+  assert(/eu-west-9/.test(text), `the region is named: ${text}`)
 }
 
 /** Neither up nor down changes another user's lab with the same name. */
@@ -231,9 +233,9 @@ async function anotherLab(rig: Rig): Promise<void> {
   await rig.forget()
   for (const run of [await rig.up(), await rig.down()]) {
     const { failure } = run.error as { failure?: { code: string } }
-    equal(failure?.code, 'lab-name-taken', `up or down of another lab: ${JSON.stringify(run.error)}`)
-    equal(await accountState(rig.account), theirs, 'things of the other lab')
-    equal(await readdir(rig.stateFolder), [], 'write requests')
+    expect(failure?.code, `up or down of another lab: ${JSON.stringify(run.error)}`).toBe('lab-name-taken')
+    expect(await accountState(rig.account), 'things of the other lab').toEqual(theirs)
+    expect(await readdir(rig.stateFolder), 'write requests').toEqual([])
   }
 }
 
@@ -242,10 +244,10 @@ async function nextPlace(rig: Rig): Promise<void> {
   await rig.reset({ noRoom: (type, zone) => zone === 'eu-west-1a' || type === 't3.medium' })
   const zones = withSetting('zones: [eu-west-1a, eu-west-1b]')
   const up = await rig.up(zones.replace('type: t3.medium', 'type: t3.medium, otherTypes: [t3a.medium]'))
-  equal(failureOf(up).text, '"undefined"', 'up without capacity in the first zones')
+  expect(failureOf(up).text, 'up without capacity in the first zones').toBe('"undefined"')
   const { Reservations = [] } = await rig.account.describeInstances({})
   const places = Reservations.flatMap(({ Instances = [] }) =>
     Instances.map(({ InstanceType, Placement }) => `${InstanceType} ${Placement?.AvailabilityZone}`),
   )
-  equal(places.toSorted(), ['t3.micro eu-west-1b', 't3a.medium eu-west-1b'], 'places')
+  expect(places.toSorted(), 'places').toEqual(['t3.micro eu-west-1b', 't3a.medium eu-west-1b'])
 }

@@ -1,4 +1,6 @@
-import { equal, figure, holds } from '../proof.ts'
+import assert from 'node:assert'
+import { expect } from 'vitest'
+import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { type Rig, smallLab } from './rig.ts'
 
@@ -11,17 +13,17 @@ export async function bastion(rig: Rig): Promise<void> {
   const inventory = smallLab.replace('ec2: { ', `ec2: { ${settings}`)
   const before = await accountState(rig.account)
   const up = await rig.up(inventory)
-  holds(up.error === undefined, `up: ${JSON.stringify(up.error)}`)
+  assert(up.error === undefined, `up: ${JSON.stringify(up.error)}`)
   const { Reservations = [] } = await rig.account.describeInstances({})
   const instances = Reservations.flatMap(({ Instances = [] }) => Instances)
-  equal(instances.length, 2, 'instances')
+  expect(instances.length, 'instances').toBe(2)
   for (const { SubnetId, PublicIpAddress, PrivateIpAddress } of instances) {
-    equal([SubnetId, PublicIpAddress], [subnet, undefined], 'subnet and public address')
-    holds(PrivateIpAddress !== undefined, 'the host has an address in the subnet')
+    expect([SubnetId, PublicIpAddress], 'subnet and public address').toEqual([subnet, undefined])
+    assert(PrivateIpAddress !== undefined, 'the host has an address in the subnet')
   }
   const again = await rig.up(inventory)
   figure('changes of a second up behind a jump host', again.changed.length, { atMost: 0 }, '')
   const down = await rig.down(inventory)
-  holds(down.error === undefined, `down: ${JSON.stringify(down.error)}`)
-  equal(await accountState(rig.account), before, 'things in the account after down')
+  assert(down.error === undefined, `down: ${JSON.stringify(down.error)}`)
+  expect(await accountState(rig.account), 'things in the account after down').toEqual(before)
 }

@@ -1,5 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { refusal } from '../../../engine/provider/ec2/testing/answers.ts'
-import { equal, figure, holds } from '../proof.ts'
+import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { type Ran, type Rig, smallLab } from './rig.ts'
 
@@ -24,12 +26,12 @@ export async function endedEarly(rig: Rig): Promise<void> {
     const ran = await rig.up(smallLab, { interruptAt })
     const { hosts, tagged } = await accountState(rig.account)
     const { text, made, instances } = reported(ran)
-    holds(hosts.length > 0, `${interruptAt}: instances exist`)
+    assert(hosts.length > 0, `${interruptAt}: instances exist`)
     uncounted += hosts.filter(host => !made.includes(host)).length
-    equal(instances.map(({ host }) => host).toSorted(), hosts, `${interruptAt}: reported instances: ${text}`)
-    for (const { id } of instances) holds(tagged.includes(`instance ${id}`) && text.includes(id), `${id} is named`)
-    holds(/about 0\.0[1-9] USD an hour/.test(text) && /down\.mjs$/.test(text), `the message has the price: ${text}`)
-    equal((await rig.down()).error, undefined, 'down')
+    expect(instances.map(({ host }) => host).toSorted(), `${interruptAt}: reported instances: ${text}`).toEqual(hosts)
+    for (const { id } of instances) assert(tagged.includes(`instance ${id}`) && text.includes(id), `${id} is named`)
+    assert(/about 0\.0[1-9] USD an hour/.test(text) && /down\.mjs$/.test(text), `the message has the price: ${text}`)
+    expect((await rig.down()).error, 'down').toEqual(undefined)
   }
   figure('launched instances that an interrupted up has not counted', uncounted, { atMost: 0 }, '')
 
@@ -41,13 +43,12 @@ export async function endedEarly(rig: Rig): Promise<void> {
       : undefined
   await rig.reset({ refuses })
   const { text, instances } = reported(await rig.up())
-  equal(
+  expect(
     instances.map(({ host }) => host),
-    (await accountState(rig.account)).hosts,
     `instances left after a quota error: ${text}`,
-  )
-  holds(/^1 instance of the lab rig runs/.test(text), text)
+  ).toEqual((await accountState(rig.account)).hosts)
+  assert(/^1 instance of the lab rig runs/.test(text), text)
   rig.proxy.setFaults({ clock: rig.clock })
   const down = await rig.down()
-  equal([down.error, down.unlessDone], [undefined, []], 'message after down')
+  expect([down.error, down.unlessDone], 'message after down').toEqual([undefined, []])
 }

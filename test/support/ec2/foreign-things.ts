@@ -1,5 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { idTag, labTag, tagged } from '../../../engine/provider/ec2/seen.ts'
-import { equal, figure, holds } from '../proof.ts'
+import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
 
@@ -36,13 +38,13 @@ export async function foreignThings(rig: Rig): Promise<void> {
       noError(down, 'down')
       const left = (await accountState(rig.account)).tagged
       touched += theirs.filter(name => !left.includes(name)).length
-      equal(left, theirs, 'things left after down')
+      expect(left, 'things left after down').toEqual(theirs)
       const output = down.events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
       for (const name of theirs.filter(name => !/^(key|card)/.test(name))) {
         const [, thing = ''] = name.split(' ')
-        holds(output.includes(thing), `${name} is named: ${output}`)
+        assert(output.includes(thing), `${name} is named: ${output}`)
       }
-      holds(output.includes(id === undefined ? 'no andamio:id' : 'lab id theirs'), output)
+      assert(output.includes(id === undefined ? 'no andamio:id' : 'lab id theirs'), output)
     }
   figure("things of others with the lab's name that down has changed", touched, { atMost: 0 }, '')
 
@@ -51,7 +53,7 @@ export async function foreignThings(rig: Rig): Promise<void> {
   await createForeignThings(rig)
   const before = await accountState(rig.account)
   const { error } = await rig.up()
-  holds(/no andamio:id/.test(JSON.stringify(error)), `up beside things of others: ${JSON.stringify(error)}`)
-  equal(await accountState(rig.account), before, 'things created by an up beside things of others')
+  assert(/no andamio:id/.test(JSON.stringify(error)), `up beside things of others: ${JSON.stringify(error)}`)
+  expect(await accountState(rig.account), 'things created by an up beside things of others').toEqual(before)
   noError(await rig.down(), 'down beside things of others')
 }

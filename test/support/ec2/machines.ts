@@ -7,7 +7,7 @@ import type { Found } from '../../../engine/provider/provider.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { convergePlan } from '../converge-plan.ts'
 import { RealHost } from '../law-host.ts'
-import { say } from '../proof.ts'
+import { say } from '../log.ts'
 import { type ScratchLab, scratchLab } from '../scratch-lab.ts'
 
 /** Boots, stops and removes real hosts for moto, which only keeps records of instances. */

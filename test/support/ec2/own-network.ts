@@ -1,4 +1,6 @@
-import { equal, figure, holds } from '../proof.ts'
+import assert from 'node:assert'
+import { expect } from 'vitest'
+import { figure } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import { partialStates } from './partial-states.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
@@ -14,10 +16,10 @@ export async function ownNetwork(rig: Rig, seeds: number, states: number): Promi
   // The lab needs nothing from the account.
   const before = await accountState(api)
   const plan = await rig.up(withNetwork, { check: true })
-  equal((await accountState(api)).tagged, [], 'things that check created')
+  expect((await accountState(api)).tagged, 'things that check created').toEqual([])
   const up = await rig.up(withNetwork)
   noError(up, 'up')
-  equal(up.changed.toSorted(), plan.changed.toSorted(), 'planned and actual changes')
+  expect(up.changed.toSorted(), 'planned and actual changes').toEqual(plan.changed.toSorted())
   await inIt(rig)
 
   const again = await rig.up(withNetwork)
@@ -29,8 +31,8 @@ export async function ownNetwork(rig: Rig, seeds: number, states: number): Promi
   await elsewhere(rig)
   const down = await rig.down(withNetwork)
   noError(down, 'down')
-  equal(await accountState(api), before, 'things in the account after down')
-  equal((await rig.down(withNetwork)).changed, [], 'changes of a second down')
+  expect(await accountState(api), 'things in the account after down').toEqual(before)
+  expect((await rig.down(withNetwork)).changed, 'changes of a second down').toEqual([])
 
   for (const call of making) await killedAfter(rig, call)
   await seededRuns(rig, 20_001, seeds, withNetwork)
@@ -46,12 +48,13 @@ async function killedAfter(rig: Rig, call: string): Promise<void> {
   for (const then of ['up', 'down'] as const) {
     await rig.reset({ moveSeconds: 10, hiddenSeconds: () => 60 })
     const killed = await rig.up(withNetwork, { killAfter: call })
-    equal([killed.killed, killed.calls.at(-1)], [true, call], 'up was killed')
+    expect([killed.killed, killed.calls.at(-1)], 'up was killed').toEqual([true, call])
     if (then === 'up') noError(await rig.up(withNetwork), `up after ${call}`)
     const parts = (await accountState(rig.account)).tagged.filter(name => /^(network|subnet|gateway) /.test(name))
-    if (then === 'up') equal(parts.map(name => name.split(' ')[0]).sort(), ['gateway', 'network', 'subnet'], call)
+    if (then === 'up')
+      expect(parts.map(name => name.split(' ')[0]).sort(), call).toEqual(['gateway', 'network', 'subnet'])
     noError(await rig.down(withNetwork), `down after ${call}`)
-    equal((await accountState(rig.account)).tagged, [], `things left after ${call}`)
+    expect((await accountState(rig.account)).tagged, `things left after ${call}`).toEqual([])
   }
 }
 
@@ -64,13 +67,13 @@ async function inIt(rig: Rig): Promise<void> {
     rig.account.describeInstances({ Filters }),
   ])
   const [vpc] = Vpcs
-  equal([Vpcs.length, vpc?.CidrBlock], [1, '10.60.0.0/24'], 'networks')
-  equal([...new Set(SecurityGroups.map(({ VpcId }) => VpcId))], [vpc?.VpcId], 'networks of security groups')
+  expect([Vpcs.length, vpc?.CidrBlock], 'networks').toEqual([1, '10.60.0.0/24'])
+  expect([...new Set(SecurityGroups.map(({ VpcId }) => VpcId))], 'networks of security groups').toEqual([vpc?.VpcId])
   const instances = Reservations.flatMap(({ Instances = [] }) => Instances)
   for (const { VpcId, PublicIpAddress, PrivateIpAddress } of instances) {
-    equal(VpcId, vpc?.VpcId, 'network of an instance')
-    holds(PublicIpAddress !== undefined, 'the instance has a public address')
-    holds(
+    expect(VpcId, 'network of an instance').toEqual(vpc?.VpcId)
+    assert(PublicIpAddress !== undefined, 'the instance has a public address')
+    assert(
       PrivateIpAddress?.startsWith('10.60.0.') === true,
       `its internal address is in the network: ${PrivateIpAddress}`,
     )
@@ -79,7 +82,7 @@ async function inIt(rig: Rig): Promise<void> {
     Filters: [{ Name: 'vpc-id', Values: [vpc?.VpcId ?? ''] }],
   })
   const routes = RouteTables.flatMap(({ Routes = [] }) => Routes)
-  holds(
+  assert(
     routes.some(({ GatewayId, DestinationCidrBlock }) => DestinationCidrBlock === '0.0.0.0/0' && GatewayId),
     'the network has a route to the internet',
   )
@@ -93,14 +96,14 @@ async function repaired(rig: Rig): Promise<void> {
   const { RouteTables = [] } = await rig.account.describeRouteTables({ Filters: [{ Name: 'vpc-id', Values: [VpcId] }] })
   const RouteTableId = RouteTables[0]?.RouteTableId ?? ''
   await rig.account.deleteRoute({ RouteTableId, DestinationCidrBlock: '0.0.0.0/0' })
-  equal((await rig.up(withNetwork)).changed, ['ec2-route 0.0.0.0/0'], 'changes after a removed route')
+  expect((await rig.up(withNetwork)).changed, 'changes after a removed route').toEqual(['ec2-route 0.0.0.0/0'])
 
   const { InternetGateways = [] } = await rig.account.describeInternetGateways({ Filters })
   const InternetGatewayId = InternetGateways[0]?.InternetGatewayId ?? ''
   await rig.account.deleteRoute({ RouteTableId, DestinationCidrBlock: '0.0.0.0/0' })
   await rig.account.detachInternetGateway({ InternetGatewayId, VpcId })
   const parts = ['ec2-internet-gateway rig', 'ec2-route 0.0.0.0/0']
-  equal((await rig.up(withNetwork)).changed, parts, 'changes after a detached gateway')
+  expect((await rig.up(withNetwork)).changed, 'changes after a detached gateway').toEqual(parts)
   await inIt(rig)
 }
 
@@ -113,8 +116,8 @@ async function elsewhere(rig: Rig): Promise<void> {
     const before = (await accountState(rig.account)).tagged
     const { error } = await rig.up(inventory)
     const { failure } = (error ?? {}) as { failure?: { code: string } }
-    equal(failure?.code, 'ec2-network-differs', `up elsewhere: ${JSON.stringify(error)}`)
-    equal((await accountState(rig.account)).tagged, before, 'things created by an up with another network')
+    expect(failure?.code, `up elsewhere: ${JSON.stringify(error)}`).toBe('ec2-network-differs')
+    expect((await accountState(rig.account)).tagged, 'things created by an up with another network').toEqual(before)
   }
   const inSubnet = smallLab.replace('ec2: { ', `ec2: { subnet: ${await subnetOfTheAccount(rig)}, `)
   for (const inventory of [smallLab, inSubnet]) await refuses(inventory)

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { figure, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import { randomFrom } from '../random.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import { type Rig, smallLab } from './rig.ts'

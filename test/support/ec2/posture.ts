@@ -1,5 +1,6 @@
+import assert from 'node:assert'
 import { labPorts } from '../../../lab/inventory/lab-ports.ts'
-import { figure, holds, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import { randomFrom } from '../random.ts'
 import { region } from './client.ts'
 import type { Rig } from './rig.ts'
@@ -43,7 +44,7 @@ async function unsafe(rig: Rig): Promise<readonly string[]> {
     rig.account.describeVolumes({ Filters }),
   ])
   const instances = Reservations.flatMap(({ Instances = [] }) => Instances)
-  holds(instances.length > 0 && Volumes.length === instances.length, 'there are hosts, and a disk for each')
+  assert(instances.length > 0 && Volumes.length === instances.length, 'there are hosts, and a disk for each')
   const rules = SecurityGroups.flatMap(({ IpPermissions = [] }) => IpPermissions)
   return [
     ...instances.flatMap(({ InstanceId, MetadataOptions: options }) =>
@@ -68,7 +69,7 @@ export async function posture(rig: Rig, count: number): Promise<void> {
     await rig.reset()
     const inventory = inventoryOf(randomFrom(seed + 9000))
     const up = await rig.up(inventory)
-    holds(up.error === undefined, `up succeeds with seed ${seed}: ${JSON.stringify(up.error)}\n${inventory}`)
+    assert(up.error === undefined, `up succeeds with seed ${seed}: ${JSON.stringify(up.error)}\n${inventory}`)
     found.push(...(await unsafe(rig)).map(text => `seed ${seed}: ${text}`))
   }
   rig.table = table

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,7 +14,6 @@ import type { OpenPort } from '../../../engine/provider/ec2/lab.ts'
 import { ec2Provider } from '../../../engine/provider/ec2/provider.ts'
 import type { Words } from '../../../engine/provider/provider.ts'
 import type { Event } from '../../../engine/report/events.ts'
-import { holds } from '../proof.ts'
 import { clientAt, environmentAt, region } from './client.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { type Faults, VirtualClock } from './faults.ts'
@@ -34,7 +34,7 @@ export interface Ran {
 }
 
 export const noError = ({ error }: Ran, what: string): void =>
-  holds(error === undefined, `${what}: ${JSON.stringify(error)}`)
+  assert(error === undefined, `${what}: ${JSON.stringify(error)}`)
 
 export interface RunWish {
   readonly check?: boolean

@@ -1,4 +1,6 @@
-import { equal, figure, holds, say } from '../proof.ts'
+import assert from 'node:assert'
+import { expect } from 'vitest'
+import { figure, say } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import { type RandomFaults, randomFaults } from './random-faults.ts'
 import { type Ran, type Rig, smallLab } from './rig.ts'
@@ -36,7 +38,7 @@ export async function seededRuns(rig: Rig, from: number, count: number, inventor
     tally.mostCalls = Math.max(tally.mostCalls, times)
     if (seed % 25 === 0) say(`seed ${seed}: ${JSON.stringify(tally)}`)
   }
-  equal(tally.errors, 0, 'runs that failed')
+  expect(tally.errors, 'runs that failed').toBe(0)
   figure('seeded runs', count, { atLeast: count }, '')
   figure('killed runs', tally.kills, { atLeast: Math.floor(count / 2) }, '')
   figure('duplicates', tally.duplicates, { atMost: 0 }, '')
@@ -71,7 +73,7 @@ async function live(rig: Rig, { inventory, random, seed, tally, hosts }: Life): 
   if (up.killed && random.upAgain) {
     const again = await rig.up(inventory)
     await judge(again, 'up again')
-    holds(again.error !== undefined || (await hosts()).join() === 'cp,nfs', `seed ${seed}: both hosts exist`)
+    assert(again.error !== undefined || (await hosts()).join() === 'cp,nfs', `seed ${seed}: both hosts exist`)
   }
   const down = await rig.down(inventory, { killAfter: random.killDown })
   await judge(down, 'down')

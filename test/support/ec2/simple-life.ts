@@ -1,4 +1,5 @@
-import { equal, figure } from '../proof.ts'
+import { expect } from 'vitest'
+import { figure } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import { newest } from './images.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
@@ -10,14 +11,15 @@ export async function simpleLife(rig: Rig): Promise<void> {
   await createUntagged(api)
   const before = await accountState(api)
   const plan = await rig.up(smallLab, { check: true })
-  equal((await accountState(api)).tagged, [], 'things that check created')
+  expect((await accountState(api)).tagged, 'things that check created').toEqual([])
   const up = await rig.up()
   noError(up, 'up')
-  equal(up.changed.toSorted(), plan.changed.toSorted(), 'planned and actual changes')
+  expect(up.changed.toSorted(), 'planned and actual changes').toEqual(plan.changed.toSorted())
   const made = await accountState(api)
-  equal(made.hosts, ['cp', 'nfs'], 'hosts')
+  expect(made.hosts, 'hosts').toEqual(['cp', 'nfs'])
   const { Reservations = [] } = await api.describeInstances({ Filters: [{ Name: 'tag-key', Values: ['andamio:lab'] }] })
-  for (const { ImageId } of Reservations.flatMap(({ Instances = [] }) => Instances)) equal(ImageId, newest, 'image')
+  for (const { ImageId } of Reservations.flatMap(({ Instances = [] }) => Instances))
+    expect(ImageId, 'image').toEqual(newest)
 
   const again = await rig.up()
   noError(again, 'second up')
@@ -28,14 +30,14 @@ export async function simpleLife(rig: Rig): Promise<void> {
   await rig.otherUser.stopInstances({ InstanceIds: ids })
   const started = await rig.up()
   noError(started, 'up of stopped hosts')
-  equal(started.changed.toSorted(), ['ec2-running cp', 'ec2-running nfs'], 'changes of the start')
-  equal((await accountState(api)).tagged, made.tagged, 'things after a start')
+  expect(started.changed.toSorted(), 'changes of the start').toEqual(['ec2-running cp', 'ec2-running nfs'])
+  expect((await accountState(api)).tagged, 'things after a start').toEqual(made.tagged)
 
   const down = await rig.down()
   noError(down, 'down')
   const after = await accountState(api)
-  equal(after, before, 'things in the account after down')
+  expect(after, 'things in the account after down').toEqual(before)
   const second = await rig.down()
   noError(second, 'second down')
-  equal(second.changed, [], 'changes of a second down')
+  expect(second.changed, 'changes of a second down').toEqual([])
 }

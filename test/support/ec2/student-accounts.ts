@@ -1,6 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { academyDenial, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import type { Failure } from '../../../engine/report/events.ts'
-import { equal, holds } from '../proof.ts'
 import { accountState } from './account-state.ts'
 import { freePlan } from './faults.ts'
 import { newest, ofArm } from './images.ts'
@@ -8,7 +9,7 @@ import { noError, type Ran, type Rig, smallLab } from './rig.ts'
 
 function expectFailure({ error }: Ran, code: string, text: RegExp): void {
   const { failure } = (error ?? {}) as { failure?: Failure }
-  holds(failure?.code === code && text.test(JSON.stringify(failure)), `${code}, ${text}: ${JSON.stringify(failure)}`)
+  assert(failure?.code === code && text.test(JSON.stringify(failure)), `${code}, ${text}: ${JSON.stringify(failure)}`)
 }
 
 async function listInstances(rig: Rig, field: 'InstanceType' | 'ImageId'): Promise<readonly unknown[]> {
@@ -19,20 +20,20 @@ async function listInstances(rig: Rig, field: 'InstanceType' | 'ImageId'): Promi
 export async function onFreePlan(rig: Rig): Promise<void> {
   await rig.reset({ refuses: freePlan })
   expectFailure(await rig.up(), 'ec2-free-plan', /c7i-flex\.large \(4 GiB\)/)
-  equal((await accountState(rig.account)).tagged, [], 'created before the refusal')
+  expect((await accountState(rig.account)).tagged, 'created before the refusal').toEqual([])
 
   const lab = smallLab.replace('t3.medium', 't3.medium, otherTypes: [c7i-flex.large]')
   const { events } = await rig.up(lab, { check: true })
-  holds(JSON.stringify(events).includes('"after":"c7i-flex.large"'), 'the plan has the eligible type')
+  assert(JSON.stringify(events).includes('"after":"c7i-flex.large"'), 'the plan has the eligible type')
   // It is not documented whether a dry run shows the refusal.
   await rig.reset({ refuses: (action, form) => (form.has('DryRun') ? undefined : freePlan(action, form)) })
   noError(await rig.up(lab), 'up')
-  equal(await listInstances(rig, 'InstanceType'), ['c7i-flex.large', 't3.micro'], 'types')
-  equal((await rig.up(lab)).changed, [], 'changes of a second up')
+  expect(await listInstances(rig, 'InstanceType'), 'types').toEqual(['c7i-flex.large', 't3.micro'])
+  expect((await rig.up(lab)).changed, 'changes of a second up').toEqual([])
 
   await rig.reset({ refuses: freePlan })
   noError(await rig.up(smallLab.replaceAll(/t3\.\w+/g, 't4g.small')), 'up on ARM')
-  equal(await listInstances(rig, 'ImageId'), [ofArm, ofArm], 'images of ARM types')
+  expect(await listInstances(rig, 'ImageId'), 'images of ARM types').toEqual([ofArm, ofArm])
 }
 
 export async function atAcademy(rig: Rig): Promise<void> {
@@ -45,8 +46,8 @@ export async function atAcademy(rig: Rig): Promise<void> {
   expectFailure(await rig.up(large), 'ec2-academy-limit', /t3\.xlarge.*200 GiB.*10 instances/)
   const undeclared = large.replace('academy: true, region: eu-west-1', 'region: us-east-1')
   const { events } = await rig.up(undeclared, { check: true })
-  holds(JSON.stringify(events).includes('If this is an AWS Academy account'), 'ten hosts give a warning')
-  equal((await accountState(rig.account)).tagged, [], 'created before the refusal')
+  assert(JSON.stringify(events).includes('If this is an AWS Academy account'), 'ten hosts give a warning')
+  expect((await accountState(rig.account)).tagged, 'created before the refusal').toEqual([])
 
   noError(await rig.up(lab), 'up')
   await rig.account.runInstances({ ImageId: newest, MinCount: 8, MaxCount: 8 })
@@ -66,12 +67,12 @@ export async function expiringCredentials(rig: Rig): Promise<void> {
     const cut = await rig.up()
     expectFailure(cut, 'ec2-credentials-expired', /Start Lab/)
     for (const host of (await accountState(rig.account)).hosts)
-      holds(
+      assert(
         cut.unlessDone.some(({ text }) => text.includes(host)),
         `the run names ${host}, which costs money`,
       )
     rig.proxy.setFaults({ clock: rig.clock })
     noError(await rig.up(), `up with new credentials, after ${valid} calls`)
-    equal((await accountState(rig.account)).hosts, ['cp', 'nfs'], 'hosts')
+    expect((await accountState(rig.account)).hosts, 'hosts').toEqual(['cp', 'nfs'])
   }
 }

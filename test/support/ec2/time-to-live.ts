@@ -1,5 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { refusal } from '../../../engine/provider/ec2/testing/answers.ts'
-import { equal, figure, holds } from '../proof.ts'
+import { figure } from '../log.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
 
 const withHours = smallLab.replace('ec2: { ', 'ec2: { hours: 8, ')
@@ -26,45 +28,40 @@ export async function timeToLive(rig: Rig): Promise<void> {
   const made = await rig.up(withHours)
   noError(made, 'up')
   const costs = JSON.stringify(made.events.filter(({ type }) => type === 'notice'))
-  holds(
+  assert(
     /USD in 8 hours .*nfs only stops: its disk costs 2 USD a month/.test(costs),
     `the message has the price: ${costs}`,
   )
   const first = await ends(rig)
-  equal(
+  expect(
     first.map(([host, behavior]) => [host, behavior]),
-    [
-      ['cp', 'terminate'],
-      ['nfs', 'stop'],
-    ],
     'what happens at the expiry',
-  )
+  ).toEqual([
+    ['cp', 'terminate'],
+    ['nfs', 'stop'],
+  ])
   for (const [host, , expires] of first) {
     const left = (Date.parse(expires) - rig.clock.now()) / hour
-    holds(left > 7.8 && left <= 8.02, `${host} has all its hours: ${left}`)
+    assert(left > 7.8 && left <= 8.02, `${host} has all its hours: ${left}`)
   }
   const again = await rig.up(withHours)
-  equal(again.changed, [], 'changes of a second up')
+  expect(again.changed, 'changes of a second up').toEqual([])
   figure('API calls of a second up, with a time to live', again.calls.length, { atMost: 6 }, 'calls')
 
   await rig.clock.sleep(5 * hour)
   const plan = await rig.up(withHours, { check: true })
   const later = await rig.up(withHours)
   noError(later, 'up after five hours')
-  equal(later.changed.toSorted(), ['ec2-running cp', 'ec2-running nfs'], 'changes after five hours')
-  equal(plan.changed.toSorted(), later.changed.toSorted(), 'predicted changes')
+  expect(later.changed.toSorted(), 'changes after five hours').toEqual(['ec2-running cp', 'ec2-running nfs'])
+  expect(plan.changed.toSorted(), 'predicted changes').toEqual(later.changed.toSorted())
   for (const [host, , expires] of await ends(rig))
-    holds(Date.parse(expires) - rig.clock.now() > 7.9 * hour, `${host} has all its hours again`)
+    assert(Date.parse(expires) - rig.clock.now() > 7.9 * hour, `${host} has all its hours again`)
 
   noError(await rig.up(smallLab), 'up without hours')
-  equal(
-    await ends(rig),
-    [
-      ['cp', 'stop', 'none'],
-      ['nfs', 'stop', 'none'],
-    ],
-    'without hours',
-  )
+  expect(await ends(rig), 'without hours').toEqual([
+    ['cp', 'stop', 'none'],
+    ['nfs', 'stop', 'none'],
+  ])
 }
 
 /** A stopped lab outlasts its expiry, and its old timers cannot terminate a host that is being started. */
@@ -72,22 +69,22 @@ export async function stopAndStart(rig: Rig): Promise<void> {
   // The policy that earlier releases published.
   const refuses = (action: string) => (action === 'StopInstances' ? refusal('UnauthorizedOperation') : undefined)
   await rig.reset({ moveSeconds: 10, refuses })
-  equal((await rig.stopLab(withHours)).changed, [], 'changes of stop without a lab')
+  expect((await rig.stopLab(withHours)).changed, 'changes of stop without a lab').toEqual([])
   noError(await rig.up(withHours), 'up')
   const denied = await rig.stopLab(withHours)
-  holds(JSON.stringify(denied.error).includes('ec2:StopInstances'), 'stop names the missing permission')
+  assert(JSON.stringify(denied.error).includes('ec2:StopInstances'), 'stop names the missing permission')
 
   rig.proxy.setFaults({ clock: rig.clock, moveSeconds: 10 })
   const inOrder = ['ec2-running cp', 'ec2-running nfs']
-  equal((await rig.stopLab(withHours, { check: true })).changed, inOrder, 'predicted changes of stop')
-  equal((await rig.stopLab(withHours)).changed, inOrder, 'changes of stop')
-  equal((await rig.stopLab(withHours)).changed, [], 'changes of a second stop')
+  expect((await rig.stopLab(withHours, { check: true })).changed, 'predicted changes of stop').toEqual(inOrder)
+  expect((await rig.stopLab(withHours)).changed, 'changes of stop').toEqual(inOrder)
+  expect((await rig.stopLab(withHours)).changed, 'changes of a second stop').toEqual([])
 
   const behaviors = async () => (await ends(rig)).map(([, behavior]) => behavior)
   await rig.up(withHours, { interruptAt: 'SSH' })
-  equal(await behaviors(), ['stop', 'stop'], 'shutdown behavior before the first login')
+  expect(await behaviors(), 'shutdown behavior before the first login').toEqual(['stop', 'stop'])
   noError(await rig.up(withHours), 'the next up')
-  equal(await behaviors(), ['terminate', 'stop'], 'shutdown behavior after it')
+  expect(await behaviors(), 'shutdown behavior after it').toEqual(['terminate', 'stop'])
 
   noError(await rig.stopLab(withHours), 'stop')
   await rig.clock.sleep(100 * hour)
@@ -96,9 +93,9 @@ export async function stopAndStart(rig: Rig): Promise<void> {
   const plan = await rig.up(moved, { check: true })
   const started = await rig.up(moved)
   noError(started, 'up after the expiry, from another address')
-  equal(plan.changed.toSorted(), started.changed.toSorted(), 'predicted changes')
-  holds(!started.calls.some(call => /^(Run|Terminate)/.test(call)), 'no instance was replaced')
+  expect(plan.changed.toSorted(), 'predicted changes').toEqual(started.changed.toSorted())
+  assert(!started.calls.some(call => /^(Run|Terminate)/.test(call)), 'no instance was replaced')
   for (const [host, , expires] of await ends(rig))
-    holds(Date.parse(expires) - rig.clock.now() > 7.9 * hour, `${host} has all its hours again`)
-  equal((await rig.up(moved)).changed, [], 'changes of a second up')
+    assert(Date.parse(expires) - rig.clock.now() > 7.9 * hour, `${host} has all its hours again`)
+  expect((await rig.up(moved)).changed, 'changes of a second up').toEqual([])
 }

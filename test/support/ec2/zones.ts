@@ -1,12 +1,13 @@
+import assert from 'node:assert'
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { expect } from 'vitest'
 import { hostTag, ofLab, readTags } from '../../../engine/provider/ec2/seen.ts'
 import { refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import { accountOf } from '../dry-run/score.ts'
-import { equal, holds } from '../proof.ts'
 import { project } from '../run-playbook.ts'
 import { accountState } from './account-state.ts'
 import { noError, type Ran, type Rig, smallLab } from './rig.ts'
@@ -54,41 +55,49 @@ const warningsOf = ({ events }: Ran): string =>
 async function upAsPlanned(rig: Rig, inventory: string): Promise<Ran> {
   const before = await accountState(rig.account)
   const plan = await rig.up(inventory, { check: true })
-  equal(await accountState(rig.account), before, 'things in the account after the check')
+  expect(await accountState(rig.account), 'things in the account after the check').toEqual(before)
   const up = await rig.up(inventory)
   noError(up, 'up')
-  equal(accountOf(up.events).changes, accountOf(plan.events).changes, 'actual and planned changes')
+  expect(accountOf(up.events).changes, 'actual and planned changes').toEqual(accountOf(plan.events).changes)
   const instances = await listInstances(rig)
   for (const change of accountOf(plan.events).changes) {
     const [, name, zone] = /ec2-instance (cp\d?): zone null -> "(.*)"/.exec(change) ?? []
-    if (name) equal(instances.find(({ host }) => host === name)?.Placement?.AvailabilityZone, zone, `zone of ${name}`)
+    if (name)
+      expect(instances.find(({ host }) => host === name)?.Placement?.AvailabilityZone, `zone of ${name}`).toEqual(zone)
   }
   const again = await rig.up(inventory)
-  equal([again.changed, again.reminders, warningsOf(again)], [[], [], ''], 'changes and messages of a second up')
-  holds(again.calls.length <= 6, `a second up needs no further calls: ${again.calls}`)
+  expect([again.changed, again.reminders, warningsOf(again)], 'changes and messages of a second up').toEqual([
+    [],
+    [],
+    '',
+  ])
+  assert(again.calls.length <= 6, `a second up needs no further calls: ${again.calls}`)
   return up
 }
 
 async function downLeavesNothing(rig: Rig, inventory: string): Promise<void> {
   noError(await rig.down(inventory), 'down')
-  equal((await accountState(rig.account)).tagged, [], 'things left after down')
+  expect((await accountState(rig.account)).tagged, 'things left after down').toEqual([])
 }
 
 /** A new lab of three control planes, a lost one, a renamed one, and growth to five. */
 export async function spreadOverZones(rig: Rig): Promise<void> {
   for (const network of networks) {
     await rig.reset({ moveSeconds: 10 })
-    equal(warningsOf(await upAsPlanned(rig, labWith(network, ...three))), '', 'warnings')
-    equal([await readZones(rig), await countSubnets(rig)], ['abc', network ? 3 : 0], 'zones, and subnets of the lab')
+    expect(warningsOf(await upAsPlanned(rig, labWith(network, ...three))), 'warnings').toBe('')
+    expect([await readZones(rig), await countSubnets(rig)], 'zones, and subnets of the lab').toEqual([
+      'abc',
+      network ? 3 : 0,
+    ])
     await terminate(rig, 'cp2')
     await upAsPlanned(rig, labWith(network, ...three))
-    equal(await readZones(rig), 'abc', 'zones after a replacement')
+    expect(await readZones(rig), 'zones after a replacement').toBe('abc')
     await upAsPlanned(rig, labWith(network, 'cp', 'cp2', 'cp4'))
-    equal(await readZones(rig), 'abcc', 'zones of a host that has left the inventory, and of its successor')
+    expect(await readZones(rig), 'zones of a host that has left the inventory, and of its successor').toBe('abcc')
     await terminate(rig, 'cp3')
     const five = labWith(network, ...three, 'cp4', 'cp5')
     await upAsPlanned(rig, five)
-    equal(await readZones(rig), 'abacb', 'zones of five')
+    expect(await readZones(rig), 'zones of five').toBe('abacb')
     await downLeavesNothing(rig, five)
   }
 }
@@ -98,18 +107,18 @@ export async function withFewerZones(rig: Rig): Promise<void> {
   for (const network of networks) {
     await rig.reset()
     const two = await upAsPlanned(rig, labWith(`${network} zones: [eu-west-1c, eu-west-1a],`, ...three))
-    equal(await readZones(rig), 'cac', 'zones with two in the inventory')
-    holds(warningsOf(two).includes('2 of the 3 hosts of control-plane will be in one zone'), 'a majority is reported')
+    expect(await readZones(rig), 'zones with two in the inventory').toBe('cac')
+    assert(warningsOf(two).includes('2 of the 3 hosts of control-plane will be in one zone'), 'a majority is reported')
 
     await rig.reset()
     const one = await upAsPlanned(rig, labWith(`${network} zones: [eu-west-1b],`, ...three))
-    equal([await readZones(rig), warningsOf(one)], ['bbb', ''], 'zones and warnings with one in the inventory')
+    expect([await readZones(rig), warningsOf(one)], 'zones and warnings with one in the inventory').toEqual(['bbb', ''])
 
     await rig.reset({ noRoom: (_, zone) => zone === 'eu-west-1c' })
     const full = await rig.up(labWith(network, ...three))
     noError(full, 'up without capacity in one zone')
-    equal(await readZones(rig), 'aba', 'zones without capacity in one')
-    holds(warningsOf(full).includes('no capacity for t3.medium in eu-west-1c'), 'the missing capacity is reported')
+    expect(await readZones(rig), 'zones without capacity in one').toBe('aba')
+    assert(warningsOf(full).includes('no capacity for t3.medium in eu-west-1c'), 'the missing capacity is reported')
   }
 
   // The policy for a lab without a network of its own lacks this permission.
@@ -117,12 +126,12 @@ export async function withFewerZones(rig: Rig): Promise<void> {
     refuses: action => (action === 'DescribeInstanceTypeOfferings' ? refusal('UnauthorizedOperation') : undefined),
   })
   await upAsPlanned(rig, labWith('', ...three))
-  equal(await readZones(rig), 'abc', 'zones if the types that they offer are not known')
+  expect(await readZones(rig), 'zones if the types that they offer are not known').toBe('abc')
 
   await rig.reset()
   const [subnet] = (await rig.account.describeSubnets({})).Subnets ?? []
   const inSubnet = await upAsPlanned(rig, labWith(`subnet: ${subnet?.SubnetId},`, ...three))
-  holds(warningsOf(inSubnet).includes('are not spread over zones'), "a subnet of the user's is reported")
+  assert(warningsOf(inSubnet).includes('are not spread over zones'), "a subnet of the user's is reported")
 }
 
 /** Growth from one control plane to three is killed at each call that creates something, which is listed late. */
@@ -132,10 +141,13 @@ export async function killedWhileSpreading(rig: Rig): Promise<void> {
     for (const resumes of [true, false]) {
       await rig.reset({ moveSeconds: 10, hiddenSeconds: () => 60 })
       noError(await rig.up(labWith(ownNetwork, 'cp')), 'up')
-      holds((await rig.up(inventory, { killAfter })).killed, `up is killed after ${killAfter}`)
+      assert((await rig.up(inventory, { killAfter })).killed, `up is killed after ${killAfter}`)
       if (resumes) {
         noError(await rig.up(inventory), `up after ${killAfter}`)
-        equal([await readZones(rig), await countSubnets(rig)], ['abc', 3], `zones and subnets after ${killAfter}`)
+        expect([await readZones(rig), await countSubnets(rig)], `zones and subnets after ${killAfter}`).toEqual([
+          'abc',
+          3,
+        ])
       }
       await downLeavesNothing(rig, inventory)
     }
@@ -153,11 +165,11 @@ export async function growsFromRelease(rig: Rig, commit: string): Promise<void> 
       const released: Rig = new ReleasedRig(rig.moto, rig.proxy, rig.stateFolder)
       released.clock = rig.clock
       noError(await released.up(labWith(network, 'cp')), `up of ${commit}`)
-      equal((await upAsPlanned(rig, labWith(network, 'cp'))).changed, [], 'changes of this version')
+      expect((await upAsPlanned(rig, labWith(network, 'cp'))).changed, 'changes of this version').toEqual([])
       const grown = await upAsPlanned(rig, `${labWith(network, 'cp')}  nfs2: { groups: [storage], type: t3.micro }`)
-      equal(grown.changed, ['ec2-instance nfs2', 'ec2-running nfs2'], 'changes for a further host')
+      expect(grown.changed, 'changes for a further host').toEqual(['ec2-instance nfs2', 'ec2-running nfs2'])
       await upAsPlanned(rig, labWith(network, ...three))
-      equal([...(await readZones(rig))].sort().join(''), 'abc', 'zones after the growth')
+      expect([...(await readZones(rig))].sort().join(''), 'zones after the growth').toBe('abc')
       await downLeavesNothing(rig, labWith(network, ...three))
     }
   } finally {

@@ -1,5 +1,6 @@
+import assert from 'node:assert'
 import { setTimeout as pause } from 'node:timers/promises'
-import { figure, holds, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import type { Stage } from './stage.ts'
 import { User } from './user.ts'
 
@@ -134,7 +135,7 @@ function wordsOf({ user, from, seconds }: Wait, windows: readonly Window[]): str
 export async function untilTrue(what: string, limitSeconds: number, ask: () => Promise<boolean>): Promise<void> {
   const end = performance.now() + limitSeconds * 1000
   while (!(await ask())) {
-    holds(performance.now() < end, `it takes at most ${limitSeconds} s: ${what}`)
+    assert(performance.now() < end, `it takes at most ${limitSeconds} s: ${what}`)
     await pause(500)
   }
 }

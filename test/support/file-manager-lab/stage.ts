@@ -1,52 +1,25 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { parse } from 'yaml'
 import { type Access, findAccess } from '../../../images/file-manager/client/access.ts'
-import { equal } from '../proof.ts'
-import { changedIds, type PlaybookResult, project, runPlaybook } from '../run-playbook.ts'
-import { SmallLab } from '../small-lab.ts'
+import type { TestLab } from '../lab.ts'
+import { changedIds, type PlaybookResult } from '../run-playbook.ts'
 
 const kubectl = 'kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=60s'
 
-type Inventory = Readonly<Record<string, object>>
-
 /** A lab of five hosts with the file manager, and a user of it. */
 export class Stage {
-  readonly lab: SmallLab
-  /** Environment of programs that use the lab, without the user's own settings. */
-  readonly env: { readonly XDG_CONFIG_HOME: string; readonly XDG_STATE_HOME: string }
-  readonly #builtin: Inventory
-  readonly #kept: boolean
+  readonly lab: TestLab
 
-  private constructor(lab: SmallLab, builtin: Inventory, configHome: string, acknowledged: boolean) {
+  constructor(lab: TestLab) {
     this.lab = lab
-    this.env = { XDG_CONFIG_HOME: configHome, XDG_STATE_HOME: join(lab.folder, 'state') }
-    this.#builtin = builtin
-    this.#kept = acknowledged
-  }
-
-  /** A `folder` keeps the lab for later runs. */
-  static async make(name: string, folder: string | undefined): Promise<Stage> {
-    const builtin = parse(await readFile(join(project, 'inventory', 'local.yaml'), 'utf8')) as Inventory
-    const configHome = folder ? join(folder, 'config') : await mkdtemp(join(tmpdir(), 'andamio-config-'))
-    const lab = await SmallLab.make({ name, folder, env: { XDG_CONFIG_HOME: configHome } })
-    const stage = new Stage(lab, builtin, configHome, folder !== undefined)
-    await stage.choose('advanced2')
-    return stage
   }
 
   /** Writes the built-in inventory with this variant of the file manager. */
   async choose(variant: string): Promise<void> {
-    const vars = { ...this.#builtin.vars, 'file-manager': { variant } }
-    await this.lab.rewrite({ ...this.#builtin, lab: this.lab.name, vars })
+    await this.lab.extend({ vars: { 'file-manager': { variant } } })
   }
 
   /** Applies the inventory. */
   async up(): Promise<PlaybookResult> {
-    const result = await this.lab.up()
-    equal(result.exit, 0, 'exit status of up')
-    return result
+    return this.lab.succeed('up', '--yes')
   }
 
   /** Runs `up` and returns its changes. */
@@ -55,11 +28,11 @@ export class Stage {
   }
 
   verify(...args: readonly string[]): Promise<PlaybookResult> {
-    return runPlaybook('verify', ['--inventory', this.lab.inventory, ...args], this.env)
+    return this.lab.run('verify', ...args)
   }
 
   get access(): Access {
-    return findAccess('', { lab: this.lab.name }, this.env, () => undefined)
+    return findAccess('', { lab: this.lab.name }, this.lab.env, () => undefined)
   }
 
   /** Returns the addresses of the workers, in the order of their names. */
@@ -87,11 +60,6 @@ export class Stage {
 
   async remove(names: string): Promise<void> {
     await this.lab.on('nfs', `cd /mnt/nfs-share/FileManagerDir && rm -f -- ${names}`)
-  }
-
-  async end(): Promise<void> {
-    await this.lab.end()
-    if (!this.#kept) await rm(this.env.XDG_CONFIG_HOME, { recursive: true, force: true })
   }
 }
 

@@ -1,8 +1,9 @@
+import assert from 'node:assert'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { stringify } from 'yaml'
-import { figure, holds, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import { untilTrue } from './kills.ts'
 import { isReady, type Stage } from './stage.ts'
 import { User } from './user.ts'
@@ -127,7 +128,7 @@ export async function compareWithPlainCopy(stage: Stage, scratch: string): Promi
       users.push(user)
       const upload = await user.upload(fileBytes)
       await user.end()
-      holds(upload.ok, `the upload succeeds: ${upload.why}`)
+      assert(upload.ok, `the upload succeeds: ${upload.why}`)
       const node = nodeOf.get(user.connections[0]?.server ?? '') ?? ''
       const plain = await copy(address, node, content)
       ratios.push(plain / upload.seconds)
@@ -151,7 +152,7 @@ async function copy(address: string, node: string, content: Buffer): Promise<num
   const [received] = (await once(socket, 'data')) as [Buffer]
   const seconds = (performance.now() - began) / 1000
   socket.destroy()
-  holds(received.toString().trim() === String(content.length), `everything has arrived: ${received}`)
+  assert(received.toString().trim() === String(content.length), `everything has arrived: ${received}`)
   return seconds
 }
 

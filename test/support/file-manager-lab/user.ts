@@ -43,7 +43,7 @@ export class User {
     this.#folder = folder
     this.#child = spawn(process.execPath, [program, '--lab', stage.lab.name, '--json', node], {
       cwd: folder,
-      env: { ...process.env, ...stage.env, XDG_STATE_HOME: join(folder, 'state') },
+      env: { ...process.env, ...stage.lab.env, XDG_STATE_HOME: join(folder, 'state') },
       stdio: 'pipe',
     })
     const { stdout, stderr } = this.#child

@@ -1,5 +1,7 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { variants } from '../../../roles/systems/file-manager/variants.ts'
-import { equal, figure, holds, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
 import { untilTrue } from './kills.ts'
 import type { Stage } from './stage.ts'
 import { User } from './user.ts'
@@ -29,7 +31,7 @@ export async function switchVariants(stage: Stage, scratch: string, order: reado
   const [node = ''] = await stage.workers()
   const user = await User.start(stage, `variants-${process.pid}`, node, scratch)
   const { name, ok, why } = await user.upload(1000)
-  holds(ok, `a file is uploaded first: ${why}`)
+  assert(ok, `a file is uploaded first: ${why}`)
   await user.end()
   for (const variant of order) {
     await stage.choose(variant)
@@ -44,9 +46,9 @@ export async function switchVariants(stage: Stage, scratch: string, order: reado
     const changed = await stage.changes()
     for (const each of changed) say(`  changed: ${each}`)
     figure(`changes of the next up after a change to ${variant}`, changed.length, { atMost: 0 }, 'changes')
-    equal((await stage.verify()).exit, 0, `exit status of verify on ${variant}`)
+    expect((await stage.verify()).exit, `exit status of verify on ${variant}`).toBe(0)
   }
-  equal((await stage.stored(name)).slice(0, 64), user.acknowledged.get(name), 'the file after all variants')
+  expect((await stage.stored(name)).slice(0, 64), 'the file after all variants').toEqual(user.acknowledged.get(name))
   await stage.remove(name)
 }
 
@@ -56,9 +58,9 @@ async function leftovers(stage: Stage, variant: string): Promise<readonly string
   const wanted = new Set([...shared, ...(own[variant] ?? [])])
   const there = owned.map(({ kind, metadata }) => `${kind}/${metadata.name}`)
   const missing = [...wanted].filter(each => !there.includes(each))
-  equal(missing, [], `needed by ${variant}, but missing`)
+  expect(missing, `needed by ${variant}, but missing`).toEqual([])
   const volumes = await stage.objects('pods --selector app=server')
-  holds(volumes.length === variants[variant]?.replicas, `${variant} has all its servers`)
+  assert(volumes.length === variants[variant]?.replicas, `${variant} has all its servers`)
   // The cluster copies a Service's labels to its EndpointSlices.
   const made = new Set(
     owned

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -7,7 +8,6 @@ import { connect, type Session } from '../../../images/file-manager/protocol/ses
 import { type MadeCredentials, makeCredentials } from '../../../images/file-manager/testing/credentials.ts'
 import { Program } from '../../../images/file-manager/testing/program.ts'
 import { bundle } from '../../../kube/images/bundle.ts'
-import { holds } from '../proof.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -56,6 +56,6 @@ export class Bed {
 
 /** Returns the peak memory of a running process, in MB. */
 export function mostMemory({ child }: Program): number {
-  holds(child.exitCode === null && child.signalCode === null, 'the server is running')
+  assert(child.exitCode === null && child.signalCode === null, 'the server is running')
   return peakMemoryOf(child.pid ?? 0) / 2 ** 20
 }

@@ -1,6 +1,8 @@
+import assert from 'node:assert'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect as connectPlain, type Socket } from 'node:net'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { dial } from '../../../images/file-manager/protocol/dial.ts'
 import { FileManagerError } from '../../../images/file-manager/protocol/errors.ts'
 import { controlFrame } from '../../../images/file-manager/protocol/frames.ts'
@@ -10,7 +12,8 @@ import { attacks, oddName } from '../../../images/file-manager/testing/odd-names
 import type { Random } from '../../../images/file-manager/testing/random.ts'
 import { answersTo, sessionBytes } from '../../../images/file-manager/testing/split.ts'
 import { get, put } from '../../../images/file-manager/testing/transfer.ts'
-import { equal, figure, holds, prove, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
+import { step } from '../step.ts'
 import { type Bed, mostMemory } from './bed.ts'
 
 /**
@@ -18,9 +21,9 @@ import { type Bed, mostMemory } from './bed.ts'
  */
 const host = '127.0.0.1'
 
-export async function frameSteps(bed: Bed, random: Random, frames: number): Promise<void> {
+export function frameSteps(bed: Bed, random: Random, frames: number): void {
   const hello = { versions: [1, 2], role: 'client', token: bed.made.clientToken }
-  await prove(`${frames} mutated frames cause only protocol errors`, async () => {
+  step(`${frames} mutated frames cause only protocol errors`, async () => {
     const data = bed.data('frames')
     const { program, port } = await bed.server(data, '--plain-text')
     let mutated = 0
@@ -35,30 +38,29 @@ export async function frameSteps(bed: Bed, random: Random, frames: number): Prom
     await Promise.all(Array.from({ length: 16 }, lane))
     say(`${mutated} mutated frames over ${connections} connections`)
     figure('memory after mutated frames', mostMemory(program), { atMost: 150 }, 'MB')
-    holds(!/internal:/.test(program.output), 'no unexpected errors are logged')
+    assert(!/internal:/.test(program.output), 'no unexpected errors are logged')
     const names = readdirSync(data).filter(name => !name.startsWith('.andamio-partial-'))
-    equal(
+    expect(
       names.filter(name => whyNotName(name) !== undefined),
-      [],
       'files with bad names',
-    )
-    equal(await program.ended('SIGTERM'), 0, 'exit status of the server')
+    ).toEqual([])
+    expect(await program.ended('SIGTERM'), 'exit status of the server').toBe(0)
   })
-  await prove('a session gets the same answers wherever its bytes are split', async () => {
+  step('a session gets the same answers wherever its bytes are split', async () => {
     const { program, port } = await bed.server(bed.data('splits'))
     const bytes = sessionBytes(hello)
     const answers = async (parts: readonly Buffer[]) => answersTo(await dial({ host, port }, bed.made.authority), parts)
     const whole = await answers([bytes])
     for (let at = 1; at < bytes.length; at++)
-      equal(await answers([bytes.subarray(0, at), bytes.subarray(at)]), whole, `answers when split at ${at}`)
-    equal(await answers(Array.from(bytes, byte => Buffer.of(byte))), whole, 'answers to single bytes')
+      expect(await answers([bytes.subarray(0, at), bytes.subarray(at)]), `answers when split at ${at}`).toEqual(whole)
+    expect(await answers(Array.from(bytes, byte => Buffer.of(byte))), 'answers to single bytes').toEqual(whole)
     say(`${bytes.length - 1} splits, and each byte alone`)
     await program.ended('SIGTERM')
   })
 }
 
-export async function nameSteps(bed: Bed, random: Random, count: number): Promise<void> {
-  await prove(`${count} odd names and ${attacks.length} attacks cannot leave their folder`, async () => {
+export function nameSteps(bed: Bed, random: Random, count: number): void {
+  step(`${count} odd names and ${attacks.length} attacks cannot leave their folder`, async () => {
     const top = bed.data('names')
     const data = bed.data('names/data')
     writeFileSync(join(top, 'outside'), 'kept')
@@ -70,33 +72,31 @@ export async function nameSteps(bed: Bed, random: Random, count: number): Promis
       try {
         await put(session, name, Buffer.from('x'))
         kept.add(name)
-        equal((await get(session, name)).toString(), 'x', `content of ${JSON.stringify(name)}`)
+        expect((await get(session, name)).toString(), `content of ${JSON.stringify(name)}`).toBe('x')
       } catch (error) {
-        holds(
+        assert(
           error instanceof FileManagerError && error.errorCode === 'name',
           `the name ${JSON.stringify(name)} is refused`,
         )
         refused.add(name)
         const read = await get(session, name).catch(why => (why as FileManagerError).errorCode)
-        equal(read, 'name', `reading ${JSON.stringify(name)}`)
+        expect(read, `reading ${JSON.stringify(name)}`).toBe('name')
       }
     }
     const names = [...attacks]
     while (names.length < count + attacks.length) names.push(oddName(random))
     for (let at = 0; at < names.length; at += 200) await Promise.all(names.slice(at, at + 200).map(tried))
     say(`${kept.size} names were accepted, ${refused.size} refused`)
-    holds(kept.size > count / 100 && refused.size > count / 100, 'enough names were accepted and refused')
-    equal(
+    assert(kept.size > count / 100 && refused.size > count / 100, 'enough names were accepted and refused')
+    expect(
       [...kept].filter(name => whyNotName(name) !== undefined),
-      [],
       'accepted names that are invalid',
-    )
-    equal(readdirSync(data).sort(), [...kept].sort(), 'files in the folder')
-    equal(
-      [readdirSync(top).sort(), readFileSync(join(top, 'outside'), 'utf8')],
-      [['data', 'outside'], 'kept'],
-      'around it',
-    )
+    ).toEqual([])
+    expect(readdirSync(data).sort(), 'files in the folder').toEqual([...kept].sort())
+    expect([readdirSync(top).sort(), readFileSync(join(top, 'outside'), 'utf8')], 'around it').toEqual([
+      ['data', 'outside'],
+      'kept',
+    ])
     figure('escapes', 0, { atMost: 0 }, 'names')
     await session.close()
     await program.ended('SIGTERM')
@@ -120,8 +120,8 @@ async function honest(bed: Bed, port: number, rounds: number): Promise<number[]>
   return taken.sort((a, b) => a - b)
 }
 
-export async function lorisSteps(bed: Bed, sockets: number, rounds: number): Promise<void> {
-  await prove(`${sockets} slow connections do not affect an honest client`, async () => {
+export function lorisSteps(bed: Bed, sockets: number, rounds: number): void {
+  step(`${sockets} slow connections do not affect an honest client`, async () => {
     const { program, port } = await bed.server(bed.data('loris'))
     const alone = await honest(bed, port, rounds)
     let stopped = false

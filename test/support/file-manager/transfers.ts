@@ -1,12 +1,15 @@
+import assert from 'node:assert'
 import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { peakMemory } from '../../../engine/process/startup.ts'
 import { sendRange } from '../../../images/file-manager/protocol/outgoing.ts'
 import type { Session } from '../../../images/file-manager/protocol/session.ts'
 import type { Random } from '../../../images/file-manager/testing/random.ts'
 import { get, packOf, put, sha256, uploadRequest } from '../../../images/file-manager/testing/transfer.ts'
-import { equal, figure, holds, prove, say } from '../proof.ts'
+import { figure, say } from '../log.ts'
+import { step } from '../step.ts'
 import { type Bed, mostMemory } from './bed.ts'
 
 /** Transfers of honest clients: files of every size, and servers that are killed meanwhile. */
@@ -33,7 +36,7 @@ async function upload(session: Session, path: string, size: number, sum: string)
   const read = async (into: Buffer, at: number): Promise<void> => void readSync(fd, into, 0, into.length, at)
   await sendRange(stream, read, 0, size, () => undefined)
   closeSync(fd)
-  equal(await stream.finish(sum), { size, sha256: sum }, 'checksum of the stored file')
+  expect(await stream.finish(sum), 'checksum of the stored file').toEqual({ size, sha256: sum })
 }
 
 async function download(session: Session): Promise<string> {
@@ -41,32 +44,32 @@ async function download(session: Session): Promise<string> {
   const stream = await session.openDownload({ type: 'download', name: 'sized' })
   for (let pieces = await stream.read(); pieces !== undefined; pieces = await stream.read())
     for (const piece of pieces) hash.update(piece)
-  equal(stream.sha256, hash.copy().digest('hex'), 'checksum from the server')
+  expect(stream.sha256, 'checksum from the server').toEqual(hash.copy().digest('hex'))
   return hash.digest('hex')
 }
 
-export async function sizeSteps(bed: Bed): Promise<void> {
-  await prove('files of every size arrive complete in both directions, with little memory', async () => {
+export function sizeSteps(bed: Bed): void {
+  step('files of every size arrive complete in both directions, with little memory', async () => {
     const { program, port } = await bed.server(bed.data('sizes'))
     const path = join(bed.folder, 'local')
     const session = await bed.session(port)
     for (const size of [0, 1, 65_535, 65_536, 65_537, MiB, 100 * MiB, 1024 * MiB]) {
       const sum = makeFile(path, size)
       await upload(session, path, size, sum)
-      equal(await download(session), sum, `checksum of ${size} bytes`)
+      expect(await download(session), `checksum of ${size} bytes`).toEqual(sum)
       say(`${size} bytes sent and received; peak memory of the server: ${mostMemory(program).toFixed(0)} MB`)
     }
     figure('memory of the server', mostMemory(program), { atMost: 150 }, 'MB')
     figure('memory of this client', peakMemory() / 2 ** 20, { atMost: 150 }, 'MB')
     await session.close()
-    equal(await program.ended('SIGTERM'), 0, 'exit status of the server')
+    expect(await program.ended('SIGTERM'), 'exit status of the server').toBe(0)
     rmSync(path)
     rmSync(join(bed.data('sizes'), 'sized'))
   })
 }
 
-export async function killSteps(bed: Bed, random: Random, kills: number): Promise<void> {
-  await prove(`${kills} kills during uploads never make a partial file visible`, async () => {
+export function killSteps(bed: Bed, random: Random, kills: number): void {
+  step(`${kills} kills during uploads never make a partial file visible`, async () => {
     const data = bed.data('kills')
     const acknowledged = new Map<string, string>()
     let cut = 0
@@ -85,7 +88,7 @@ export async function killSteps(bed: Bed, random: Random, kills: number): Promis
       const packs = [0, 1].map(async half => {
         const files = packed.slice(half * 50, half * 50 + 50)
         const { failed } = await session.pack(...packOf(files))
-        equal(failed, [], 'failures in a pack')
+        expect(failed, 'failures in a pack').toEqual([])
         for (const [name, content] of files) acknowledged.set(name, sha256(content))
       })
       const settled = Promise.allSettled([...begun, ...packs])
@@ -102,7 +105,7 @@ export async function killSteps(bed: Bed, random: Random, kills: number): Promis
       resumed += await checkAfter(bed, data, acknowledged, uploads)
     }
     say(`${cut} of ${kills} kills interrupted uploads; ${resumed} of these were resumed`)
-    holds(cut > kills / 2 && resumed > 0, 'most kills interrupted uploads, and some of these could be resumed')
+    assert(cut > kills / 2 && resumed > 0, 'most kills interrupted uploads, and some of these could be resumed')
     figure('partial files that were visible, and acknowledged files that were lost', 0, { atMost: 0 }, 'files')
   })
 }
@@ -117,7 +120,7 @@ function isWhole(
   acknowledged: ReadonlyMap<string, string>,
   content: Buffer,
 ): void {
-  holds(
+  assert(
     now === acknowledged.get(name) || now === sha256(content),
     `${name} has the acknowledged content, or that of the interrupted upload`,
   )
@@ -133,11 +136,10 @@ async function checkAfter(
   const { program, port } = await bed.server(data)
   const session = await bed.session(port)
   const visible = readdirSync(data).filter(name => !name.startsWith('.andamio-partial-'))
-  equal(
+  expect(
     (await session.request({ type: 'list' })).files.map(({ name }) => name),
-    visible.sort(),
     'listed files',
-  )
+  ).toEqual(visible.sort())
   let resumed = 0
   for (const [name, content] of uploads) {
     const sum = sha256(content)
@@ -148,7 +150,7 @@ async function checkAfter(
     await put(session, name, content, offset > 0 ? prefix : {})
     if (offset > 0) resumed++
     acknowledged.set(name, sum)
-    equal(sha256(await get(session, name)), sum, `sum of ${name}`)
+    expect(sha256(await get(session, name)), `sum of ${name}`).toEqual(sum)
   }
   await session.close()
   await program.ended('SIGTERM')

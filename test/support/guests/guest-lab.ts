@@ -1,10 +1,10 @@
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { nameOfThisRun } from '../lab-name.ts'
 import { leftOfLab } from '../machine-state.ts'
-import { equal } from '../proof.ts'
 import { type PlaybookResult, project, runPlaybook } from '../run-playbook.ts'
 import { removeAll } from '../stand-ins/real-host.ts'
 
@@ -56,7 +56,7 @@ export class GuestLab {
   /** Removes the lab in any case, and fails if anything is left of the real hosts. */
   async end(): Promise<void> {
     await removeAll(this.folder)
-    equal(await leftOfLab(this.name), [], 'things left of the real hosts')
+    expect(await leftOfLab(this.name), 'things left of the real hosts').toEqual([])
     await rm(this.folder, { recursive: true, force: true })
   }
 

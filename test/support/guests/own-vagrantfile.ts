@@ -1,8 +1,9 @@
+import assert from 'node:assert'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import type { ResourceEnd } from '../../../engine/report/events.ts'
-import { equal, holds } from '../proof.ts'
 import { changedIds, runPlaybook } from '../run-playbook.ts'
 import { type GuestLab, prepare } from './guest-lab.ts'
 
@@ -13,14 +14,14 @@ export async function ownVagrantfile(lab: GuestLab, project: string): Promise<vo
   const inventory = await inventoryOf(lab, project, { cp: { groups: ['control-plane'] }, node: { machine: 'worker1' } })
   const first = await runPlaybook(prepare, ['--inventory', inventory], lab.env)
   const keys = changedIds(first).filter(id => id.includes('host-key') || id.includes('vagrant-'))
-  equal([first.exit, keys], [0, ['cp host-key cp', 'node host-key node']], 'exit status and changes')
+  expect([first.exit, keys], 'exit status and changes').toEqual([0, ['cp host-key cp', 'node host-key node']])
   const second = await runPlaybook(prepare, ['--inventory', inventory, '--check'], lab.env)
-  equal([second.exit, changedIds(second)], [0, []], 'exit status and changes of a check')
+  expect([second.exit, changedIds(second)], 'exit status and changes of a check').toEqual([0, []])
   const down = await runPlaybook('down', ['--inventory', inventory, '--yes'], lab.env)
-  equal([down.exit, down.end?.failure?.code], [64, 'hosts-stay'], 'exit status and error of down')
+  expect([down.exit, down.end?.failure?.code], 'exit status and error of down').toEqual([64, 'hosts-stay'])
   // The machine now has the host name of this inventory; this restores it for the other lab.
   const back = await lab.prepare()
-  equal(back.exit, 0, 'exit status of the lab itself')
+  expect(back.exit, 'exit status of the lab itself').toBe(0)
 }
 
 const spoilt: readonly (readonly [text: string, says: RegExp, next: string])[] = [
@@ -49,9 +50,9 @@ export async function brokenVagrantfiles(lab: GuestLab): Promise<void> {
     // The error may belong to a host.
     const failed = events.find((event): event is ResourceEnd => event.type === 'resource.end' && !!event.failure)
     const failure = failed?.failure ?? end?.failure
-    equal(exit, 70, `exit status of ${text}`)
-    holds(says.test(failure?.cause ?? ''), `${failure?.cause} says why ${text}`)
-    holds(failure?.next?.includes(next) ?? false, `${failure?.next} is a next step for ${text}`)
+    expect(exit, `exit status of ${text}`).toBe(70)
+    assert(says.test(failure?.cause ?? ''), `${failure?.cause} says why ${text}`)
+    assert(failure?.next?.includes(next) ?? false, `${failure?.next} is a next step for ${text}`)
   }
 }
 

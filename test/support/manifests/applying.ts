@@ -1,3 +1,5 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import { refOf } from '../../../kube/api/objects.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { pruned } from '../../../kube/manifest/prune.ts'
@@ -21,7 +23,6 @@ import {
 } from '../../../kube/manifest/testing/objects.ts'
 import { flannel } from '../../../roles/flannel/role.ts'
 import { resourcesOf } from '../../../roles/role-fixture.ts'
-import { equal, holds } from '../proof.ts'
 import { type Cases, expectFailure, liveField, podsOf, shop, uidOf, writeSystem } from './trial.ts'
 
 const probe = { manifests: { folders: ['probe'] } }
@@ -30,13 +31,13 @@ const readsSettings = { container: { envFrom: [{ configMapRef: { name: 'settings
 export const installing: Cases = {
   async "the default lab's manifests converge"(cluster) {
     const network = () => cluster.play(resourcesOf(flannel, { host: 'cluster' }))
-    holds((await network()).length > 0, 'Flannel is installed')
+    assert((await network()).length > 0, 'Flannel is installed')
     const changes = await cluster.converge({ vars: { ...probe, 'file-manager': { variant: 'advanced2' } } })
-    holds(
+    assert(
       changes.some(line => line.startsWith('manifest Deployment probe/probe')),
       'the probe is installed',
     )
-    equal(await network(), [], "changes of Flannel's second run")
+    expect(await network(), "changes of Flannel's second run").toEqual([])
     await cluster.play([pruned(new Catalog('demo', []), { includes: () => true, data: true })])
   },
 
@@ -51,7 +52,7 @@ export const installing: Cases = {
     await cluster.converge(
       writeSystem(cluster, { '50-role.yaml': objects.map(object => withMetadata(object, { namespace: 'default' })) }),
     )
-    for (const object of objects) holds((await uidOf(cluster, object)) !== undefined, `the ${object.kind} exists`)
+    for (const object of objects) assert((await uidOf(cluster, object)) !== undefined, `the ${object.kind} exists`)
     await cluster.api.delete(refOf(crd('foreign.test')))
     await cluster.api.until(
       'the CRD to go',
@@ -68,7 +69,9 @@ export const installing: Cases = {
       await cluster.converge(
         writeSystem(cluster, { '50-web.yaml': textOf([configMap('settings'), web]).replace('"MODE"', written) }),
       )
-      equal(await liveField(cluster, web, 'spec.template.spec.volumes.configMap.defaultMode'), value, 'the mode')
+      expect(await liveField(cluster, web, 'spec.template.spec.volumes.configMap.defaultMode'), 'the mode').toEqual(
+        value,
+      )
     }
   },
 
@@ -79,7 +82,7 @@ export const installing: Cases = {
       '51-rest.yaml': [configMap('settings'), namespace('late'), crd('b.test'), note('b.test', 'one')],
     }
     const changes = await cluster.converge(writeSystem(cluster, files))
-    equal(changes.filter(line => line.startsWith('manifest ')).length, 8, 'objects')
+    expect(changes.filter(line => line.startsWith('manifest ')).length, 'objects').toBe(8)
   },
 
   async 'a required system is installed first'(cluster) {
@@ -92,19 +95,19 @@ export const installing: Cases = {
       '03-settings.yaml': [configMap('settings')],
     }
     await cluster.converge(writeSystem(cluster, files, ['volumes']))
-    equal(await liveField(cluster, claim('data'), 'status.phase'), 'Bound', 'the claim')
+    expect(await liveField(cluster, claim('data'), 'status.phase'), 'the claim').toBe('Bound')
   },
 
   async 'a Job with a TTL runs once, and a suspended one is not waited for'(cluster) {
     const once = job('once', { spec: { ttlSecondsAfterFinished: 0 } })
     await cluster.converge(shop(once, job('later', { spec: { suspend: true } })))
-    equal(await liveField(cluster, once, 'status.succeeded'), 1, 'its runs')
+    expect(await liveField(cluster, once, 'status.succeeded'), 'its runs').toBe(1)
   },
 
   async 'of a repeated variable the last counts'(cluster) {
     const web = deployment('web', { container: { env: ['a', 'b'].map(value => ({ name: 'MODE', value })) } })
     await cluster.converge(shop(web))
-    equal(await liveField(cluster, web, 'spec.template.spec.containers.env.value'), 'b', 'MODE')
+    expect(await liveField(cluster, web, 'spec.template.spec.containers.env.value'), 'MODE').toBe('b')
   },
 
   async 'objects that were exported from a cluster are accepted'(cluster) {
@@ -119,9 +122,9 @@ export const installing: Cases = {
     const port = () => liveField(cluster, withMetadata(service('probe'), { namespace: 'probe' }), 'spec.ports.nodePort')
     await cluster.up({ vars: probe })
     await cluster.converge({ ...shop(service('web', 30080)), vars: probe })
-    equal(await port(), 30079, "the probe's port")
+    expect(await port(), "the probe's port").toBe(30079)
     await cluster.converge({ vars: probe })
-    equal(await port(), 30080, "the probe's port")
+    expect(await port(), "the probe's port").toBe(30080)
   },
 }
 
@@ -134,11 +137,10 @@ export const changing: Cases = {
       )
     await cluster.converge(shop(...sets('web:1')))
     await cluster.converge(shop(...sets('web:2')))
-    equal(
+    expect(
       await Promise.all(sets('').map(set => liveField(cluster, set, 'status.updatedReplicas'))),
-      [undefined, 1],
       'updated pods',
-    )
+    ).toEqual([undefined, 1])
   },
 
   async 'the strategy changes to Recreate in place'(cluster) {
@@ -146,11 +148,10 @@ export const changing: Cases = {
     await cluster.up(shop(web))
     const pods = await podsOf(cluster, web)
     await cluster.converge(shop(deployment('web', { spec: { strategy: { type: 'Recreate' } } })))
-    equal(
-      [await liveField(cluster, web, 'spec.strategy'), await podsOf(cluster, web)],
-      [{ type: 'Recreate' }, pods],
-      'strategy and pods',
-    )
+    expect([await liveField(cluster, web, 'spec.strategy'), await podsOf(cluster, web)], 'strategy and pods').toEqual([
+      { type: 'Recreate' },
+      pods,
+    ])
   },
 
   async 'a changed Job is replaced, but not by an invalid one'(cluster) {
@@ -161,9 +162,9 @@ export const changing: Cases = {
       'manifest-refused',
       /No Name/,
     )
-    equal(await uidOf(cluster, job('migrate')), first, 'the Job')
+    expect(await uidOf(cluster, job('migrate')), 'the Job').toEqual(first)
     await cluster.converge(shop(job('migrate', { container: { image: 'web:2' } })))
-    holds((await uidOf(cluster, job('migrate'))) !== first, 'the Job is new')
+    assert((await uidOf(cluster, job('migrate'))) !== first, 'the Job is new')
   },
 
   async 'a renamed workload gets the host port of its predecessor'(cluster) {
@@ -171,7 +172,7 @@ export const changing: Cases = {
       workload('DaemonSet', name, { container: { ports: [{ containerPort: 80, hostPort: 80 }] } })
     await cluster.up(shop(agent('old')))
     await cluster.converge(shop(agent('new')))
-    equal(await liveField(cluster, agent('new'), 'status.numberReady'), 3, 'ready pods')
+    expect(await liveField(cluster, agent('new'), 'status.numberReady'), 'ready pods').toBe(3)
   },
 
   async 'a claim is not replaced'(cluster) {
@@ -186,9 +187,11 @@ export const changing: Cases = {
     await cluster.up(shop(web('web:1', { replicas: 1 }), autoscaler('web', 3)))
     await cluster.api.until('the autoscaler', 60, async () => (await replicas()) === 3 || 'it has not scaled')
     const changes = await cluster.converge(shop(web('web:2', { replicas: 1 }), autoscaler('web', 3)))
-    equal([await replicas(), changes.filter(line => line.includes('replicas'))], [3, []], 'replicas and their changes')
+    expect([await replicas(), changes.filter(line => line.includes('replicas'))], 'replicas and their changes').toEqual(
+      [3, []],
+    )
     await cluster.converge(shop(web('web:2')))
-    equal(await replicas(), 1, 'replicas')
+    expect(await replicas(), 'replicas').toBe(1)
   },
 
   async 'pods restart when their ConfigMap or Secret changes, also after a run that failed in between'(cluster) {
@@ -208,12 +211,12 @@ export const changing: Cases = {
       cluster.up(shop(web, reloading, ...configs('red', 'second'), configMap('wrong', { 'No Key': '' }))),
       'manifest-refused',
     )
-    equal(await liveField(cluster, secret('db', {}), 'data.password'), btoa('second'), 'the Secret')
+    expect(await liveField(cluster, secret('db', {}), 'data.password'), 'the Secret').toEqual(btoa('second'))
     await cluster.converge(shop(web, reloading, ...configs('red', 'second')))
     pods.add(await podsOf(cluster, web))
-    equal([pods.size, await podsOf(cluster, reloading)], [3, kept], 'generations of pods')
+    expect([pods.size, await podsOf(cluster, reloading)], 'generations of pods').toEqual([3, kept])
     const annotations = { 'andamio.dev/config-revisions': 'ConfigMap/settings=1,Secret/db=1' }
-    equal(await liveField(cluster, web, 'spec.template.metadata.annotations'), annotations, 'what pods reveal')
+    expect(await liveField(cluster, web, 'spec.template.metadata.annotations'), 'what pods reveal').toEqual(annotations)
   },
 
   async "Services swap their NodePorts, but take none of somebody else's"(cluster) {

@@ -1,9 +1,12 @@
 /** Entries of `apps`, from their files to the cluster. */
+
+import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
+import { expect } from 'vitest'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { withField } from '../../../kube/manifest/normalize.ts'
@@ -20,11 +23,9 @@ import {
   textOf,
   withMetadata,
 } from '../../../kube/manifest/testing/objects.ts'
-import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { registryProgram } from '../../../mirror/image-programs.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
 import { readApps } from '../../../roles/apps/app.ts'
-import { equal, holds } from '../proof.ts'
 import type { Cluster, Lab } from './cluster.ts'
 import { type Cases, expectFailure, liveField, podsOf } from './trial.ts'
 
@@ -59,12 +60,6 @@ function labWithChart(cluster: Cluster, values: AppEntry['values'] = {}): Promis
   return labWith(cluster, { chart: './chart', values })
 }
 
-/** May download a package, so it has to come before `isolate`. */
-export async function prepareRegistry(): Promise<void> {
-  const context = { cacheFolder: cacheFolder(), signal: new AbortController().signal, emit: () => undefined }
-  await buildMirror(context, [registryProgram])
-}
-
 const registry = '127.0.0.1:5000'
 
 /** Runs `work` while a real registry has the chart, Helm trusts it, and the caches are those of this case. */
@@ -95,17 +90,22 @@ const objectsIn = (changes: readonly string[]) =>
 
 export const apps: Cases = {
   async 'a chart under `apps` follows its values, and keeps its password'(cluster) {
-    equal(objectsIn(await cluster.converge(await labWithChart(cluster))), ['before', 'db', 'web', 'after'], 'order')
+    expect(objectsIn(await cluster.converge(await labWithChart(cluster))), 'order').toEqual([
+      'before',
+      'db',
+      'web',
+      'after',
+    ])
     const readState = async () => [await liveField(cluster, password, 'data.password'), await podsOf(cluster, web)]
     const installed = await readState()
-    holds(installed.every(Boolean), 'the password and the pod exist')
-    equal(objectsIn(await cluster.converge(await labWithChart(cluster, { cache: true }))), ['cache'], 'new objects')
-    equal(
-      await cluster.converge(await labWithChart(cluster)),
-      ['manifests-pruned demo: Deployment default/cache "applied" -> null'],
-      'changes',
-    )
-    equal(await readState(), installed, 'password and pod')
+    assert(installed.every(Boolean), 'the password and the pod exist')
+    expect(objectsIn(await cluster.converge(await labWithChart(cluster, { cache: true }))), 'new objects').toEqual([
+      'cache',
+    ])
+    expect(await cluster.converge(await labWithChart(cluster)), 'changes').toEqual([
+      'manifests-pruned demo: Deployment default/cache "applied" -> null',
+    ])
+    expect(await readState(), 'password and pod').toEqual(installed)
   },
 
   async 'a chart comes from an OCI registry once, with a file of values and a namespace'(cluster) {
@@ -117,9 +117,9 @@ export const apps: Cases = {
       await expectFailure(labWith(cluster, { ...entry, version: '2.0.0' }), 'manifest-render', /not found/)
       await cluster.converge(await labWith(cluster, entry))
       const cache = withMetadata(deployment('cache'), { namespace: 'shop' })
-      equal(await liveField(cluster, cache, 'status.readyReplicas'), 1, 'pods of the cache')
+      expect(await liveField(cluster, cache, 'status.readyReplicas'), 'pods of the cache').toBe(1)
       stopRegistry()
-      equal(await cluster.up(await labWith(cluster, entry)), [], 'changes without the registry')
+      expect(await cluster.up(await labWith(cluster, entry)), 'changes without the registry').toEqual([])
     })
   },
 
@@ -134,14 +134,13 @@ export const apps: Cases = {
       })
       await cluster.converge(await labWith(cluster, { folder: './project' }))
       const ours = await cluster.api.list({ apiVersion: 'v1', kind: 'ConfigMap' }, { labelSelector: ownerLabel })
-      equal(
+      expect(
         ours.map(({ data }) => data),
-        [{ colour }],
         'ConfigMaps',
-      )
+      ).toEqual([{ colour }])
       return podsOf(cluster, reading)
     }
-    holds((await install('blue')) !== (await install('red')), 'the pods are new')
+    assert((await install('blue')) !== (await install('red')), 'the pods are new')
   },
 
   async 'a claim, an Ingress, a LoadBalancer and an autoscaler bring in their systems'(cluster) {
@@ -156,11 +155,11 @@ export const apps: Cases = {
     const changes = await cluster.converge(await labWith(cluster, { folder: './cloud' }))
     const own = changes.findIndex(line => line.endsWith('cloud/all.yml"'))
     for (const system of ['volumes', 'ingress', 'load-balancers', 'metrics'])
-      holds(
+      assert(
         changes.slice(0, own).some(line => line.startsWith(`manifest-ready ${system}/`)),
         `${system} is ready before the app begins`,
       )
-    equal(await liveField(cluster, data, 'status.phase'), 'Bound', 'the claim')
-    equal(await liveField(cluster, ingress, 'spec.ingressClassName'), 'traefik', 'the class of the Ingress')
+    expect(await liveField(cluster, data, 'status.phase'), 'the claim').toBe('Bound')
+    expect(await liveField(cluster, ingress, 'spec.ingressClassName'), 'the class of the Ingress').toBe('traefik')
   },
 }

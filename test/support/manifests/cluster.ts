@@ -2,8 +2,9 @@
  * A cluster without hosts: the real etcd, API server, controller manager and scheduler, with simulated kubelets.
  * Admission webhooks are switched off, because no pod runs that could answer them.
  */
-import { spawnSync } from 'node:child_process'
+
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import type { Json } from '../../../engine/report/events.ts'
@@ -22,31 +23,8 @@ import { credentialsFact } from '../../../roles/credentials.ts'
 import { manifests, writesFact } from '../../../roles/manifests/role.ts'
 import { viewOf } from '../../../roles/role-fixture.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../../roles/systems/system.ts'
-import { equal } from '../proof.ts'
-import { type ControlPlane, findPrograms, startControlPlane } from '../real-control-plane.ts'
+import { type ControlPlane, startControlPlane } from '../real-control-plane.ts'
 import { type RunPod, simulateProvisioner, startKubelets } from './kubelet.ts'
-
-/**
- * Runs this program again in namespaces of its own, and exits with its status; returns only in there. The API server
- * connects to addresses in objects, which must lead nowhere. No process outlives the program. Needs root.
- * `prepare` runs before, with the machine's network.
- */
-export async function isolate(prepare?: () => Promise<void>): Promise<void> {
-  if (process.env.ANDAMIO_ISOLATED) return
-  await findPrograms()
-  await prepare?.()
-  const script =
-    'mount -t tmpfs none /run && ip link set lo up && ip route add local 10.0.0.0/8 dev lo && ip route add default dev lo && "$@"'
-  const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const flags = ['--net', '--pid', '--mount-proc', '--kill-child']
-  const env = { ...process.env, ANDAMIO_ISOLATED: '1' }
-  const { status, error } = spawnSync('unshare', [...flags, 'sh', '-c', script, 'sh', ...command], {
-    stdio: 'inherit',
-    env,
-  })
-  if (error) throw error
-  process.exit(status ?? 1)
-}
 
 /** An inventory with the options of `up`. */
 export interface Lab {
@@ -124,7 +102,8 @@ export class Cluster {
   }
 
   static async start({ runPod, controllers = true }: Options = {}): Promise<Cluster> {
-    if (!process.env.ANDAMIO_ISOLATED) throw new Error('call isolate() first')
+    if (!process.env.ANDAMIO_ISOLATED)
+      throw new Error('A cluster needs isolation: put the test into test/api/ and run it with npm run e2e.')
     const disabled = 'TaintNodesByCondition,MutatingAdmissionWebhook,ValidatingAdmissionWebhook'
     const cluster = new Cluster(await startControlPlane('demo', [`--disable-admission-plugins=${disabled}`]))
     const { api, client, controlPlane } = cluster
@@ -167,7 +146,7 @@ export class Cluster {
         },
       },
     ).catch((error: unknown) => {
-      // A proof prints only the stack.
+      // vitest prints only the stack.
       if (error instanceof AndamioError) error.stack += `\ncause: ${error.failure.cause}`
       throw error
     })
@@ -187,8 +166,8 @@ export class Cluster {
     const predicted = await this.check(lab)
     const changes = await this.up(lab)
     const only = (some: readonly string[], others: readonly string[]) => some.filter(line => !others.includes(line))
-    equal(only(changes, predicted), only(predicted, changes), 'changes that differ from the prediction')
-    equal(await this.up(lab), [], 'changes of a second run')
+    expect(only(changes, predicted), 'changes that differ from the prediction').toEqual(only(predicted, changes))
+    expect(await this.up(lab), 'changes of a second run').toEqual([])
     return changes
   }
 

@@ -1,3 +1,5 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import {
   claim,
   deployment,
@@ -7,7 +9,6 @@ import {
   withMetadata,
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
-import { equal, holds } from '../proof.ts'
 import { type Cases, expectFailure, shop, writeSystem } from './trial.ts'
 
 export const failing: Cases = {
@@ -20,7 +21,9 @@ export const failing: Cases = {
       /log main: panic: no such table/,
       /k8s\/all.yaml:2/,
     )
-    equal((await cluster.check(lab))[0], 'manifest Job default/migrate: object "failed" -> "replaced"', 'the plan')
+    expect((await cluster.check(lab))[0], 'the plan').toBe(
+      'manifest Job default/migrate: object "failed" -> "replaced"',
+    )
   },
 
   async 'a ReplicaSet that no node can run ends the wait'(cluster) {
@@ -46,7 +49,7 @@ export const failing: Cases = {
     const shown = cluster.notices.filter(text =>
       /CrashLoopBackOff.*\nevent BackOff.*\nlog main: connecting.*\nlog main: panic/.test(text),
     )
-    equal(shown.length, 1, `warnings in ${cluster.notices}`)
+    expect(shown.length, `warnings in ${cluster.notices}`).toBe(1)
     await cluster.converge(lab('web:1'))
   },
 
@@ -66,7 +69,7 @@ export const failing: Cases = {
     )
     await expectFailure(cluster.up({ ...lab, vars: { manifests: { readySeconds: 8 } } }), 'wait-timeout')
     for (const name of ['fast', 'web'])
-      holds(cluster.notices.join().includes(`"${name}" not found`), `${name} is in ${cluster.notices}`)
+      assert(cluster.notices.join().includes(`"${name}" not found`), `${name} is in ${cluster.notices}`)
   },
 
   async 'check refuses an unknown field and an unknown kind'(cluster) {

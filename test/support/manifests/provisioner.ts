@@ -10,7 +10,7 @@ import type { RunPod } from './kubelet.ts'
 
 const program = join(project, 'node_modules/.cache/andamio/volumes')
 
-/** May download Go modules, so it has to come before `isolate`. */
+/** May download Go modules, so it needs the network. */
 export async function buildProvisioner(): Promise<void> {
   const options = { cwd: join(project, 'images/volumes'), env: { ...process.env, ...goEnvironment } }
   await promisify(execFile)(

@@ -1,3 +1,5 @@
+import assert from 'node:assert'
+import { expect } from 'vitest'
 import {
   claim,
   claimSpec,
@@ -11,7 +13,6 @@ import {
   withMetadata,
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
-import { equal, holds } from '../proof.ts'
 import { appOf } from './cluster.ts'
 import { type Cases, expectFailure, uidOf, writeSystem } from './trial.ts'
 
@@ -22,9 +23,9 @@ export const pruning: Cases = {
   async 'an empty or missing folder prunes nothing'(cluster) {
     await cluster.up(writeSystem(cluster, { 'settings.yml': [configMap('settings')] }))
     for (const files of [{}, { 'README.md': 'moved' }, { '10-settings.yaml': '' }])
-      equal(await cluster.up({ ...writeSystem(cluster, files), pruneData: true }), [], 'changes')
+      expect(await cluster.up({ ...writeSystem(cluster, files), pruneData: true }), 'changes').toEqual([])
     await expectFailure(cluster.up({ vars: { manifests: { folders: ['own'] } } }), 'manifest-folder')
-    equal(await cluster.up({ systems: [appOf('own', [])] }), [], 'changes')
+    expect(await cluster.up({ systems: [appOf('own', [])] }), 'changes').toEqual([])
   },
 
   async '--app applies and prunes only that app'(cluster) {
@@ -32,7 +33,7 @@ export const pruning: Cases = {
       names.map((some, index) => appOf(`app${index}`, documentsOf(some.map(name => configMap(name)))))
     await cluster.up({ systems: apps(['old0', 'moved'], ['old1'], ['old2']) })
     const changes = await cluster.converge({ systems: apps(['new0'], ['new1', 'moved']), app: 'app0' })
-    equal([changes.length, prunedIn(changes)], [2, ['ConfigMap default/old0']], 'changes')
+    expect([changes.length, prunedIn(changes)], 'changes').toEqual([2, ['ConfigMap default/old0']])
   },
 
   async 'a Namespace or CRD stays while a file names an object of it'(cluster) {
@@ -40,7 +41,10 @@ export const pruning: Cases = {
     await cluster.up(
       writeSystem(cluster, { '10-all.yaml': [namespace('kept'), namespace('default'), crd('kept.test'), ...inside] }),
     )
-    equal(await cluster.up({ ...writeSystem(cluster, { '10-all.yaml': inside }), pruneData: true }), [], 'changes')
+    expect(
+      await cluster.up({ ...writeSystem(cluster, { '10-all.yaml': inside }), pruneData: true }),
+      'changes',
+    ).toEqual([])
   },
 
   async 'a generated Secret keeps its value, and goes only with --prune-data'(cluster) {
@@ -54,8 +58,8 @@ export const pruning: Cases = {
       ],
     })
     await cluster.up(lab('first'))
-    equal([await cluster.up(lab('second')), await cluster.up({})], [[], []], 'changes')
-    equal(prunedIn(await cluster.up({ pruneData: true })), ['Secret default/db'], 'pruned')
+    expect([await cluster.up(lab('second')), await cluster.up({})], 'changes').toEqual([[], []])
+    expect(prunedIn(await cluster.up({ pruneData: true })), 'pruned').toEqual(['Secret default/db'])
   },
 
   async "a StatefulSet's claims outlive it, and their provisioner stays until they go"(cluster) {
@@ -74,9 +78,9 @@ export const pruning: Cases = {
     await cluster.converge(lab('first'))
     const data = await uidOf(cluster, claim('local-db-0'))
     await cluster.converge(lab('replaced'))
-    equal(prunedIn(await cluster.converge({})), ['StatefulSet default/db', 'StorageClass kept'], 'pruned')
-    holds(data !== undefined && data === (await uidOf(cluster, claim('local-db-0'))), 'the claim is the first one')
+    expect(prunedIn(await cluster.converge({})), 'pruned').toEqual(['StatefulSet default/db', 'StorageClass kept'])
+    assert(data !== undefined && data === (await uidOf(cluster, claim('local-db-0'))), 'the claim is the first one')
     await cluster.converge({ pruneData: true })
-    holds(cluster.notices.join().endsWith('stays in nfs:/volumes/kept-db-0'), `the path is in ${cluster.notices}`)
+    assert(cluster.notices.join().endsWith('stays in nfs:/volumes/kept-db-0'), `the path is in ${cluster.notices}`)
   },
 }

@@ -1,13 +1,14 @@
+import assert from 'node:assert'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { expect } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
 import type { Failure, Json } from '../../../engine/report/events.ts'
 import { type AnyObject, refOf } from '../../../kube/api/objects.ts'
 import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
 import { documentsOf, textOf } from '../../../kube/manifest/testing/objects.ts'
-import { equal, holds } from '../proof.ts'
 import { appOf, type Cluster, type Lab } from './cluster.ts'
 
 /** Cases by their titles. Each begins with an empty cluster. */
@@ -57,7 +58,7 @@ export async function expectFailure(
   )
   if (!(error instanceof AndamioError)) throw error
   const text = Object.values(error.failure).flat().join('\n')
-  equal(error.failure.code, code, text)
-  for (const pattern of patterns) holds(pattern.test(text), `${pattern} is in: ${text}`)
+  expect(error.failure.code, text).toEqual(code)
+  for (const pattern of patterns) assert(pattern.test(text), `${pattern} is in: ${text}`)
   return error.failure
 }

@@ -1,7 +1,9 @@
 /** The code of earlier releases applies objects and makes plans; this release takes them over. */
+
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { refOf, showRef } from '../../../kube/api/objects.ts'
 import { holdsData, labelOf } from '../../../kube/manifest/ownership.ts'
@@ -18,7 +20,7 @@ import {
 } from '../../../kube/manifest/testing/objects.ts'
 import { systems } from '../../../lab/inventory/lab-systems.ts'
 import { credentialsFact } from '../../../roles/credentials.ts'
-import { equal, say } from '../proof.ts'
+import { say } from '../log.ts'
 import { project } from '../run-playbook.ts'
 import { type Cluster, credentials, switchOn } from './cluster.ts'
 import { type Cases, liveField, manifestsRootOf, writeSystem } from './trial.ts'
@@ -70,16 +72,14 @@ async function takeOverSystem(cluster: Cluster, commit: string): Promise<void> {
 
   const first = write(1)
   await play(oldResources())
-  equal(await cluster.up({ ...first, pruneData: true }), [], 'changes of this release')
+  expect(await cluster.up({ ...first, pruneData: true }), 'changes of this release').toEqual([])
   const second = write(2)
   const plan = await play(oldResources(), true)
-  equal((await cluster.converge(second)).toSorted(), plan, 'changes beside the old plan')
+  expect((await cluster.converge(second)).toSorted(), 'changes beside the old plan').toEqual(plan)
   await cluster.converge(write(2, { a: '1' }))
-  equal(
-    await liveField(cluster, secret('db', {}), 'data'),
-    { a: 'MQ==' },
-    'the Secret after a key has left its stringData',
-  )
+  expect(await liveField(cluster, secret('db', {}), 'data'), 'the Secret after a key has left its stringData').toEqual({
+    a: 'MQ==',
+  })
 }
 
 /** Their manifests differ from the release's: Helm's image names are variables now, and the search indexes this manual. */
@@ -105,19 +105,17 @@ async function takeOverShipped(cluster: Cluster, commit: string, names: readonly
   const after = new Set((await cluster.listObjects()).map(({ metadata }) => metadata.uid))
   say([`${before.length} objects, ${changes.length} changes`, ...changes].join('\n        '))
   const lost = before.filter(({ metadata }) => !after.has(metadata.uid)).map(object => showRef(refOf(object)))
-  equal(
+  expect(
     lost.filter(name => !isIntended(name)),
-    [],
     'objects that lost their uid',
-  )
-  equal(
+  ).toEqual([])
+  expect(
     changes.filter(
       line =>
         !isIntended(line) && /^manifests-pruned|"replaced"$|^manifest (Secret|Persistent)|config-revisions/.test(line),
     ),
-    [],
     'losses and restarts',
-  )
+  ).toEqual([])
 }
 
 export const upgrading: Cases = {

@@ -1,39 +1,39 @@
+import { expect } from 'vitest'
 import { imageContext } from '../../../kube/images/context.ts'
 import { imageReference } from '../../../kube/images/image.ts'
-import { equal, prove } from '../proof.ts'
+import { step } from '../step.ts'
 import { address, on } from './stage.ts'
 
 /** Tests the result of the roles from the view of its users. */
-export async function looks(): Promise<void> {
-  await prove('the node mounts the export, and files that root writes there belong to the pods’ user', async () => {
-    equal(
+export function looks(): void {
+  step('the node mounts the export, and files that root writes there belong to the pods’ user', async () => {
+    expect(
       await on('worker1', `showmount --no-headers -e ${address}`).then(output => output.split(' ')[0]),
-      '/mnt/nfs-share',
       'showmount',
-    )
-    equal(await on('nfs', 'rpcinfo -p | grep -c "tcp *20048 *mountd"'), '3', 'versions of mountd on port 20048')
+    ).toBe('/mnt/nfs-share')
+    expect(await on('nfs', 'rpcinfo -p | grep -c "tcp *20048 *mountd"'), 'versions of mountd on port 20048').toBe('3')
     const mount = `mount -t nfs4 -o nfsvers=4.1 ${address}:/mnt/nfs-share /mnt; echo proof >/mnt/file; sync; umount /mnt`
     await on('worker1', mount)
-    equal(
-      await on('nfs', 'stat -c "%u:%g" /mnt/nfs-share/file; cat /mnt/nfs-share/file'),
+    expect(await on('nfs', 'stat -c "%u:%g" /mnt/nfs-share/file; cat /mnt/nfs-share/file'), 'the file').toBe(
       '10001:10001\nproof',
-      'the file',
     )
   })
 
-  await prove('containerd on the node pulls our image from our registry without a password', async () => {
+  step('containerd on the node pulls our image from our registry without a password', async () => {
     const reference = imageReference(imageContext('probe', 'linux/amd64'))
     await on('worker1', `ctr -n k8s.io images pull --hosts-dir /etc/containerd/certs.d ${reference} >&2`)
-    equal(await on('worker1', `ctr -n k8s.io images ls -q name==${reference}`), reference, 'the image')
-    equal(await on('worker1', 'grep -rl push: /etc/containerd || :'), '', 'files with the password’s user')
+    expect(await on('worker1', `ctr -n k8s.io images ls -q name==${reference}`), 'the image').toEqual(reference)
+    expect(await on('worker1', 'grep -rl push: /etc/containerd || :'), 'files with the password’s user').toBe('')
   })
 
-  await prove('the node has the programs of the versions file, on hold, with the declared configuration', async () => {
-    equal(
+  step('the node has the programs of the versions file, on hold, with the declared configuration', async () => {
+    expect(
       await on(
         'worker1',
         'containerd config dump | grep -E "SystemdCgroup|^ *sandbox =|^version|config_path = ./etc/containerd" | sort | tr -s " "',
       ),
+      'effective configuration of containerd',
+    ).toEqual(
       [
         ' SystemdCgroup = true',
         " config_path = '/etc/containerd/certs.d'",
@@ -42,13 +42,10 @@ export async function looks(): Promise<void> {
       ]
         .sort()
         .join('\n'),
-      'effective configuration of containerd',
     )
-    equal(
-      await on('worker1', 'apt-mark showhold'),
+    expect(await on('worker1', 'apt-mark showhold'), 'held packages').toEqual(
       ['containerd.io', 'kubeadm', 'kubectl', 'kubelet', 'kubernetes-cni'].join('\n'),
-      'held packages',
     )
-    equal(await on('worker1', 'systemctl is-enabled kubelet'), 'enabled', 'the kubelet')
+    expect(await on('worker1', 'systemctl is-enabled kubelet'), 'the kubelet').toBe('enabled')
   })
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import { rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { openRegistryIdentity } from '../../../kube/registry/identity.ts'
@@ -10,7 +11,7 @@ import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { registry } from '../../../roles/registry/role.ts'
 import { convergePlan } from '../converge-plan.ts'
 import { killHost } from '../local-lab.ts'
-import { holds, say } from '../proof.ts'
+import { say } from '../log.ts'
 import { type ScratchLab, scratchLab, scratchState } from '../scratch-lab.ts'
 import { serveRepositories } from './origins.ts'
 import { connectTo, runRoles, twoHosts } from './run-roles.ts'
@@ -61,7 +62,7 @@ export async function on(host: 'nfs' | 'worker1', script: string): Promise<strin
   const connection = await connectTo(host, found.endpoint)
   try {
     const { code, stdout, stderr } = await connection.exec('sh -eus', { stdin: script, timeoutSeconds: 120 })
-    holds(code === 0, `${script} succeeds on ${host}: ${stdout}${stderr}`)
+    assert(code === 0, `${script} succeeds on ${host}: ${stdout}${stderr}`)
     return stdout.toString().trimEnd()
   } finally {
     await connection.close()

@@ -15,7 +15,7 @@ import { withRegistry } from '../../../mirror/images/filling-registry.ts'
 import { type Layer, manifestOf, mediaType, packLayer, partsOf } from '../../../mirror/images/image.ts'
 import type { MirrorStep, StepWork } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { say } from '../proof.ts'
+import { say } from '../log.ts'
 
 /** The name of an image that the mirror makes, or another name for one. */
 export type StandIn = string | { readonly name: string; readonly like: string }

@@ -6,14 +6,14 @@ import { writesToMemory } from '../../../engine/resources/testing/overlay.ts'
 import { project } from '../run-playbook.ts'
 
 /**
- * Runs a program of the project on this machine with other basic commands, which come first in every PATH. Everything
+ * Runs an end-to-end test on this machine with other basic commands, which come first in every PATH. Everything
  * that is written to disks stays in memory and disappears with the program; its network has only loopback.
  */
-export async function runApart(commands: string, program: string): Promise<number> {
+export async function runApart(commands: string, test: string): Promise<number> {
   const scratch = await mkdtemp(join(tmpdir(), 'uutils-'))
   try {
     const apart = ['--mount', '--uts', '--net', '--propagation', 'private', 'sh', '-c', setup, 'sh', scratch, commands]
-    const child = spawn('unshare', [...apart, process.execPath, '--import', 'tsx', program, scratch], {
+    const child = spawn('unshare', [...apart, process.execPath, '--import', 'tsx', 'test/run.ts', test, scratch], {
       cwd: project,
       stdio: 'inherit',
     })

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { cacheFolder } from '../../../engine/play/folders.ts'
-import { say } from '../proof.ts'
+import { say } from '../log.ts'
 
 /** Version in Ubuntu 26.04. */
 const version = '0.8.0'

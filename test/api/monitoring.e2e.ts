@@ -4,35 +4,24 @@
  * and chromium.
  * npm run e2e -- monitoring [--screenshots FOLDER]
  */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+
+import assert from 'node:assert'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { afterAll, describe, expect } from 'vitest'
 import type { Json } from '../../engine/report/events.ts'
 import type { Pod } from '../../kube/api/objects.ts'
-import { goProgram } from '../../kube/images/go-program.ts'
 import { dashboard } from '../../lab/commands/dashboard/dashboard.ts'
 import { checks } from '../../roles/systems/monitoring/checks.ts'
 import { viewer } from '../../roles/systems/monitoring/viewer.ts'
-import { Cluster, isolate } from '../support/manifests/cluster.ts'
+import { figure, say } from '../support/log.ts'
+import { Cluster } from '../support/manifests/cluster.ts'
 import { Browser } from '../support/monitoring/browser.ts'
 import { runWithoutHosts } from '../support/monitoring/run.ts'
 import { controlPlanes, ports, Stack, workers } from '../support/monitoring/stack.ts'
-import { equal, figure, holds, proof, prove, say } from '../support/proof.ts'
+import { step } from '../support/step.ts'
 
 const { screenshots } = parseArgs({ options: { screenshots: { type: 'string' } } }).values
-
-await isolate(async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-monitoring-'))
-  process.env.ANDAMIO_PROGRAMS = folder
-  process.once('exit', () => rmSync(folder, { recursive: true }))
-  const platform = `linux/${process.arch === 'x64' ? 'amd64' : process.arch}`
-  for (const name of ['page', 'control-plane-exporter'])
-    await goProgram.build(
-      { name, folder: join(import.meta.dirname, '../../images/monitoring', name), platform },
-      folder,
-    )
-})
 
 const cluster = await Cluster.start()
 const { api } = cluster
@@ -74,8 +63,8 @@ async function signIn(token: string): Promise<void> {
 }
 
 async function expectNoMarkup(): Promise<void> {
-  equal(await browser.evaluate(`document.querySelectorAll('.injected').length`), 0, 'elements from markup')
-  equal(browser.errors, [], 'errors of the page')
+  expect(await browser.evaluate(`document.querySelectorAll('.injected').length`), 'elements from markup').toBe(0)
+  expect(browser.errors, 'errors of the page').toEqual([])
 }
 
 async function createWorkloads(): Promise<void> {
@@ -128,33 +117,30 @@ async function untilFiring(...expected: readonly string[]): Promise<number> {
   return Math.round((performance.now() - began) / 1000)
 }
 
-async function proveDashboard(): Promise<void> {
+describe('dashboard', () => {
   let token = ''
-  await prove(
-    '`dashboard` refuses a lab without monitoring, and prints address and token for one with it',
-    async () => {
-      const refusal = await dashboard()
-        .perform(run)
-        .then(
-          () => '',
-          (error: Error) => error.message,
-        )
-      holds(refusal.includes('has no dashboard'), `it refuses: ${refusal}`)
-      await stack.addNodes()
-      await cluster.converge(lab)
-      await stack.startPage()
-      await createWorkloads()
-      await dashboard('30').perform(run)
-      const [notice] = events
-      holds(notice?.type === 'notice', 'it prints a notice')
-      token = String(notice.data?.token)
-      say(notice.text.replace(token, '(token)'))
-      const { sub, exp, iat } = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString())
-      equal([sub, exp - iat], ['system:serviceaccount:monitoring:viewer', 1800], "the token's subject and life")
-    },
-  )
+  step('`dashboard` refuses a lab without monitoring, and prints address and token for one with it', async () => {
+    const refusal = await dashboard()
+      .perform(run)
+      .then(
+        () => '',
+        (error: Error) => error.message,
+      )
+    assert(refusal.includes('has no dashboard'), `it refuses: ${refusal}`)
+    await stack.addNodes()
+    await cluster.converge(lab)
+    await stack.startPage()
+    await createWorkloads()
+    await dashboard('30').perform(run)
+    const [notice] = events
+    assert(notice?.type === 'notice', 'it prints a notice')
+    token = String(notice.data?.token)
+    say(notice.text.replace(token, '(token)'))
+    const { sub, exp, iat } = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString())
+    expect([sub, exp - iat], "the token's subject and life").toEqual(['system:serviceaccount:monitoring:viewer', 1800])
+  })
 
-  await prove('S4-23 passes, and fails for a viewer with more rights', async () => {
+  step('S4-23 passes, and fails for a viewer with more rights', async () => {
     const untilResult = (result: RegExp) =>
       api.until(`S4-23 to match ${result}`, 60, async () => {
         const saw = await verify('S4-23')
@@ -181,29 +167,26 @@ async function proveDashboard(): Promise<void> {
     await untilResult(/^passed/)
   })
 
-  await prove(
-    'the page shows nothing for a wrong token, and workloads, events and logs for the right one',
-    async () => {
-      await open('#workloads')
-      await signIn('wrong')
-      await untilShown('#error', 'not valid')
-      equal(await browser.textOf('#cluster'), '', 'the dashboard')
-      await capture('sign-in')
-      await signIn(`${token.slice(0, 80)} ${token.slice(80)}`)
-      await untilShown('#expiry', 'Read-only, until')
-      await choose('#namespace', 'shop')
-      await untilShown('#workload-table', 'postgres:16', '1 of 1 ready', '0 of 1 ready')
-      await untilShown('#pod-table', 'CrashLoopBackOff')
-      await untilShown('#event-table', 'Back-off restarting', 'Successfully assigned shop/db-0')
-      stack.logOf = () => 'connecting to db:5432\npanic: no such table: orders\n'
-      await act('a[href$="/orders-0"]', 'it.click()')
-      await untilShown('#log', 'no such table')
-      await capture('dashboard')
-      await capture('dashboard-narrow', 400, 'dark')
-    },
-  )
+  step('the page shows nothing for a wrong token, and workloads, events and logs for the right one', async () => {
+    await open('#workloads')
+    await signIn('wrong')
+    await untilShown('#error', 'not valid')
+    expect(await browser.textOf('#cluster'), 'the dashboard').toBe('')
+    await capture('sign-in')
+    await signIn(`${token.slice(0, 80)} ${token.slice(80)}`)
+    await untilShown('#expiry', 'Read-only, until')
+    await choose('#namespace', 'shop')
+    await untilShown('#workload-table', 'postgres:16', '1 of 1 ready', '0 of 1 ready')
+    await untilShown('#pod-table', 'CrashLoopBackOff')
+    await untilShown('#event-table', 'Back-off restarting', 'Successfully assigned shop/db-0')
+    stack.logOf = () => 'connecting to db:5432\npanic: no such table: orders\n'
+    await act('a[href$="/orders-0"]', 'it.click()')
+    await untilShown('#log', 'no such table')
+    await capture('dashboard')
+    await capture('dashboard-narrow', 400, 'dark')
+  })
 
-  await prove('markup in names, images, events, logs and the address stays text', async () => {
+  step('markup in names, images, events, logs and the address stays text', async () => {
     stack.logOf = ({ pathname, search }) => markup(`log ${pathname}${search}`)
     await open('#workloads/odd/two-0')
     await untilShown('#workload-table', markup('image'), '2 of 2 ready', '0 2 1 1 *', 'Failed')
@@ -221,24 +204,27 @@ async function proveDashboard(): Promise<void> {
     await expectNoMarkup()
   })
 
-  await prove('signing out forgets the token, and deleting the account revokes it', async () => {
+  step('signing out forgets the token, and deleting the account revokes it', async () => {
     await open('#workloads/shop')
     await untilShown('#pod-table', 'db-0')
     await act('#sign-out', 'it.click()')
-    equal(await browser.evaluate('[sessionStorage.length, /db-0/.test(document.body.textContent)]'), [0, false], 'left')
+    expect(await browser.evaluate('[sessionStorage.length, /db-0/.test(document.body.textContent)]'), 'left').toEqual([
+      0,
+      false,
+    ])
     await signIn(token)
     await untilShown('#pod-table', 'db-0')
     await api.delete(viewer)
     await untilShown('#error', 'expired')
   })
-}
+})
 
-async function proveAlerts(): Promise<void> {
+describe('alerts', () => {
   const reload = async () => {
     await open('#')
     await browser.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`)
   }
-  await prove('Prometheus finds and scrapes three control planes', async () => {
+  step('Prometheus finds and scrapes three control planes', async () => {
     stack.stateMetrics = [
       ...workers.map(node => `kube_node_status_condition{node="${node}",condition="Ready",status="true"} 1\n`),
       `kube_pod_info{namespace="${markup('namespace')}",pod="${markup('pod')}",node="worker1"} 1\n`,
@@ -251,7 +237,7 @@ async function proveAlerts(): Promise<void> {
       return answer.includes('"10"') || answer
     })
     const saw = await verify('S4-30-alerts')
-    holds(saw.startsWith('passed'), saw)
+    assert(saw.startsWith('passed'), saw)
     say(saw)
     await untilFiring()
     await reload()
@@ -260,7 +246,7 @@ async function proveAlerts(): Promise<void> {
     await expectNoMarkup()
   })
 
-  await prove('an etcd member stops', async () => {
+  step('an etcd member stops', async () => {
     await stack.kill('etcd-cp2')
     figure('from the stop of a member to its alert', await untilFiring('EtcdMemberDown cp2'), { atMost: 90 }, 's')
     await reload()
@@ -268,7 +254,7 @@ async function proveAlerts(): Promise<void> {
     await capture('overview')
   })
 
-  await prove('a second member, the scheduler and the API stop: the alerts need no API', async () => {
+  step('a second member, the scheduler and the API stop: the alerts need no API', async () => {
     stack.closeApi()
     await Promise.all([stack.kill('etcd-cp3'), stack.kill('scheduler')])
     const down = ['kube-apiserver', 'kube-scheduler'].flatMap(component =>
@@ -281,14 +267,10 @@ async function proveAlerts(): Promise<void> {
     stack.startEtcd('cp3')
     await untilFiring(...down)
   })
-}
+})
 
-await proof(
-  'the dashboard, and the alerts for etcd',
-  () => proveDashboard().then(proveAlerts),
-  async () => {
-    browser.stop()
-    await stack.stop()
-    await cluster.stop()
-  },
-)
+afterAll(async () => {
+  browser.stop()
+  await stack.stop()
+  await cluster.stop()
+})
