@@ -20,19 +20,12 @@ const folders: Readonly<Record<string, readonly string[]>> = {
 /** Programs and tests that use these folders, and that no folder may import. */
 const around = ['scripts', 'test', 'bench']
 
-/** Layers of the engine: each may import those before it. `report` has the reporters, which no layer may import. */
-const layers = [
-  'shell',
-  'pki',
-  'process',
-  'archive',
-  'connection',
-  'resource',
-  'resources',
-  'inventory',
-  'provider',
-  'play',
-]
+/** The order inside folders: each part may import those before it. No part may import the engine's `report`. */
+const orders: Readonly<Record<string, string>> = {
+  engine: 'shell pki process archive connection resource resources inventory provider play',
+  kube: 'api nodes registry images manifest kubeadm control-plane backup upgrade checks faults',
+  lab: 'inventory steps commands program',
+}
 /** Files that every layer may import. */
 const base = ['engine/errors.ts', 'engine/suggest.ts', 'engine/report/events.ts', 'engine/testing/needs.ts']
 
@@ -49,7 +42,7 @@ const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/(^
 
 const sources = await readSources()
 /** Whether a file is a test or is used only by tests. */
-const isTest = ({ path }: Source) => /\.test\.ts$|-fixture\.ts$|\/(testing|samples)\//.test(path)
+const isTest = ({ path }: Pick<Source, 'path'>) => /\.test\.ts$|-fixture\.ts$|\/(testing|samples)\//.test(path)
 
 async function readSources(): Promise<Source[]> {
   const found: Source[] = []
@@ -79,15 +72,23 @@ function wrong(from: string, to: string): string | undefined {
   const [otherFolder = '', otherLayer = ''] = to.split('/')
   if (!(otherFolder in folders) && !around.includes(otherFolder)) return undefined // a package, package.json
   if (around.includes(folder)) return undefined
-  if (folder !== otherFolder)
-    return folders[folder]?.includes(otherFolder) ? undefined : `${folder} may not import ${otherFolder}`
-  if (folder !== 'engine' || layer === otherLayer || base.includes(to)) return undefined
+  if (folder !== otherFolder) {
+    const isAllowed =
+      folders[folder]?.includes(otherFolder) ||
+      (folder === 'lab' && isTest({ path: from }) && otherFolder === 'playbooks')
+    return isAllowed ? undefined : `${folder} may not import ${otherFolder}`
+  }
+  const layers = orders[folder]?.split(' ')
+  if (!layers || layer === otherLayer || base.includes(to)) return undefined
   if (from === 'engine/architecture.test.ts') return undefined // it belongs to no layer
+  // Outside the engine, the order holds neither for tests nor for the files beside the folders, such as versions.ts.
+  if (folder !== 'engine' && (isTest({ path: from }) || [layer, otherLayer].some(name => name.endsWith('.ts'))))
+    return undefined
   if (base.includes(from)) return 'files of the base import nothing'
   if (layer === 'report') return 'reporters import events and nothing else'
   const [own, other] = [layers.indexOf(layer), layers.indexOf(otherLayer)]
-  if (own < 0) return `engine/${layer} is not in the list of layers`
-  if (other < 0) return `engine/${otherLayer} may not be imported`
+  if (own < 0) return `${folder}/${layer} is not in the list of layers`
+  if (other < 0) return `${folder}/${otherLayer} may not be imported`
   return other < own ? undefined : `${layer} is a lower layer than ${otherLayer}`
 }
 
@@ -108,6 +109,9 @@ describe('the source tree', () => {
       'shell is a lower layer than connection',
     )
     expect(wrong('engine/play/play.ts', 'engine/resource/late.ts')).toBeUndefined()
+    expect(wrong('kube/api/writer.ts', 'kube/nodes/target.ts')).toBe('api is a lower layer than nodes')
+    expect(wrong('lab/steps/apps.ts', 'lab/commands/logs/logs.ts')).toBe('steps is a lower layer than commands')
+    expect(wrong('lab/steps/apps.ts', 'playbooks/lib/index.mjs')).toBe('lab may not import playbooks')
     expect(wrong('kube/versions.ts', 'roles/base/role.ts')).toBe('kube may not import roles')
     expect(wrong('engine/report/pretty.ts', 'engine/play/play.ts')).toBe('reporters import events and nothing else')
     expect(wrong('engine/resource/late.ts', 'engine/report/pretty.ts')).toBe('engine/report may not be imported')

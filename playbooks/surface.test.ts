@@ -107,7 +107,7 @@ describe.each(readdirSync(releases))('release %s', release => {
 
   test('systems still have their variables, defaults and check ids', () => {
     expect(systems).toMatchObject(recorded.systems ?? {})
-    const sources = ['roles', 'kube/checks', 'playbooks/lib'].flatMap(folder =>
+    const sources = ['roles', 'kube/checks', 'lab'].flatMap(folder =>
       readdirSync(`${project}/${folder}`, { recursive: true, encoding: 'utf8' })
         .filter(file => /(?<!\.test)\.ts$/.test(file))
         .map(file => readFileSync(`${project}/${folder}/${file}`, 'utf8')),

@@ -4,13 +4,12 @@
  * cluster. `npm run e2e -- backup-hosts [MiB]`
  */
 
-import { beforeAll } from 'vitest'
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { afterAll, expect } from 'vitest'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
