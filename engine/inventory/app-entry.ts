@@ -13,6 +13,21 @@ export interface AppEntry {
   /** Images that are not built, even if the folder has a Dockerfile for them. */
   readonly pull?: readonly string[] | undefined
   readonly requires?: readonly string[] | undefined
+  readonly secrets?: Readonly<Record<string, DataEntry>> | undefined
+  readonly configMaps?: Readonly<Record<string, DataEntry>> | undefined
+  /** Objects to leave out, as `Kind` or `Kind/name`. */
+  readonly omit?: readonly string[] | undefined
+  /** The controller that the app's Ingress objects are written for. */
+  readonly ingress?: 'nginx' | 'traefik' | undefined
+}
+
+/** The sources of a Secret or ConfigMap. */
+export interface DataEntry {
+  readonly envFile?: readonly string[] | undefined
+  /** Files and folders, or files by key. `FILE.age#NAME` is one value of an encrypted file. */
+  readonly files?: readonly string[] | Readonly<Record<string, string>> | undefined
+  readonly namespace?: string | undefined
+  readonly type?: string | undefined
 }
 
 export interface ImageEntry {

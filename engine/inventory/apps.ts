@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { listOf, only } from './provider-fields.ts'
+import { listOf, oneOf, only } from './provider-fields.ts'
 
 const text = (what: string) => z.string({ error: what }).min(1, { error: what })
 const path = text('a path, such as ../shop')
@@ -28,6 +28,20 @@ const image = orText(
 )
 
 const label = 'a name of lower-case letters, digits and dashes'
+const namespace = z.string({ error: label }).regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, { error: label })
+
+const dataFields = {
+  envFile: paths.optional(),
+  files: z.union([paths, z.record(z.string(), path)], { error: 'a list of paths, or `key: path`' }).optional(),
+  namespace: namespace.optional(),
+}
+
+const dataEntries = <Shape extends z.ZodRawShape>(fields: Shape) =>
+  z.record(
+    z.string(),
+    orText(envFile => ({ envFile }), only('an env file, or { envFile, files }', fields)),
+    { error: 'objects, each as `name: env file`' },
+  )
 
 const app = only('a folder, or { manifests, images, ... }', {
   folder: path.optional(),
@@ -37,13 +51,14 @@ const app = only('a folder, or { manifests, images, ... }', {
   version: text('a version, such as 1.2.3').optional(),
   values: z.record(z.string(), z.json(), { error: 'values, `name: value`' }).optional(),
   valuesFiles: paths.optional(),
-  namespace: z
-    .string({ error: label })
-    .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, { error: label })
-    .optional(),
+  namespace: namespace.optional(),
   images: z.record(z.string(), image, { error: 'images, each as `name: build context`' }).optional(),
   pull: listOf('image names', text('an image name')).optional(),
   requires: listOf('systems or apps', text('a name')).optional(),
+  secrets: dataEntries({ ...dataFields, type: text('the type of a Secret').optional() }).optional(),
+  configMaps: dataEntries(dataFields).optional(),
+  omit: orText(one => [one], listOf('kinds or objects', text('Kind or Kind/name'))).optional(),
+  ingress: oneOf(['nginx', 'traefik']).optional(),
 })
 
 /** The key `apps` of an inventory. Its paths are relative to the inventory. */
