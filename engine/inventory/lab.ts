@@ -37,6 +37,8 @@ export interface LabHosts {
   readonly settings: Readonly<Record<string, Json>>
   /** Source of packages and images. */
   readonly source: 'mirror' | 'upstream'
+  /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
+  readonly protect?: boolean
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
   readonly hosts: readonly InventoryHost[]
   /** Names of the hosts that match `--limit`, by default all: plays run only on these. */

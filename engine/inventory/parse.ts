@@ -100,6 +100,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     provider,
     settings: settings as LabHosts['settings'],
     source: inventory.source,
+    ...(inventory.protect !== undefined && { protect: inventory.protect }),
     hosts,
     selected: names,
     groups: hostsOf,

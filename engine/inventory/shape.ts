@@ -47,6 +47,7 @@ function shapeOf(provider: ProviderName | undefined) {
       .default({}),
     vars: vars.default({}),
     roles: rolesField,
+    protect: z.boolean({ error: 'true or false' }).optional(),
     apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),
   })

@@ -1,43 +1,9 @@
-import { createInterface } from 'node:readline/promises'
-import { Writable } from 'node:stream'
-import { type AndamioError, exitCode, usageError } from '../errors.ts'
+import { type AndamioError, usageError } from '../errors.ts'
 import { keptOf } from './forget-lab.ts'
+import { ask, isYes } from './prompt.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
 import type { Step } from './step.ts'
-import { RunStopped } from './stop.ts'
-
-/** Discards the echo of readline. */
-const nowhere = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
-
-/**
- * Reads one line from the terminal. Meanwhile the terminal sends no signals: Ctrl-C arrives as a key, and Ctrl-D ends
- * the input. Both are passed to the run as an interrupt. Throws `RunStopped`, exit 130.
- */
-export async function answerTo(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
-  const output = echo ? process.stderr : nowhere()
-  const terminal = createInterface({ input: process.stdin, output, terminal: true })
-  // Print the question only after readline has the terminal; an earlier Ctrl-D would be lost.
-  if (!echo) process.stderr.write(question)
-  let answered = false
-  try {
-    const left = new Promise<never>((_, reject) => {
-      terminal.once('close', () => {
-        if (!answered && !signal.aborted) process.emit('SIGINT')
-        reject(new RunStopped(exitCode.interrupted))
-      })
-      signal.addEventListener('abort', () => terminal.close(), { once: true })
-      if (signal.aborted) terminal.close()
-    })
-    left.catch(() => undefined)
-    const typed = terminal.question(question).catch(() => left)
-    const answer = await Promise.race([typed, left])
-    answered = true
-    return answer
-  } finally {
-    terminal.close()
-  }
-}
 
 /**
  * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
@@ -57,6 +23,7 @@ export function confirmName(consequence: string): Step {
       }
       if (!run.options.check)
         await askName(run, [consequence, ...(await thereIs(run))].join('\n'), 'nothing was removed')
+      run.gate.isConfirmed = true
     },
   }
 }
@@ -91,20 +58,7 @@ export async function askName(run: Run, consequence: string, nothing: string): P
 
 /** Asks a yes/no question and returns whether the answer is yes. Throws as `ask` does. */
 export const agrees = async (question: string, signal: AbortSignal): Promise<boolean> =>
-  /^y(es)?$/i.test((await ask(question, signal)).trim())
-
-/** Asks a question on the terminal. Throws `cannot-ask` without a terminal, and `RunStopped` on an interrupt. */
-export async function ask(question: string, signal: AbortSignal): Promise<string> {
-  if (!process.stdin.isTTY) {
-    throw usageError({
-      code: 'cannot-ask',
-      message: 'This needs an answer, but there is no terminal',
-      cause: question.split('\n')[0] ?? '',
-      next: 'Give --yes.',
-    })
-  }
-  return answerTo(question, { echo: true }, signal)
-}
+  isYes(await ask(question, signal))
 
 const hostsStay = (provider: string): AndamioError =>
   usageError({

@@ -3,7 +3,7 @@ import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
-import { answerTo } from './confirm.ts'
+import { answerTo } from './prompt.ts'
 import { RunStopped } from './stop.ts'
 
 /**

@@ -1,8 +1,8 @@
 import type { Connection } from '../connection/connection.ts'
-import type { Failure, Json } from '../report/events.ts'
+import type { Change, Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
 import { convergeList, NotConverged } from '../resource/converge.ts'
-import { type Answer, type AnyResource, operator, type Ref, unknown } from '../resource/resource.ts'
+import { type Answer, type AnyResource, lossesOf, operator, type Ref, unknown } from '../resource/resource.ts'
 import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
 import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
 import type { AnyRole } from './role.ts'
@@ -43,11 +43,14 @@ export async function playList(
       session: api => run.api(api),
       ...(isHost ? { host: await hostSource(run, target) } : {}),
     }
+    const consent = (changes: readonly Change[]): Promise<void> =>
+      run.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
     let asked = performance.now()
     await convergeList(
       list,
       {
         check: run.options.check,
+        consent,
         assumed: ({ probe }) => probe.of !== 'api' && sources.host !== undefined && 'expected' in sources.host,
         ask: async resources => {
           const began = performance.now()
@@ -58,6 +61,7 @@ export async function playList(
             run.emit({ type: 'looked', play, host: target, resources: resources.length, seconds })
           run.onAnswers?.(target, answers)
           if (isHost) run.provider.learns?.(target, answers)
+          if (resources === list) await consent(earlyChanges(answers))
           return answers
         },
         writerFor: ({ probe }, bundle) =>
@@ -75,7 +79,7 @@ export async function playList(
           return admitted
         },
         claim: async resource => {
-          requirePlanned(run, target, resource, parentOf)
+          if (!run.gate.isBackingUp) requirePlanned(run, target, resource, parentOf)
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()
@@ -128,6 +132,11 @@ export async function playList(
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
   }
 }
+
+const earlyChanges = (answers: ReadonlyMap<AnyResource, Answer<Json>>): readonly Change[] =>
+  [...answers].flatMap(([resource, answer]) =>
+    resource.asksEarly && answer.is !== 'unknown' ? resource.diff(answer, { change: () => false }) : [],
+  )
 
 /** A late value, or the result of a `read`, turns out to be invalid only after the role has returned. */
 function blameRole(error: unknown, resource: AnyResource | undefined): unknown {

@@ -2,7 +2,7 @@ import type { Connection, UploadEntry } from '../connection/connection.ts'
 import { AndamioError, type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
 import type { Found, Provider, Words } from '../provider/provider.ts'
-import type { Emit, HostCount, Json, Outcome } from '../report/events.ts'
+import type { Emit, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
 import { type RoleFacts, roleFacts } from '../resource/facts.ts'
 import type { HostFacts, HostWriter } from '../resource/host.ts'
 import { Late } from '../resource/late.ts'
@@ -15,6 +15,7 @@ import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
+import { type Backups, LossGate, type Question } from './loss-gate.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { givenVars, type RoleView, resolveVars } from './role.ts'
@@ -26,6 +27,10 @@ interface HostSession {
   /** If the facts are newer than an answer, the answer may be outdated. */
   readonly firstBoot: Promise<FirstBoot>
 }
+
+/** Name of the fact that holds a `BackupsOf`. */
+export const backupsFact = 'backups'
+type BackupsOf = (run: Run) => Backups
 
 /** State of a run: hosts as they were found, open connections, changes and failures. */
 export class Run implements RunCore {
@@ -51,6 +56,7 @@ export class Run implements RunCore {
   /** Names of the APIs that were used. */
   readonly apis = new Set<string>()
   readonly ports: Ports = new Ports(this)
+  readonly gate: LossGate = new LossGate(this, () => (this.#facts.get(backupsFact) as BackupsOf | undefined)?.(this))
   found: ReadonlyMap<string, Found> = new Map()
 
   readonly #connect: RunParts['connect']
@@ -218,6 +224,11 @@ export class Run implements RunCore {
     return changed
   }
 
+  /** Passes losses through the gate. A step calls it to ask ahead of the resources that declare them. */
+  consent(losses: readonly HostLoss[], question?: Question): Promise<void> {
+    return this.gate.consent(losses, question)
+  }
+
   remind(text: string): void {
     this.reminders.push(text)
   }
@@ -377,6 +388,7 @@ function reachOf(run: Run): Reach {
     mayWrite: async () => {
       await run.lease?.permit()
     },
+    consent: losses => run.consent(losses),
     notify: (level, text) => run.emit({ type: 'notice', level, text }),
     waiting: (host, what, limitSeconds, detail) =>
       run.emit({ type: 'wait', host, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) }),

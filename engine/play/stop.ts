@@ -4,7 +4,7 @@ import { userName } from '../process/identity.ts'
 import type { Failure } from '../report/events.ts'
 import { cacheFolder, configsFolder, labsFolder } from './folders.ts'
 import { playbookFailure } from './playbook-error.ts'
-import type { Run } from './run.ts'
+import type { RunCore } from './run-parts.ts'
 
 /** Ends a run whose failures have been reported already, host by host. */
 export class RunStopped extends Error {
@@ -19,7 +19,7 @@ export class RunStopped extends Error {
  * Called after each play, which finishes on the healthy hosts: stops the run if any host failed, with the gravest exit
  * status.
  */
-export function stopIfFailed(run: Run): void {
+export function stopIfFailed(run: RunCore & { readonly failures: ReadonlyMap<string, ExitCode> }): void {
   if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
   if (run.lease?.refused) throw run.lease.refused
   const exits = new Set(run.failures.values())

@@ -16,7 +16,8 @@ function short(value: Json): string | undefined {
 }
 
 /** `mode 0644 → 0600`, `+owner root:root`, `content changed`. */
-function wordsOf({ attribute, before, after }: Change, arrow: string): string {
+function wordsOf({ attribute, before, after, deletes }: Change, arrow: string): string {
+  if (deletes) return `delete ${attribute}`
   const [was, becomes] = [short(before), isLate(after) ? undefined : short(after)]
   if (before === null) return `+${attribute}${becomes === undefined ? '' : ` ${becomes}`}`
   if (after === null) return `-${attribute}${was === undefined ? '' : ` ${was}`}`

@@ -1,6 +1,7 @@
 import type { Failure, HostCount, RunEnd } from './events.ts'
 import { heading } from './layout.ts'
 import { type LineOptions, wrapParts } from './lines.ts'
+import { lossSummary, lossText, lossVerb } from './losses.ts'
 import { withManuals } from './manuals.mjs'
 import { add, countWords, type FailedAt, type Tally, zero } from './tally.ts'
 import { counted, duration, foldNames, withoutName, wrap } from './text.ts'
@@ -20,7 +21,7 @@ export function closing(event: RunEnd, tally: Tally, look: Look): readonly strin
     for (const [i, failed] of failuresTogether(tally.failures, Object.keys(event.hosts)).entries())
       lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, look))
   }
-  lines.push(...recap(event, tally, look), '')
+  lines.push(...recap(event, tally, look), ...lossLines(event, tally, look), '')
   const total = zero()
   for (const count of Object.values({ ...event.hosts, ...event.others })) {
     for (const [column, number] of Object.entries(count)) add(total, column as keyof HostCount, number)
@@ -28,10 +29,24 @@ export function closing(event: RunEnd, tally: Tally, look: Look): readonly strin
   const verdict = verdictWords(event, total, tally)
   const figures = [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
   const paint = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
-  const [first = '', ...rest] = wrapParts([verdict, ...figures], look.columns(), style)
+  const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...figures], look.columns(), style)
   lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
   if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
   return lines
+}
+
+/** Never shortened, and after the recap, where it does not scroll away. */
+function lossLines(event: RunEnd, tally: Tally, look: Look): readonly string[] {
+  if (tally.losses.length === 0) return []
+  const verb = lossVerb(tally, event)
+  const width = Math.max(...tally.losses.map(({ host }) => host.length))
+  const indent = verb.length + width + 6
+  const rows = tally.losses.flatMap(loss =>
+    wrap(lossText(loss), Math.max(20, look.columns() - indent)).map((line, i) =>
+      i === 0 ? `  ${look.style.bad(verb)}  ${loss.host.padEnd(width)}  ${line}` : ' '.repeat(indent) + line,
+    ),
+  )
+  return ['', heading('DATA LOSS', look), ...rows]
 }
 
 function verdictWords({ exit }: RunEnd, total: HostCount, { check, checks }: Tally): string {

@@ -20,6 +20,35 @@ export interface Change {
   readonly text?: string
   /** Why there is no diff in spite of `--diff`: `a secret`, `too large (1.2 MB)`. */
   readonly noText?: string
+  /** `attribute` names an object that is deleted. Reports list each one. */
+  readonly deletes?: true
+  /** Data that this change destroys, including what is deleted along with it. */
+  readonly loses?: readonly Loss[]
+}
+
+/** Data that cannot be made again from the user's files. */
+export interface Loss {
+  /** In the user's terms: `its disk`. Identifies the loss on its target, so it has no size or time. */
+  readonly what: string
+  /** Follows after a comma: `with the volume of claim shop/db (412 MB)`. */
+  readonly detail?: string
+  /**
+   * The flag that permits it. Without the flag, a terminal is asked and a script is refused. With `none`, a terminal is
+   * asked unless `--yes` is given, and a script is warned. With `given`, nobody is asked: the user's role demands it.
+   */
+  readonly consent: 'yes' | 'prune-data' | 'take-over' | 'none' | 'given'
+  /** Where the data is. Default: the target of the resource. */
+  readonly host?: string
+}
+
+export type HostLoss = Loss & { readonly host: string }
+
+export interface NewestBackup {
+  /** `9 days ago`, `2 hours ago, without volumes`, `none`. */
+  readonly summary: string
+  /** ISO 8601. */
+  readonly time?: string
+  readonly file?: string
 }
 
 /** Everything that a person needs to act on a failure. */
@@ -131,6 +160,10 @@ export type Notice = Stamped<
     path?: string
     /** The content of the text, for programs. */
     data?: Readonly<Record<string, Json>>
+    /** Data that the run is about to destroy, or would in check mode. Sent once for each loss. */
+    loss?: HostLoss
+    /** With `loss`, for a lab that can have backups. */
+    newestBackup?: NewestBackup
   }
 >
 export type CheckStart = Stamped<'check.start', { id: string; title: string }>

@@ -1,5 +1,6 @@
 import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { HANG, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
+import { lossText } from './losses.ts'
 import { withManuals } from './manuals.mjs'
 import { countWords, resultOf } from './tally.ts'
 import { counted, duration, foldNames, oneLine, withoutName, wrap } from './text.ts'
@@ -88,7 +89,11 @@ export class Lines {
     const label = labelOf(group)
     const line = { word: first.word, paint: first.paint, label, what: shared(told => told.what) }
     const lines = this.#laidOut({ ...line, details: [...details, timeWords(group)] })
-    return [...lines, ...(diff ? this.#differences(first, label) : []), ...this.#output(first)]
+    const word = first.word === 'changed' ? 'deleted' : 'would delete'
+    const deletions = first.changes
+      .filter(({ deletes }) => deletes)
+      .flatMap(({ attribute }) => this.#laidOut({ ...line, word, what: attribute, details: [] }))
+    return [...lines, ...deletions, ...(diff ? this.#differences(first, label) : []), ...this.#output(first)]
   }
 
   #output({ output }: Told): readonly string[] {
@@ -151,8 +156,16 @@ export class Lines {
     return [...result, ...wrap(advice, columns() - indent).map(line => ' '.repeat(indent) + line)]
   }
 
-  notice({ level, text, shown }: Notice): readonly string[] {
+  notice({ level, text, shown, loss }: Notice): readonly string[] {
     const { style, columns } = this.#options
+    if (loss)
+      return this.#laidOut({
+        word: 'destroying',
+        paint: style.bad,
+        label: loss.host,
+        what: lossText(loss),
+        details: [],
+      })
     // Tables use the whole width.
     if (shown) return wrap(text, columns() - INDENT.length).map(line => INDENT + line)
     const paint = level === 'warning' ? style.warn : style.dim

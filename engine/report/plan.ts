@@ -1,4 +1,4 @@
-import type { Change, Event, Failure, Json, Reporter } from './events.ts'
+import type { Change, Event, Failure, HostLoss, Json, Reporter } from './events.ts'
 import { writeReport } from './file.ts'
 
 /** One attribute that would change. Texts are not stored, only the hash of their content. */
@@ -26,6 +26,8 @@ export interface Plan {
   readonly hosts: readonly string[]
   readonly changes: readonly PlannedChange[]
   readonly unknown: readonly PlannedUnknown[]
+  /** For the plan's reader; missing if there are none. Applying the plan still needs consent for them. */
+  readonly losses?: readonly HostLoss[]
 }
 
 export interface Collected {
@@ -40,6 +42,7 @@ export class PlanCollector implements Reporter {
   #start: Pick<Plan, 'playbook' | 'lab' | 'hosts'> = { playbook: '', lab: '', hosts: [] }
   readonly #changes: PlannedChange[] = []
   readonly #unknown: PlannedUnknown[] = []
+  readonly #losses: HostLoss[] = []
   #exit: number | undefined
   #failure: Failure | undefined
 
@@ -47,6 +50,7 @@ export class PlanCollector implements Reporter {
     if (event.type === 'run.start') this.#start = { playbook: event.playbook, lab: event.lab, hosts: event.hosts }
     if (event.type === 'run.end') this.#exit = event.exit
     if ('failure' in event && event.failure) this.#failure ??= event.failure
+    if (event.type === 'notice' && event.loss) this.#losses.push(event.loss)
     if (event.type !== 'resource.end') return
     const { host, role, kind, id, outcome, changes, why = '' } = event
     if (outcome === 'unknown') this.#unknown.push({ host, role, kind, id, why })
@@ -56,7 +60,8 @@ export class PlanCollector implements Reporter {
   }
 
   collected(): Collected {
-    const plan = { ...this.#start, changes: this.#changes, unknown: this.#unknown }
+    const losses = this.#losses.length > 0 && { losses: this.#losses }
+    const plan = { ...this.#start, ...losses, changes: this.#changes, unknown: this.#unknown }
     return { plan, exit: this.#exit, failure: this.#failure }
   }
 

@@ -1,4 +1,4 @@
-import type { CheckEnd, Event, Failure, HostCount, Progress } from './events.ts'
+import type { CheckEnd, Event, Failure, HostCount, HostLoss, NewestBackup, Progress } from './events.ts'
 import { oneLine, withThousands } from './text.ts'
 
 /** The current activity of a host. */
@@ -39,6 +39,8 @@ export class Tally {
   readonly checks = { passed: 0, failed: 0, skipped: 0 }
   /** Running plays, with their counts so far. */
   readonly plays = new Map<string, Play>()
+  readonly losses: HostLoss[] = []
+  newestBackup: NewestBackup | undefined
   check = false
   since = 0
 
@@ -87,6 +89,10 @@ export class Tally {
       case 'progress':
         if (event.ended) this.tasks.delete(event.task)
         else this.tasks.set(event.task, event)
+        break
+      case 'notice':
+        if (event.loss) this.losses.push(event.loss)
+        this.newestBackup = event.newestBackup ?? this.newestBackup
         break
       case 'check.start':
         this.activities.set(event.id, { words: oneLine(event.title), since: at })

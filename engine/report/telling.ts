@@ -67,6 +67,8 @@ export class Telling {
       case 'check.end':
         return this.#under(() => this.#lines.check(event))
       case 'notice':
+        // A plan lists its losses at its end.
+        if (event.loss && this.#tally.check) return []
         return this.#under(() => this.#lines.notice(event))
       case 'play.end':
         return this.#end(event.play, event.seconds)

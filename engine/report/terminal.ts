@@ -1,3 +1,4 @@
+import { channel } from 'node:diagnostics_channel'
 import type { Progress } from './events.ts'
 import type { Style } from './layout.ts'
 import { type Activity, activityWords, countWords, type Tally } from './tally.ts'
@@ -16,6 +17,9 @@ type Tty = NodeJS.WritableStream & { readonly rows?: number }
 const REPAINT_MS = 40
 const TICK_MS = 1000
 
+/** Says whether a question is open: engine/play/prompt.ts. */
+const prompting = channel('andamio:prompt')
+
 const ERASE_BELOW = '\u001b[J'
 const ERASE_REST = '\u001b[K'
 const SHOW_CURSOR = '\u001b[?25h'
@@ -30,13 +34,14 @@ const together = (text: string) => `\u001b[?2026h${text}\u001b[?2026l`
 /**
  * Between repaints the cursor is in an empty row above the live ones. Everything that is erased is below it, so
  * permanent lines are never touched, however many rows the live lines take, even after the terminal was made narrower.
- * Prompts can use that row, and what they end with a newline stays.
+ * Nothing is painted while a question is open.
  */
 export function createTerminal(stream: Tty, live: () => readonly string[]): Terminal {
   const pending: string[] = []
   let repaint: NodeJS.Timeout | undefined
   let painted = false
   let finished = false
+  let isPrompting = false
 
   /** Removes the live lines and prints the permanent ones. */
   const stay = () => {
@@ -45,6 +50,7 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
   }
   const paint = () => {
     repaint = undefined
+    if (isPrompting) return
     const rows = live().slice(0, Math.max(1, (stream.rows || 24) - 1))
     if (rows.length === 0) return leave()
     // Overwrite unchanged rows with themselves instead of erasing them, to avoid flicker.
@@ -61,6 +67,11 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
   const soon = () => {
     repaint ??= setTimeout(paint, REPAINT_MS)
   }
+  const onPrompt = (isOpen: unknown) => {
+    isPrompting = isOpen === true
+    leave()
+  }
+  prompting.subscribe(onPrompt)
   // Elapsed times change even without events.
   const tick = setInterval(paint, TICK_MS)
   tick.unref()
@@ -82,6 +93,7 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
       finished = true
       clearInterval(tick)
       clearTimeout(repaint)
+      prompting.unsubscribe(onPrompt)
       stream.off('resize', soon)
       process.off('exit', leave)
       leave()

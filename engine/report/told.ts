@@ -70,7 +70,11 @@ function ofResource(event: ResourceEnd, style: Style): Told {
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
     event.why ? oneLine(event.why) : '',
-    ...changeWords(changes, outcome, style.arrow),
+    ...changeWords(
+      changes.filter(({ deletes }) => !deletes),
+      outcome,
+      style.arrow,
+    ),
     event.by ? `by ${oneLine(event.by)}` : '',
   ]
   return start({ details, changes, id, seconds: event.seconds, output })

@@ -39,6 +39,7 @@ interface Surroundings {
   /** The applied resource that declares that it alters this one. */
   alteredBy(resource: AnyResource): Ref | undefined
   writerFor(resource: AnyResource): Promise<unknown>
+  readonly consent?: ListTarget['consent']
 }
 
 const nothing: WillChange = { change: () => false }
@@ -58,6 +59,7 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
     const changes = resource.diff(start, around.will)
     const refused = refusal(resource, start, changes, around.will)
     if (refused) return refused
+    await around.consent?.(changes)
     return {
       outcome: changes.length > 0 ? 'would-change' : around.assumed?.(resource) ? 'assumed' : 'ok',
       changes,
@@ -79,6 +81,7 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
 
   const refused = refusal(resource, now, wanting, nothing)
   if (refused) return refused
+  await around.consent?.(wanting)
   const output = (await resource.apply((await around.writerFor(resource)) as never, now, unseen)) || undefined
   const after = await around.again(resource)
   if (after.is === 'unknown') throw notKnown(resource, after.why)
@@ -144,6 +147,8 @@ interface ListTarget {
   writerFor(resource: AnyResource, bundle: readonly UploadEntry[]): Promise<unknown>
   /** Awaited before a resource is applied. True if another run may have changed something since the last answers. */
   claim?(resource: AnyResource): Promise<boolean>
+  /** The gate for what these changes lose. Throws if the user does not accept it. */
+  readonly consent?: ((changes: readonly Change[]) => Promise<void>) | undefined
   /** Reads texts in one round trip; given if differences of texts are shown. */
   readText?(asked: readonly Asked[]): Promise<ReadonlyMap<Asked, Answer<Json>>>
   /** Receives the resources that `parent` has expanded to, and returns those to converge. */
@@ -318,6 +323,7 @@ class ListRun {
     let bundle: readonly BundleEntry[] = []
     const verdict = await converge(resource, {
       check: target.check,
+      consent: target.consent,
       assumed: asked => target.assumed?.(asked) ?? false,
       will: this.#will,
       start: () => this.#start.get(resource) as Answer<Json>,
@@ -350,6 +356,7 @@ class ListRun {
     const convergeMember = (member: AnyResource, probeAll: () => Promise<void>) =>
       converge(member, {
         check: false,
+        consent: this.#target.consent,
         will: this.#will,
         start: () => this.#start.get(member) as Answer<Json>,
         now: async () => this.#answerOf(member),
@@ -466,8 +473,11 @@ class ListRun {
 /** Probes everything once more after the last apply, to detect resources that were broken by later ones. */
 async function confirm(list: readonly AnyResource[], target: ListTarget): Promise<void> {
   const differing = await left(list, target)
-  for (const [resource, { answer }] of differing)
-    if (resource.waits) await resource.apply((await target.writerFor(resource, [])) as never, answer)
+  for (const [resource, { answer, changes }] of differing) {
+    if (!resource.waits) continue
+    await target.consent?.(changes)
+    await resource.apply((await target.writerFor(resource, [])) as never, answer)
+  }
   const still = [...differing.keys()].some(({ waits }) => waits) ? await left(list, target) : differing
   for (const [resource, { changes }] of still) throw notConverged(resource, changes)
 }

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { Json } from '../report/events.ts'
+import type { HostLoss, Json } from '../report/events.ts'
 import type { HostShell } from './host-shell.ts'
 
 /** Identifies a resource: within one target, kind and id are unique. */
@@ -125,6 +125,8 @@ export interface Reach {
   publishedPort?(host: string, port: number): number | undefined
   /** Awaited before every single write. Throws if another run holds the lab, or has held it since. */
   mayWrite(): Promise<void>
+  /** The gate, for a loss that only `apply` can find. Throws if the user does not accept it. */
+  consent(losses: readonly HostLoss[]): Promise<void>
   /** Reports what `target` is waiting for, the time limit, and the current state. */
   waiting(target: string, what: string, limitSeconds: number, detail?: string): void
   /** Prints a text that stays in the output, unlike the state of a wait. */

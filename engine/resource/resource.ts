@@ -1,5 +1,5 @@
 import type { UploadEntry } from '../connection/connection.ts'
-import type { Change, Failure, Json } from '../report/events.ts'
+import type { Change, Failure, Json, Loss } from '../report/events.ts'
 import type { Secret } from '../shell/secret.ts'
 import type { HostWriter } from './host.ts'
 import type { Eventual } from './late.ts'
@@ -49,6 +49,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true
+  /** Its losses need consent before anything in its list is applied, so that a no leaves nothing half changed. */
+  readonly asksEarly?: true
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string
   /**
@@ -91,6 +93,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
 
 // biome-ignore lint/suspicious/noExplicitAny: a list of resources mixes states and writers; each resource checks its own.
 export type AnyResource = Resource<any, any>
+
+export const lossesOf = (changes: readonly Change[]): readonly Loss[] => changes.flatMap(({ loses = [] }) => loses)
 
 /** Resources as a role lists them: lists may be nested, and `condition && resource` may be false. */
 export type ResourceList = readonly (AnyResource | ResourceList | false | undefined | null)[]

@@ -29,6 +29,7 @@ const shape = z.strictObject({
   playbook: z.string(),
   lab: z.string(),
   hosts: z.array(z.string()),
+  losses: z.array(z.json()).optional(),
   changes: z.array(z.strictObject({ ...name, attribute: z.string(), before: z.json(), after: z.json() })),
   unknown: z.array(z.strictObject({ ...name, why: z.string() })),
 })

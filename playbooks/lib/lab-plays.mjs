@@ -2,10 +2,12 @@
 // The plays that build the lab, in order: `up` applies them, `drift` checks them.
 
 /** @type {import('../../lab/program/steps.ts').Steps} */
-export const labPlays = (words, options) =>
-  words.ownRoles.hasCluster ? [words.needNoRestore(), ...clusterPlays(words)] : hostPlays(words, options)
+export const labPlays = words => [
+  words.storeProtection(),
+  ...(words.ownRoles.hasCluster ? [words.needNoRestore(), ...clusterPlays(words)] : hostPlays(words)),
+]
 
-/** @type {import('../../lab/program/steps.ts').Steps} */
+/** @param {Parameters<import('../../lab/program/steps.ts').Steps>[0]} words */
 const hostPlays = ({ askToRetire, askToSpend, mirror, hosts, ownRoles, retire }) => [
   askToRetire(),
   askToSpend(),

@@ -1,5 +1,6 @@
 import { changeWords } from '../changes.ts'
 import type { Event, HostCount, ResourceEnd, RunEnd, RunStart } from '../events.ts'
+import { lossSummary, lossText, lossVerb } from '../losses.ts'
 import { add, countWords, type FailedAt, placeIn, Tally, zero } from '../tally.ts'
 import { duration, withThousands } from '../text.ts'
 import { isFelt, type PlaySpan, type Span, Timeline } from '../timeline.ts'
@@ -11,6 +12,8 @@ export interface Page {
   readonly verdict: { readonly tone: 'good' | 'notice' | 'bad'; readonly words: string }
   readonly figures: readonly { readonly label: string; readonly value: string; readonly tone: string }[]
   readonly failures: readonly FailedAt[]
+  readonly losses: readonly { readonly verb: string; readonly host: string; readonly text: string }[]
+  readonly lossSummary: string
   readonly warnings: readonly string[]
   readonly checks: readonly Extract<Event, { type: 'check.end' }>[]
   readonly columns: readonly (keyof HostCount)[]
@@ -100,7 +103,11 @@ export function pageOf(events: readonly Event[]): Page {
     verdict: verdictOf(end),
     figures: figuresOf(end, tally),
     failures: tally.failures,
-    warnings: events.flatMap(event => (event.type === 'notice' && event.level === 'warning' ? [event.text] : [])),
+    losses: tally.losses.map(loss => ({ verb: lossVerb(tally, end), host: loss.host, text: lossText(loss) })),
+    lossSummary: lossSummary(tally).join(' · '),
+    warnings: events.flatMap(event =>
+      event.type === 'notice' && event.level === 'warning' && !event.loss ? [event.text] : [],
+    ),
     checks: events.filter(event => event.type === 'check.end'),
     columns: columns.filter(column => column !== 'assumed' || [...tally.counts.values()].some(count => count.assumed)),
     wordOf: { ...themselves, ...(tally.check ? { changed: 'would change' } : {}) },

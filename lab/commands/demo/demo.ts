@@ -1,6 +1,7 @@
 import { type AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
 import { type Check, lookAt } from '../../../engine/play/checks.ts'
-import { agrees, ask } from '../../../engine/play/confirm.ts'
+import { agrees } from '../../../engine/play/confirm.ts'
+import { ask } from '../../../engine/play/prompt.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'

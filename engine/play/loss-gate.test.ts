@@ -1,0 +1,114 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { AndamioError } from '../errors.ts'
+import type { Failure, Loss } from '../report/events.ts'
+import { type AnyResource, operator } from '../resource/resource.ts'
+import { task } from '../resource/task.ts'
+import { type Backups, protectionFile } from './loss-gate.ts'
+import { playList } from './play-roles.ts'
+import { backupsFact, Run } from './run.ts'
+import type { RunOptions } from './run-parts.ts'
+import { labOf, strictProvider } from './testing/lab.ts'
+import { typeAnswers } from './testing/terminal.ts'
+
+/** A run whose `log` has its warnings, applied resources and error codes in order. */
+function start(options: Partial<RunOptions> = {}, take?: Backups['take']) {
+  const stateFolder = mkdtempSync(join(tmpdir(), 'andamio-gate-'))
+  onTestFinished(() => rmSync(stateFolder, { recursive: true }))
+  const log: string[] = []
+  const failures: Failure[] = []
+  const run = new Run({
+    options: { playbook: 'up', check: false, forks: 2, yes: false, ...options },
+    ...{ lab: labOf(['a', 'b']), stateFolder, signal: new AbortController().signal, provider: strictProvider({}) },
+    known: { [backupsFact]: (): Backups => ({ newest: async () => ({ summary: '9 days ago' }), take }) },
+    connect: () => Promise.reject(new Error('unexpected connection')),
+    emit(event) {
+      if (event.type === 'notice') log.push(event.text)
+      if (event.type !== 'resource.end' || !event.failure) return
+      log.push(event.failure.code)
+      failures.push(event.failure)
+    },
+  })
+  const change = (id: string, loses: readonly Loss[] = []): AnyResource =>
+    task({ kind: 'task', id }, operator, [{ attribute: id, before: 1, after: null, loses }], async () => log.push(id))
+  const play = (host: string, ...resources: readonly AnyResource[]): Promise<void> =>
+    playList(run, 'play', host, false, async () => resources.map(resource => ({ resource, role: '' })))
+  const wipe = (consent: Loss['consent']): AnyResource =>
+    change('wipe', [{ what: 'its disk', detail: '4 MB', consent }])
+  return { run, log, failures, change, play, wipe }
+}
+
+const wiped = ['Destroying on a: its disk, 4 MB', 'wipe']
+
+it.each<[Loss['consent'], Partial<RunOptions>, readonly string[]]>([
+  ['yes', {}, ['cannot-ask']],
+  ['yes', { pruneData: true, takeOver: ['a'] }, ['cannot-ask']],
+  ['yes', { yes: true }, wiped],
+  ['prune-data', { yes: true }, ['cannot-ask']],
+  ['prune-data', { pruneData: true }, wiped],
+  ['take-over', { yes: true, takeOver: ['b'] }, ['cannot-ask']],
+  ['take-over', { takeOver: ['a'] }, wiped],
+  ['none', {}, wiped],
+  ['yes', { check: true }, ['Would destroy on a: its disk, 4 MB']],
+])('without a terminal, a loss that needs %s with %j gives %j', async (consent, options, expected) => {
+  const { log, play, wipe } = start(options)
+  await play('a', wipe(consent))
+  expect(log).toEqual(expected)
+})
+
+it('names the loss and the newest backup, and takes one no for all hosts', async () => {
+  const questions = typeAnswers('')
+  const { log, play, wipe } = start()
+  await Promise.all([play('a', wipe('none')), play('b', { ...wipe('none'), batch: 'one' })])
+  expect(questions).toEqual([
+    'This would destroy:\n  a: its disk, 4 MB\nNewest backup: 9 days ago.\nContinue? (yes/no) ',
+  ])
+  expect(log).toEqual(['not-confirmed', 'not-confirmed'])
+})
+
+it('remembers an early answer for that loss only', async () => {
+  const questions = typeAnswers('test', 'no')
+  const { run, log, play, wipe } = start()
+  await run.consent([{ host: 'a', what: 'its disk', consent: 'yes' }], { byName: true })
+  await play('a', wipe('yes'))
+  await play('b', wipe('yes'))
+  expect([questions.length, log]).toEqual([2, ['Destroying on a: its disk', 'wipe', 'not-confirmed']])
+})
+
+it('asks before the first change of a list for a resource that asks early', async () => {
+  const { log, play, wipe, change } = start()
+  await play('a', change('harmless'), { ...wipe('yes'), asksEarly: true })
+  expect(log).toEqual(['cannot-ask'])
+})
+
+it('makes a backup on request, and asks again with what it lacks', async () => {
+  const questions = typeAnswers('back up', 'yes')
+  const { log, play, wipe } = start({}, async () => ['It lacks a volume.'])
+  await play('a', wipe('yes'))
+  expect(questions).toEqual([expect.stringContaining('type: back up'), expect.stringContaining('It lacks a volume.')])
+  expect(log).toEqual(wiped)
+})
+
+it('destroys nothing if that backup fails, and --yes makes none', async () => {
+  typeAnswers('backup', 'yes')
+  const fail = () => Promise.reject(new AndamioError({ code: 'disk-full', message: 'No space' }))
+  const [asked, unasked] = [start({}, fail), start({ yes: true }, fail)]
+  for (const { play, wipe } of [asked, unasked]) await play('a', wipe('yes'))
+  expect([asked.log, unasked.log]).toEqual([['disk-full'], wiped])
+})
+
+it.each([
+  'yes',
+  'prune-data',
+  'take-over',
+  'none',
+  'given',
+] as const)('a protected lab refuses a loss that needs %s, with every flag', async consent => {
+  const { run, log, failures, play, wipe, change } = start({ yes: true, pruneData: true, takeOver: ['a'] })
+  writeFileSync(protectionFile(run.stateFolder), '')
+  await play('a', change('harmless'), wipe(consent))
+  expect(log).toEqual(['harmless', 'lab-protected'])
+  expect(failures[0]?.cause).toContain('a: its disk')
+})

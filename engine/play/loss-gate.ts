@@ -1,0 +1,155 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import pLimit from 'p-limit'
+import { usageError } from '../errors.ts'
+import { commandFor } from '../inventory/command-for.ts'
+import type { Failure, HostLoss, NewestBackup } from '../report/events.ts'
+import { ask, isYes } from './prompt.ts'
+import type { RunCore } from './run-parts.ts'
+
+/** The lab's backups, which the engine cannot make itself. */
+export interface Backups {
+  newest(): Promise<NewestBackup>
+  /** Returns warnings about what the backup lacks. Missing if no backup is possible. */
+  readonly take?: (() => Promise<readonly string[]>) | undefined
+}
+
+/** How a step that asks ahead of its changes words the question. */
+export interface Question {
+  /** Comes before the list: `The inventory no longer lists worker3.` */
+  readonly reason?: string
+  /** The answer is the lab's name instead of yes. */
+  readonly byName?: boolean
+  /** How to keep the data. */
+  readonly next?: string
+}
+
+/** While this file exists the lab is protected, whichever inventory a command is given. */
+export const protectionFile = (stateFolder: string): string => join(stateFolder, 'protected')
+
+type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> & { remind(text: string): void }
+
+/** Every loss of a run passes through here before it happens: it is reported, and needs the user's consent. */
+export class LossGate {
+  /** Set once the user has answered a playbook's own question, which covers losses that need no flag. */
+  isConfirmed = false
+  /** Set by the step that removes the protection file, which stays in check mode. */
+  isUnprotected = false
+  /** The backup that the user asks for is in no saved plan. */
+  isBackingUp = false
+
+  readonly #run: GatedRun
+  readonly #backups: () => Backups | undefined
+  readonly #passed = new Set<string>()
+  /** Hosts work in parallel, and there is one terminal. */
+  readonly #inTurn = pLimit(1)
+  #refusal: unknown
+
+  constructor(run: GatedRun, backups: () => Backups | undefined) {
+    this.#run = run
+    this.#backups = backups
+  }
+
+  /** Throws `lab-protected`, `cannot-ask` or `not-confirmed`. Check mode only reports. No loss is asked for twice. */
+  async consent(losses: readonly HostLoss[], question: Question = {}): Promise<void> {
+    if (losses.length === 0) return
+    await this.#inTurn(async () => {
+      const open = new Map(losses.map(loss => [`${loss.host}\0${loss.what}`, loss]))
+      for (const key of this.#passed) open.delete(key)
+      if (open.size === 0) return
+      if (this.#refusal) throw this.#refusal
+      await this.#decide([...open.values()], question).catch((error: unknown) => {
+        this.#refusal = error
+        throw error
+      })
+      for (const key of open.keys()) this.#passed.add(key)
+      await this.#report([...open.values()])
+    })
+  }
+
+  async #decide(losses: readonly HostLoss[], question: Question): Promise<void> {
+    const { options, lab, stateFolder } = this.#run
+    if (lab.protect || (!this.isUnprotected && existsSync(protectionFile(stateFolder)))) {
+      const failure = labProtected(this.#run, losses, question)
+      if (!options.check) throw usageError(failure)
+      if (this.#passed.size === 0) this.#run.remind(`${failure.message}: without --check, this is refused.`)
+    }
+    const unpermitted = options.check ? [] : losses.filter(loss => !this.#isPermitted(loss))
+    if (unpermitted.length === 0) return
+    if (process.stdin.isTTY) return this.#ask(losses, question)
+    const flags = new Set(unpermitted.filter(({ consent }) => consent !== 'none').map(flagFor))
+    if (flags.size === 0) return
+    throw usageError({
+      code: 'cannot-ask',
+      message: 'This destroys data, and there is no terminal to ask on',
+      cause: listLosses(losses, question, await this.#backups()?.newest()),
+      next: lines(question.next, `To accept the loss, give ${[...flags].join(' ')}.`),
+    })
+  }
+
+  #isPermitted({ consent, host }: HostLoss): boolean {
+    const { yes, pruneData = false, takeOver = [] } = this.#run.options
+    if (consent === 'prune-data') return pruneData
+    if (consent === 'take-over') return takeOver.includes(host)
+    return consent === 'given' || yes || (consent === 'none' && this.isConfirmed)
+  }
+
+  async #ask(losses: readonly HostLoss[], question: Question): Promise<void> {
+    const { lab, signal } = this.#run
+    const backups = this.#backups()
+    const prompt = question.byName ? `Type the lab's name, ${lab.name}, to go on: ` : 'Continue? (yes/no) '
+    const isAccepted = (answer: string): boolean => (question.byName ? answer === lab.name : isYes(answer))
+    const askWith = async (notes: readonly string[]): Promise<string> =>
+      (await ask(lines(listLosses(losses, question, await backups?.newest()), ...notes, prompt), signal)).trim()
+
+    let answer = await askWith(backups?.take ? ['To make a backup first, type: back up'] : [])
+    if (backups?.take && !isAccepted(answer) && /^back ?up$/i.test(answer)) {
+      this.isBackingUp = true
+      const warnings = await backups.take().finally(() => {
+        this.isBackingUp = false
+      })
+      answer = await askWith(warnings)
+    }
+    if (isAccepted(answer)) return
+    throw usageError({
+      code: 'not-confirmed',
+      message: 'Not confirmed, so the data was kept',
+      next: lines(question.next, `To accept the loss, run again and type ${question.byName ? lab.name : 'yes'}.`),
+    })
+  }
+
+  async #report(losses: readonly HostLoss[]): Promise<void> {
+    const { options, emit } = this.#run
+    const newestBackup = await this.#backups()?.newest()
+    for (const loss of losses) {
+      const text = `${options.check ? 'Would destroy' : 'Destroying'} on ${describeLoss(loss)}`
+      emit({ type: 'notice', level: 'warning', text, loss, ...(newestBackup && { newestBackup }) })
+    }
+  }
+}
+
+const lines = (...texts: readonly (string | undefined)[]): string => texts.filter(Boolean).join('\n')
+
+const flagFor = ({ consent, host }: HostLoss): string =>
+  consent === 'take-over' ? `--take-over ${host}` : `--${consent}`
+
+const describeLoss = ({ host, what, detail }: HostLoss): string => `${host}: ${what}${detail ? `, ${detail}` : ''}`
+
+const listLosses = (losses: readonly HostLoss[], { reason }: Question, newest?: NewestBackup): string =>
+  lines(
+    reason,
+    'This would destroy:',
+    ...losses.map(loss => `  ${describeLoss(loss)}`),
+    newest && `Newest backup: ${newest.summary}.`,
+  )
+
+const labProtected = ({ lab }: GatedRun, losses: readonly HostLoss[], question: Question): Failure => ({
+  code: 'lab-protected',
+  message: `The lab ${lab.name} is protected`,
+  place: lab.file,
+  cause: listLosses(losses, question),
+  next: lines(
+    question.next ?? 'Check that this is the inventory that you meant.',
+    `To accept the loss, set protect: false in the inventory, then run: ${commandFor(lab, 'up')}`,
+  ),
+})
