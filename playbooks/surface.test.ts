@@ -61,13 +61,16 @@ const part = (help: string, name: string): string[] => {
   return lines.slice(start + 1, end < 0 ? undefined : end)
 }
 
+const helps = new Map<string, string>()
+
 describe.each(readdirSync(releases))('release %s', release => {
   const recorded: Surface = JSON.parse(readFileSync(`${releases}/${release}/surface.json`, 'utf8'))
 
   test.each(
     Object.entries(recorded.programs),
   )('%s still has its recorded arguments, options and exit codes', async (file, program) => {
-    const help = await runNode(file, '--help')
+    const help = helps.get(file) ?? (await runNode(file, '--help'))
+    helps.set(file, help)
     const options = part(help, 'Options').flatMap(line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [])
     const exits = part(help, 'Exit codes').flatMap(line => /^ +(\d+) {2}/.exec(line)?.[1] ?? [])
     expect(missing(program.options, options)).toEqual([])

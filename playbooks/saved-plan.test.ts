@@ -1,0 +1,32 @@
+import { existsSync } from 'node:fs'
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import type { Steps } from '../lab/program/steps.ts'
+import { inProcess } from '../lab/testing/in-process.ts'
+
+/** 0.3.0 saved this plan in /tmp/course, with a key for its digests that was made for this test. */
+const fixture = (name: string) => new URL(`fixtures/releases/3b60f18/${name}`, import.meta.url)
+
+test('a plan of 0.3.0 is applied, unless its secret has changed', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'plan-'))
+  onTestFinished(() => rm(folder, { recursive: true }))
+  const at = (name: string) => join(folder, name)
+  await cp(fixture('plan.key'), at('state/andamio-plans/key'))
+  await writeFile(at('plan.json'), (await readFile(fixture('plan.json'), 'utf8')).replaceAll('/tmp/course', folder))
+  await writeFile(at('lab.yaml'), 'lab: planned\nprovider: static\nhosts: { cp: { groups: [control-plane], address: 192.0.2.1 } }')
+  await writeFile(at('b'), 'old\n')
+
+  function apply(content: string) {
+    const steps: Steps = ({ play, defineRole, resources, thisMachine, Secret }) => {
+      const files = [resources.operatorFile(at('a'), new Secret(content)), resources.operatorFileAbsent(at('b'))]
+      return [play('Write files', { on: thisMachine, roles: [defineRole({ name: 'files', summary: '', resources: () => files })] })]
+    }
+    return inProcess('up', ['--plan', at('plan.json')], { XDG_STATE_HOME: at('state'), HOME: folder }, steps)
+  }
+
+  expect(await apply('another content')).toMatchObject({ exit: 70, stderr: expect.stringContaining('plan-outdated') })
+  expect(await apply('the content')).toMatchObject({ exit: 0 })
+  expect([await readFile(at('a'), 'utf8'), existsSync(at('b'))]).toEqual(['the content', false])
+})
