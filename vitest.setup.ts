@@ -27,6 +27,9 @@ process.env.GO_TELEMETRY_CHILD = '2'
 const surroundings = () => ({ ...process.env, cwd: process.cwd(), umask: process.umask() })
 
 const before = surroundings()
+const { PATH } = process.env
 afterAll(() => {
+  // `needs` has added the folders of the programs that this file declares.
+  if (process.env.ANDAMIO_HIDDEN_PATH) process.env.PATH = PATH
   expect(surroundings(), 'this file leaves its process changed for others').toEqual(before)
 })

@@ -26,5 +26,10 @@ export function suiteNeeds(...all: readonly Need[]): void {
 function isMet(need: Need): boolean {
   if (need === 'linux') return process.platform === 'linux'
   if (need === 'root') return isMet('linux') && process.getuid?.() === 0
-  return (process.env.PATH ?? '').split(delimiter).some(folder => existsSync(resolve(folder, need)))
+  const findIn = (path = '') => path.split(delimiter).find(folder => folder && existsSync(resolve(folder, need)))
+  if (findIn(process.env.PATH)) return true
+  // .ci/hide-programs takes programs off the PATH, so that a test finds only those that its file declares.
+  const folder = findIn(process.env.ANDAMIO_HIDDEN_PATH)
+  if (folder) process.env.PATH += delimiter + folder
+  return folder !== undefined
 }
