@@ -7,6 +7,8 @@ import { controlPlaneGroup } from '../api/cluster.ts'
 import { type NodeSettings, nodePaths } from '../kubeadm/config.ts'
 import { snapshotScript } from '../kubeadm/init-scripts.ts'
 import { expectPresent, type NodesReader, type NodesWriter } from '../nodes/target.ts'
+import { saveEncryptionScript } from './shared-files.ts'
+import { keepNewestScript } from './snapshot-rotation.ts'
 
 export const etcdGroup = 'etcd'
 
@@ -180,14 +182,15 @@ const snapshotFolder = '/var/backups/andamio'
 
 /** Saves a snapshot on a host before the run's first change, with the keys of its Secrets. Keeps the newest three. */
 export async function saveSnapshot(nodes: NodesWriter, host: string): Promise<void> {
-  const { encryption } = nodePaths()
   const script = sh`${raw(etcdctlScript)}
+${raw(saveEncryptionScript)}
+${raw(keepNewestScript)}
 umask 077
 folder=${snapshotFolder}/before-change-$(date -u +%Y%m%dT%H%M%SZ)
 mkdir -p "$folder"
 etcdctl snapshot save "$folder/etcd.db" >&2 || { rm -r "$folder"; exit 1; }
-if [ -e ${encryption} ]; then cp ${encryption} "$folder/encryption.yaml"; fi
-ls -dr ${snapshotFolder}/before-change-* | tail -n +4 | xargs rm -rf`
+save_encryption "$folder" || :
+keep_newest 3 ${snapshotFolder}/before-change-*`
   const on = await nodes.shell(host)
   await nodes.once('snapshot', () => on.run(script, { what: 'etcdctl snapshot save', timeoutSeconds: 600 }))
 }

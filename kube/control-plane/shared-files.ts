@@ -1,11 +1,11 @@
 import { dirname } from 'node:path/posix'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { sh } from '../../engine/shell/sh.ts'
-import { nodePaths } from '../kubeadm/config.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { encryptionFlag, nodePaths } from '../kubeadm/config.ts'
 import { expectPresent, filesScript, type NodesReader, parseFiles } from '../nodes/target.ts'
 
-const { kubernetes, encryption } = nodePaths()
+const { kubernetes, encryption, manifests } = nodePaths()
 
 /** Files that are equal on all control planes, and that cannot be made again. The last exists only with encryption. */
 export const sharedFiles: readonly string[] = [
@@ -17,6 +17,22 @@ export const sharedFiles: readonly string[] = [
 
 /** Those that the members of an external etcd have too. */
 export const etcdCaFiles: readonly string[] = sharedFiles.filter(path => path.includes('/pki/etcd/'))
+
+/** Prints the path of the API server's EncryptionConfiguration, which may be the user's own; nothing if it has none. */
+export const encryptionFileScript: string = sh`grep -hsE '^ *- ' ${manifests}/kube-apiserver.yaml |
+  sed -nE ${`s/.*--${encryptionFlag}=([^"' ]+).*/\\1/p`} | tail -n 1`
+
+/**
+ * Defines the shell function `save_encryption FOLDER`, which copies that file to `encryption.yaml`, or fails. A manifest
+ * that was edited by hand may mount it from another path, so the running server's view comes first.
+ */
+export const saveEncryptionScript: string = sh`save_encryption() (
+  file=$(${raw(encryptionFileScript)})
+  if [ -z "$file" ]; then file=${encryption}; [ -e "$file" ] || exit 0; fi
+  if server=$(pidof -s kube-apiserver) && [ -e "/proc/$server/root$file" ]; then file=/proc/$server/root$file; fi
+  [ -s "$file" ] || { echo "$file, the key of the cluster's Secrets, is missing" >&2; exit 1; }
+  umask 077; cat "$file" >"$1/encryption.yaml"
+)`
 
 /** For each shared file of the cluster, a host that has it. */
 export type Holders = { readonly [path: string]: string }

@@ -10,6 +10,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { saveScript, timerFolder } from '../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
+import { keepNewestScript } from '../../kube/control-plane/snapshot-rotation.ts'
 
 const here = (name: string): URL => new URL(name, import.meta.url)
 const script = '/usr/local/sbin/etcd-snapshot'
@@ -29,7 +30,11 @@ export const etcdSnapshots = defineRole({
     if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a calendar event of systemd`)
     if (keep === 0 || !timerHosts(view).includes(view.host)) return [noSnapshotTimer]
     return [
-      file({ path: script, mode: '0755', content: template(here('etcd-snapshot.eta'), { saveScript, keep }) }),
+      file({
+        path: script,
+        mode: '0755',
+        content: template(here('etcd-snapshot.eta'), { saveScript, keepNewestScript, keep }),
+      }),
       systemdUnit({ name: 'etcd-snapshot', unitFile: template(here(service), { script, source: mountSource(view) }) }),
       systemdUnit({
         name: timer,
