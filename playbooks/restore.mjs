@@ -25,7 +25,7 @@ const about = {
     { flags: '--no-volumes', help: 'leave the NFS export and the volumes on the nodes as they are' },
     {
       flags: '--snapshot <name>',
-      help: 'take etcd from this snapshot of the timer, and leave the volumes as they are',
+      help: 'take etcd from this snapshot on a host, and leave the volumes as they are',
     },
   ],
   examples: [

@@ -6,7 +6,15 @@ import { ReadableStream } from 'node:stream/web'
 import * as z from 'zod'
 import { tar } from '../../engine/archive/tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { nodePaths } from '../kubeadm/config.ts'
 import type { BackupKey } from './key.ts'
+
+/** The section with `snapshot.db`, and the cluster's keys below their own paths. */
+export const controlPlaneSection = 'control-plane'
+
+/** The API server's EncryptionConfiguration. A backup without `encryptionFile` may have the second alone. */
+const encryptionNames = [`${controlPlaneSection}/encryption.yaml`, controlPlaneSection + nodePaths().encryption]
 
 const indexName = 'backup.json'
 /** The names of the state's files, which are written to this machine. */
@@ -20,7 +28,9 @@ const index = z.object({
   kubernetesVersion: z.string(),
   /** The cluster's CA, PEM. */
   ca: z.string(),
-  /** Address of the NFS server, which volumes name. */
+  /** Path of the API server's EncryptionConfiguration. Earlier releases did not record it. */
+  encryptionFile: z.string().optional(),
+  /** Address of the NFS server, which volumes name. Its export is the last of `volumes`. */
   storageAddress: z.string().optional(),
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),
   /** Position of each section in the tar archive. */
@@ -43,6 +53,8 @@ export interface Backup extends Index {
   readonly file: string
   readonly key: BackupKey
   readonly state: State
+  /** Text of the EncryptionConfiguration. */
+  readonly encryption: Secret | undefined
 }
 
 /** The file gets its name only after it has been read back. */
@@ -83,7 +95,7 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
   const { Parser } = await import('tar')
   const entries: Promise<[string, Buffer]>[] = []
   const parser = new Parser({
-    filter: path => path === indexName || stateName.test(path),
+    filter: path => path === indexName || stateName.test(path) || encryptionNames.includes(path),
     onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
   })
   for await (const chunk of decrypt(file, key)) parser.write(chunk)
@@ -93,9 +105,10 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
   if (text === undefined) throw damaged(file, `it has no ${indexName}`)
   const parsed = index.safeParse(JSON.parse(text))
   if (!parsed.success) throw damaged(file, `this release of andamio does not understand its ${indexName}`)
-  files.delete(indexName)
+  const [encryption] = encryptionNames.flatMap(name => files.get(name) ?? [])
+  for (const name of [indexName, ...encryptionNames]) files.delete(name)
   const state = new Map([...files].map(([path, content]) => [path.replace('state/', ''), content]))
-  return { ...parsed.data, file, key, state }
+  return { ...parsed.data, file, key, state, encryption: encryption && new Secret(encryption.toString()) }
 }
 
 /** The tar entries of one section. */

@@ -46,6 +46,9 @@ ${raw(tar)} --create --format posix --sparse --transform ${rename} . --no-recurs
   return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
 }
 
+/** The section of an empty folder has only the folder's own entry, twice, each with an extended header. */
+export const emptySectionBytes: number = 2 * 3 * blockBytes
+
 /** Drops the zero blocks at the end of an archive whose last entry has no content, so that more entries can follow. */
 async function* withoutEndMarker(archive: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const held: Buffer[] = []
@@ -86,17 +89,11 @@ sync -f .`
   await on.run(script, { what, stdin, timeoutSeconds: transferSeconds })
 }
 
-export interface HostFile {
-  readonly on: HostShell
-  readonly path: string
-}
-
-/** A host runs one command at a time, so it cannot stream to itself. */
-export async function copyFile(from: HostFile, to: HostFile): Promise<void> {
-  const options = { what: `copy of ${from.path}`, timeoutSeconds: transferSeconds }
-  const stdin = () => outputOf(from.on, sh`cat ${from.path}`, options)
-  if (from.on.host === to.on.host) await to.on.run(sh`cp ${from.path} ${to.path}`, options)
-  else await to.on.run(sh`cat >${to.path}`, { ...options, stdin })
+/** Writes the output of a command to a file. A host runs one command at a time, so it cannot stream to itself. */
+export async function copyOutput(from: HostShell, command: string, to: HostShell, path: string): Promise<void> {
+  const options = { what: `copy to ${path}`, timeoutSeconds: transferSeconds }
+  if (from.host === to.host) await to.run(sh`${raw(command)} >${path}`, options)
+  else await to.run(sh`cat >${path}`, { ...options, stdin: () => outputOf(from, command, options) })
 }
 
 export interface Usage {
@@ -107,14 +104,19 @@ export interface Usage {
   readonly newerFiles: number
 }
 
-/** Reads only. Counts the files that were modified after `since`. */
+/**
+ * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
+ * Moving a folder changes only its own ctime, so all files in such a folder count.
+ */
 export const usageScript = (folder: string, since: Date): string => sh`
 parent=${folder}
 while [ ! -d "$parent" ]; do parent=$(dirname "$parent"); done
 echo $(($(stat -fc '%a * %S' "$parent/")))
 cd ${folder} 2>/dev/null || exit 0
 du -sB1 . 2>/dev/null | cut -f 1
-find . -type f -newermt ${`@${since.getTime() / 1000}`} -printf . 2>/dev/null | wc -c`
+since=${`@${since.getTime() / 1000}`}
+find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
+  -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c`
 
 export function parseUsage(output: string): Usage {
   const [freeBytes = 0, diskBytes, newerFiles = 0] = output.trim().split('\n').map(Number)

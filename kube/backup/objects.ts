@@ -1,25 +1,72 @@
 // Objects of the cluster that a backup or a restore must know about.
 
+import { resolve } from 'node:path/posix'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { builtIn } from '../api/kinds.ts'
-import { type AnyObject, type Node, type PersistentVolume, refOf } from '../api/objects.ts'
+import { type AnyObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
 const listVolumes = (api: ClusterReader) => api.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
 
-/** Names of the PersistentVolumes whose files are in none of these folders. */
-export async function volumesOutside(
-  api: ClusterReader,
-  folders: readonly string[],
-  nfsServer: string | undefined,
-): Promise<readonly string[]> {
-  function isInside({ spec: { nfs, local, hostPath } }: PersistentVolume): boolean {
-    const path = (nfs?.server === nfsServer ? nfs?.path : undefined) ?? local?.path ?? hostPath?.path
-    return path !== undefined && folders.some(folder => isWithin(path, folder))
-  }
-  return (await listVolumes(api)).filter(volume => !isInside(volume)).map(({ metadata }) => metadata.name)
+/** Folders of the operating system, of Kubernetes and of andamio, which pods mount for other reasons than to keep data. */
+const systemFolders: readonly string[] = [
+  ...['/bin', '/boot', '/dev', '/etc', '/lib', '/opt/cni', '/proc', '/run', '/sbin', '/sys', '/usr'],
+  ...['backups', 'log', 'run'].map(name => `/var/${name}`),
+  ...['andamio', 'cni', 'containerd', 'dpkg', 'etcd', 'kubelet'].map(name => `/var/lib/${name}`),
+]
+
+/** Whether a restore could replace this folder of a node without harm to the node. */
+export const isDataFolder = (path: string): boolean =>
+  path === resolve('/', path) &&
+  path !== '/' &&
+  !systemFolders.some(folder => isWithin(path, folder) || isWithin(folder, path))
+
+/**
+ * The PersistentVolumes, and the hostPath folders that pods write to, which are in none of these `places`: folders of
+ * the nodes, and `SERVER:PATH` for NFS.
+ */
+export async function volumesOutside(api: ClusterReader, places: readonly string[]): Promise<readonly string[]> {
+  const [volumes, hostPaths] = await Promise.all([listVolumes(api), listHostPaths(api)])
+  const persistent = volumes.map(({ metadata, spec: { nfs, local, hostPath, csi } }) => {
+    const place = nfs ? `${nfs.server}:${nfs.path}` : (local?.path ?? hostPath?.path ?? csi?.driver ?? 'the files')
+    return [place, `PersistentVolume ${metadata.name}`] as const
+  })
+  return [...persistent, ...hostPaths]
+    .filter(([place]) => !places.some(saved => isWithin(place, saved)))
+    .map(([place, user]) => `${place} of ${user}`)
+}
+
+type PodTemplate = { readonly spec: Pod['spec'] }
+type Workload = Pick<Pod, 'apiVersion' | 'kind' | 'metadata'> & {
+  readonly spec: Pod['spec'] & { template?: PodTemplate; jobTemplate?: { spec: { template: PodTemplate } } }
+}
+
+/** Pods, and the kinds that may have none at the moment. */
+const workloadKinds = [
+  { apiVersion: 'v1', kind: 'Pod' },
+  { apiVersion: 'apps/v1', kind: 'Deployment' },
+  { apiVersion: 'apps/v1', kind: 'StatefulSet' },
+  { apiVersion: 'batch/v1', kind: 'CronJob' },
+]
+
+/** Each folder with one of its users. kube-system has the control plane, with its keys and audit log. */
+async function listHostPaths(api: ClusterReader): Promise<ReadonlyMap<string, string>> {
+  const users = new Map<string, string>()
+  for (const kind of workloadKinds)
+    for (const { metadata, spec } of await api.list<Workload>(kind, {
+      fieldSelector: 'metadata.namespace!=kube-system',
+    })) {
+      const { volumes = [], containers, initContainers = [] } = (spec.jobTemplate?.spec ?? spec).template?.spec ?? spec
+      const mounts = [...initContainers, ...containers].flatMap(({ volumeMounts = [] }) => volumeMounts)
+      for (const { name, hostPath } of volumes) {
+        const path = hostPath && resolve('/', hostPath.path)
+        if (path && isDataFolder(path) && mounts.some(mount => mount.name === name && !mount.readOnly))
+          users.set(path, `${kind.kind} ${metadata.namespace}/${metadata.name}`)
+      }
+    }
+  return users
 }
 
 /** Kinds that the cluster keeps writing by itself. */

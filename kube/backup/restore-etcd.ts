@@ -1,25 +1,52 @@
 // Makes one control plane the founder of a cluster with the data and keys of a backup. `kubeadm init` keeps both.
+import { dirname } from 'node:path/posix'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
+import type { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdCaFiles, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
 import { clearNodeScript } from '../kubeadm/wipe.ts'
 import { companionsOf, etcdImage } from '../versions.ts'
-import { type Backup, readSection } from './archive.ts'
-import { copyFile, type HostFile, unpackFolder } from './folders.ts'
-import { controlPlaneSection } from './snapshot.ts'
+import { type Backup, controlPlaneSection, readSection } from './archive.ts'
+import { copyOutput, unpackFolder } from './folders.ts'
+import type { StoredSnapshot } from './stored-snapshots.ts'
 
 const { ours, etcdMember, kubernetes, initConfig, joinBegun } = nodePaths()
 const stage = `${ours}/restore`
 
-/** Defines the shell function `etcdutl`. The program is only in etcd's image. */
-const etcdutlScript = (image: string): string => sh`
+/** Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image. */
+const inImageScript = (image: string): string => sh`
 ctr --namespace k8s.io images list --quiet | grep -qxF ${image} ||
   ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${image} >/dev/null
-etcdutl() {
-  ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stage},dst=${stage},options=rbind:rw`} \
-    ${image} "etcdutl-$$" /usr/local/bin/etcdutl "$@" </dev/null
+exec_in_image() {
+  program=$1; shift
+  exec ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stage},dst=${stage},options=rbind:rw`} \
+    ${image} "$program-$$" "/usr/local/bin/$program" "$@" </dev/null
 }`
+
+const socket = `unix://${stage}/etcd.sock`
+
+/**
+ * Starts etcd once on the staged data, without a network. A snapshot keeps its alarms, with which the restored cluster
+ * would refuse every write. The start resumes the compaction that the restore has marked; asking for it again is an
+ * error, but waits for its end.
+ */
+const disarmScript = sh`
+(exec_in_image etcd --data-dir ${stage}/etcd --listen-client-urls ${socket} --advertise-client-urls http://127.0.0.1:2379 \
+  --listen-peer-urls http://127.0.0.1:0 --enable-grpc-gateway=false) >${stage}/etcd.log 2>&1 9>&- &
+server=$!
+trap 'kill $server 2>/dev/null && wait $server || :' EXIT; trap 'exit 143' HUP INT TERM PIPE
+staged() (exec_in_image etcdctl --endpoints ${socket} "$@")
+end=$(($(date +%s) + 300))
+until [ -S ${stage}/etcd.sock ] && alarms=$(staged alarm list 2>/dev/null); do
+  if ! kill -0 $server 2>/dev/null || [ "$(date +%s)" -gt $end ]; then tail -n 5 ${stage}/etcd.log >&2; exit 1; fi
+  sleep 0.5
+done
+if [ -n "$alarms" ]; then
+  staged alarm disarm --command-timeout 60s >&2
+  staged compaction --physical 1 --command-timeout 600s >/dev/null 2>&1 || :
+  staged defrag --command-timeout 600s >&2
+fi`
 
 /**
  * Clients must never see a revision again that they have seen before the restore, or after an earlier restore of any
@@ -34,18 +61,27 @@ const stageBackup = (on: HostShell, backup: Backup): Promise<void> =>
  * Prepares the data of a cluster with one member beside that of the running one, which is not disturbed. `snapshot`
  * replaces the one in the backup.
  */
-export async function stageEtcd(on: HostShell, address: string, backup: Backup, snapshot?: HostFile): Promise<void> {
+export async function stageEtcd(
+  on: HostShell,
+  address: string,
+  backup: Backup,
+  snapshot?: StoredSnapshot & { readonly on: HostShell },
+): Promise<void> {
   const file = `${stage}/snapshot.db`
   await stageBackup(on, backup)
-  if (snapshot) await copyFile(snapshot, { on, path: file })
+  if (snapshot) await copyOutput(snapshot.on, snapshot.print, on, file)
   const peer = `https://${address}:2380`
-  const script = sh`${raw(etcdutlScript(etcdImage(companionsOf(backup.kubernetesVersion).etcd)))}
+  const { etcd } = companionsOf(snapshot?.kubernetesVersion ?? backup.kubernetesVersion)
+  const script = sh`${raw(inImageScript(etcdImage(etcd)))}
+etcdutl() (exec_in_image etcdutl "$@")
 status=$(etcdutl snapshot status ${file})
 now=$(date +%s)
 bump=$((now * ${revisionsPerSecond} - $(echo "$status" | cut -d , -f 2)))
 etcdutl snapshot restore ${file} --data-dir ${stage}/etcd --name ${on.host} \
   --initial-cluster ${`${on.host}=${peer}`} --initial-advertise-peer-urls ${peer} --initial-cluster-token "restored-$now" \
-  --bump-revision $((bump > 0 ? bump : 1)) --mark-compacted >&2`
+  --bump-revision $((bump > 0 ? bump : 1)) --mark-compacted ${snapshot?.isDataFolder ? ['--skip-hash-check'] : []} >&2
+${raw(disarmScript)}`
+  on.waiting('etcdutl snapshot restore', 1800)
   await on.run(script, { what: 'etcdutl snapshot restore', timeoutSeconds: 1800 })
 }
 
@@ -77,6 +113,14 @@ export const installEtcd = (on: HostShell): Promise<void> =>
 export function installExternalEtcd(on: HostShell, lab: string): Promise<void> {
   const mark = sh`: >${joinBegun}; echo ${`clusterName: ${lab}`} >${initConfig}`
   return install(on, "replace etcd's data", etcdCaFiles, `${mark}\n${moveDataScript}`)
+}
+
+/** A different file at that path is kept beside it, as `PATH.~1~`. */
+export async function installEncryption(on: HostShell, path: string, config: Secret): Promise<void> {
+  const script = sh`umask 077; mkdir -p ${dirname(path)}; cat >${path}.new; sync ${path}.new
+if [ -e ${path} ] && [ "$(cat ${path})" = "$(cat ${path}.new)" ]; then rm ${path}.new
+else mv --backup=numbered ${path}.new ${path}; fi`
+  await on.run(script, { what: `write ${path}`, stdin: config.reveal() })
 }
 
 /** For the founder of a control plane whose etcd is external. */

@@ -2,12 +2,10 @@
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../control-plane/etcd.ts'
-import { sharedFiles } from '../control-plane/shared-files.ts'
+import { encryptionFileScript, saveEncryptionScript, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { copyFile, packFolder } from './folders.ts'
-
-/** The section of a backup with `snapshot.db`, and the cluster's keys below their own paths. */
-export const controlPlaneSection = 'control-plane'
+import { type Contents, controlPlaneSection } from './archive.ts'
+import { copyOutput, packFolder } from './folders.ts'
 
 /** Where the timer keeps its snapshots on the storage host. */
 export const timerFolder = '/var/backups/etcd-snapshots'
@@ -26,13 +24,22 @@ save_snapshot() {
   "/proc/$(pidof -s etcd)/root/usr/local/bin/etcdutl" snapshot status "$1" >&2
 }`
 
-/** Reads only, and fails without a quorum. */
-export const quorumScript = `${etcdctlScript}\netcdctl endpoint health >&2`
+/** Reads only, and fails without a quorum. Prints this member's alarms, which do not keep it from taking a snapshot. */
+export const alarmsScript: string = `${etcdctlScript}
+alarms=$(etcdctl alarm list) || exit
+member=$(etcdctl endpoint status --write-out fields | sed -n 's/^"MemberID" : //p')
+echo "$alarms" | sed -n "s/^memberID:$member alarm://p"`
 
-/** Reads only. Prints the version of Kubernetes, then the cluster's CA. */
+/** Reads only. Prints a line with the version of Kubernetes, one with the path of the Secrets' key, then the CA. */
 export const identityScript = sh`
 sed -n 's/^ *image: .*kube-apiserver:v//p' ${nodePaths().manifests}/kube-apiserver.yaml || exit
+echo "$(${raw(encryptionFileScript)})"
 cat ${nodePaths().ca}`
+
+export function parseIdentity(output: string): Pick<Contents, 'kubernetesVersion' | 'encryptionFile' | 'ca'> {
+  const [kubernetesVersion = '', encryptionFile, ...ca] = output.split('\n')
+  return { kubernetesVersion, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
+}
 
 const work = `${nodePaths().ours}/backup`
 const snapshot = `${work}/snapshot.db`
@@ -51,6 +58,8 @@ ${raw(isExternal ? `${intactScript}\nintact ${snapshot}` : takeSnapshotScript)}
 for file in ${sharedFiles}; do
   if [ -e "$file" ]; then (cd /; cp -p --parents ".$file" ${work}); fi
 done
+${raw(saveEncryptionScript)}
+save_encryption ${work}
 cd ${work}`
   yield* packFolder(on, enter, controlPlaneSection)
 }
@@ -59,7 +68,7 @@ async function fetchSnapshot(member: HostShell, to: HostShell): Promise<void> {
   try {
     await member.run(takeSnapshotScript, { what: 'etcdctl snapshot save', timeoutSeconds: 600 })
     await to.run(emptyWorkScript, { what: `create ${work}` })
-    await copyFile({ on: member, path: snapshot }, { on: to, path: snapshot })
+    await copyOutput(member, sh`cat ${snapshot}`, to, snapshot)
   } finally {
     await member.run(sh`rm -rf ${work}`, { what: `remove ${work}` })
   }

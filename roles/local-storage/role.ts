@@ -1,5 +1,6 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
+import { isDataFolder } from '../../kube/backup/objects.ts'
 import { type Storage, systemsOf } from '../systems/system.ts'
 
 export const localStorage = defineRole({
@@ -8,8 +9,13 @@ export const localStorage = defineRole({
   vars: {
     /** As in the nfs-server role: pods run as this user. */
     uid: 10001,
+    /** Further folders of the nodes that a backup saves and a restore replaces, such as a pod's hostPath. */
+    backup: [] as readonly string[],
   },
-  resources: ({ uid }, view) => {
+  resources: ({ uid, backup }, view) => {
+    const invalid = backup.find(path => !isDataFolder(path))
+    if (invalid !== undefined)
+      throw new TypeError(`backup has ${invalid}: name a data folder by its absolute path, without a final slash`)
     const isFirst = view.lab.hostsOf('workers')[0] === view.host
     const folderOf = (storage: Storage | undefined) => {
       if (storage && 'eachWorker' in storage) return [storage.eachWorker]

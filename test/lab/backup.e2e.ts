@@ -2,7 +2,6 @@
  * Backup and restore of a small lab: in place, and after `down` onto new hosts with other addresses.
  */
 
-import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
@@ -59,53 +58,59 @@ async function expectBackup(): Promise<void> {
   succeeded(await lab.run('verify', '--yes'))
 }
 
-const steps: Readonly<Record<string, () => Promise<void>>> = {
-  async up() {
-    succeeded(await lab.up())
-    for (const command of create.split('\n')) await lab.kubectl(command)
-    await lab.on('nfs', 'mkdir /mnt/nfs-share/data; echo monday >/mnt/nfs-share/data/day')
-    await lab.on('worker1', 'mkdir /srv/volumes; echo monday >/srv/volumes/day')
-  },
+step('up', async () => {
+  succeeded(await lab.up())
+  for (const command of create.split('\n')) await lab.kubectl(command)
+  await lab.on('nfs', 'mkdir /mnt/nfs-share/data; echo monday >/mnt/nfs-share/data/day')
+  await lab.on('worker1', 'mkdir /srv/volumes; echo monday >/srv/volumes/day')
+})
 
-  async timer() {
-    await lab.on('cp', 'systemctl start etcd-snapshot')
-    const listed = await lab.on('nfs', 'ls /var/backups/etcd-snapshots')
-    assert(/^etcd-\d{8}T\d{6}Z\.db$/m.test(listed), 'the storage host has a snapshot')
-  },
+step('timer', async () => {
+  await lab.on('cp', 'systemctl start etcd-snapshot')
+  const listed = await lab.on('nfs', 'ls /var/backups/etcd-snapshots')
+  expect(listed).toMatch(/^etcd-\d{8}T\d{6}Z\.db$/m)
+})
 
-  async backup() {
-    await Promise.all([archive, key].map(file => rm(file, { force: true })))
-    execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
-    await writeFile(join(lab.folder, 'saved'), await describe())
-    const { end } = succeeded(await lab.run('backup', '--out', archive, '--key', key))
-    figure('peak memory of backup', Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
-  },
+step('backup', async () => {
+  await Promise.all([archive, key].map(file => rm(file, { force: true })))
+  execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
+  await writeFile(join(lab.folder, 'saved'), await describe())
+  const { end } = succeeded(await lab.run('backup', '--out', archive, '--key', key))
+  figure('peak memory of backup', Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
+})
 
-  async change() {
-    await lab.kubectl('delete secret db')
-    await lab.kubectl('create configmap newer')
-    await lab.on('nfs', 'echo tuesday >/mnt/nfs-share/data/day')
-    await lab.on('worker1', 'echo tuesday >/srv/volumes/newer')
-    const { exit, stderr } = await restore('--check').done
-    expect(exit, 'exit status of --check').toBe(2)
-    for (const loss of ['ConfigMap default/newer', '1 newer file in /srv/volumes on worker1'])
-      assert(stderr.includes(loss), `--check names ${loss}`)
-  },
+step('change', async () => {
+  await lab.kubectl('delete secret db')
+  await lab.kubectl('create configmap newer')
+  await lab.on('nfs', 'echo tuesday >/mnt/nfs-share/data/day')
+  await lab.on('worker1', 'echo tuesday >/srv/volumes/newer')
+  const { exit, events } = await restore('--check').done
+  expect(exit, 'exit status of --check').toBe(2)
+  const losses = events.flatMap(event => (event.type === 'notice' && event.loss ? [event.text] : [])).join('\n')
+  expect(losses).toContain('ConfigMap default/newer')
+  expect(losses).toContain('worker1: the present content of /srv/volumes, with 1 newer file')
+})
 
-  async 'in-place'() {
-    succeeded(await restore('--yes').done)
-    await expectBackup()
-  },
+step('in-place', async () => {
+  succeeded(await restore('--yes').done)
+  await expectBackup()
+})
 
-  async 'new-hosts'() {
-    succeeded(await lab.run('down', '--yes'))
-    await writeFile(join(lab.folder, 'moved'), '')
-    await lab.rewrite(inventory(true))
-    succeeded(await restore().done)
-    await expectBackup()
-  },
+step('snapshot', async () => {
+  await lab.kubectl('create secret generic later --from-literal day=tuesday')
+  await lab.on('cp', 'systemctl start etcd-snapshot')
+  await lab.kubectl('delete secret later')
+  const name = await lab.on('nfs', 'ls /var/backups/etcd-snapshots | tail -n 1')
+  succeeded(await restore('--yes', '--snapshot', name.trim()).done)
+  expect(await lab.kubectl('get secret later -o yaml')).toContain(btoa('tuesday'))
+})
 
-  uninstall: () => proveUninstall(lab, smallHosts, '/mnt/nfs-share/data/day'),
-}
+step('new-hosts', async () => {
+  succeeded(await lab.run('down', '--yes'))
+  await writeFile(join(lab.folder, 'moved'), '')
+  await lab.rewrite(inventory(true))
+  succeeded(await restore().done)
+  await expectBackup()
+})
 
-for (const [name, run] of Object.entries(steps)) step(name, run)
+step('uninstall', () => proveUninstall(lab, smallHosts, '/mnt/nfs-share/data/day'))

@@ -13,17 +13,29 @@ import { unknown } from '../../../engine/resource/resource.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { type Contents, type State, writeBackup } from '../../../kube/backup/archive.ts'
+import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
 import { packFolder } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { volumesOutside } from '../../../kube/backup/objects.ts'
-import { controlPlaneSection, identityScript, packControlPlane, quorumScript } from '../../../kube/backup/snapshot.ts'
+import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import { expectPresent } from '../../../kube/nodes/target.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
-import { measure, megabytes, needSpace, playTasks, sectionOf, storageAddress, volumeFolders } from './parts.ts'
+import { recordBackup } from './history.ts'
+import {
+  addressOf,
+  exportOf,
+  measure,
+  megabytes,
+  needSpace,
+  playTasks,
+  sectionOf,
+  type Volume,
+  volumeFolders,
+} from './parts.ts'
 
 export interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
@@ -32,6 +44,11 @@ export interface BackupOptions {
   readonly key?: string | undefined
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean
+  /**
+   * For a backup before a change of the hosts: the folders of those that have left the inventory. With it, even if it is
+   * empty, hosts that do not exist yet are left out.
+   */
+  readonly also?: readonly Volume[]
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string
 }
@@ -55,19 +72,24 @@ export const backup = (options: BackupOptions = {}): Step => ({
     if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
 
     const { sources, etcdBytes, ...identity } = await findSources(run)
-    const volumes = options.volumes === false ? [] : await findVolumes(run)
+    const hasVolumes = options.volumes !== false
+    const found = hasVolumes ? await findVolumes(run, options.also) : []
+    const exported = found.findLast(({ path }) => path === exportOf(run)?.path)
+    const volumes = exported ? [...found.filter(volume => volume !== exported), exported] : found
+    const storageAddress = addressOf(run, exported ?? exportOf(run))
     const sizes = new Map([[controlPlaneSection, etcdBytes]])
     for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
     const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
     needSpace('this machine', file, bytes, await freeBytesAt(file))
-    if (options.volumes !== false) await warnOfOtherVolumes(run, volumes)
+    if (hasVolumes) await warnOfOtherVolumes(run, volumeFolders(run, options.also))
 
     async function perform(): Promise<void> {
       if (isNewKey) await createDefaultKey(run)
-      const about = { lab: run.lab.name, time, ...identity, storageAddress: storageAddress(run), volumes }
+      const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes }
       const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
       await mkdir(dirname(file), { recursive: true, mode: 0o700 })
       await writeBackup(file, await readKey(keyFile), contents)
+      await recordBackup(run, { file, time, hasVolumes })
     }
     const { occasion } = options
     const changes = [...sizes].map(([attribute, size]) => ({
@@ -102,16 +124,25 @@ interface Sources {
 
 /** Throws `backup-impossible`. */
 async function findSources(run: Run) {
-  const controlPlanes = run.hostsIn(controlPlaneGroup)
+  const controlPlanes = run.reach().hostsOf(controlPlaneGroup)
   const external = externalEtcdHostsOf(run.reach())
-  const { host: member } = await readOnFirst(run, [...external, ...controlPlanes], quorumScript, 'has a healthy etcd')
+  const member = await findMember(run, [...external, ...controlPlanes])
   const candidates = external.includes(member) ? controlPlanes : [member]
   const { host: controlPlane, output } = await readOnFirst(run, candidates, identityScript, 'has a control plane')
-  const [kubernetesVersion = '', ...ca] = output.split('\n')
   const path = `${nodePaths().etcdMember}/snap`
   const { diskBytes = 0, freeBytes } = await measure(run, { host: member, path })
   needSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
-  return { sources: { controlPlane, member }, kubernetesVersion, ca: ca.join('\n'), etcdBytes: diskBytes }
+  return { sources: { controlPlane, member }, etcdBytes: diskBytes, ...parseIdentity(output) }
+}
+
+/** A member that etcd has found corrupt is the last choice. */
+async function findMember(run: Run, hosts: readonly string[]): Promise<string> {
+  const { host, output } = await readOnFirst(run, hosts, alarmsScript, 'has an etcd with a quorum')
+  if (!output.includes('CORRUPT')) return host
+  return findMember(run, hosts.slice(hosts.indexOf(host) + 1)).catch(() => {
+    run.remind(`etcd on ${host} has the alarm CORRUPT, so this backup may be incomplete. Keep the earlier ones.`)
+    return host
+  })
 }
 
 async function readOnFirst(run: Run, hosts: readonly string[], script: string, what: string) {
@@ -122,12 +153,12 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
     if (answer.is === 'present') return { host, output: answer.state }
     reasons.push(answer.is === 'unknown' ? answer.why : `${host} does not exist`)
   }
-  throw impossible(`No host ${what}`, reasons.join('; '), `Run ${commandFor(run.lab, 'up')} first.`)
+  throw impossible(`No host ${what}`, reasons.join('; '), `Find the cause: ${commandFor(run.lab, 'status')}`)
 }
 
 /** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
-async function findVolumes(run: Run): Promise<Contents['volumes']> {
-  const folders = volumeFolders(run)
+async function findVolumes(run: Run, also: BackupOptions['also']): Promise<Contents['volumes']> {
+  const folders = volumeFolders(run, also).filter(({ host }) => !also || run.found.get(host)?.is !== 'absent')
   const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
   if (down) throw impossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
@@ -140,13 +171,20 @@ async function findVolumes(run: Run): Promise<Contents['volumes']> {
 const impossible = (message: string, cause: string, next: string): AndamioError =>
   new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
 
-async function warnOfOtherVolumes(run: Run, volumes: Contents['volumes']): Promise<void> {
-  const api = await run.api(cluster)
-  if (api.is !== 'present') return
-  const folders = volumes.map(({ path }) => path)
-  const others = await volumesOutside(api.state.reader, folders, storageAddress(run)).catch(() => [])
-  if (others.length > 0)
-    run.remind(`The files of these PersistentVolumes are not in the backup: ${shortened(others, 10).join(', ')}.`)
+async function warnOfOtherVolumes(run: Run, folders: readonly Volume[]): Promise<void> {
+  const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
+  const places = folders.flatMap(folder => [
+    `${addressOf(run, folder)}:${folder.path}`,
+    ...(isExport(folder) ? [] : [folder.path]),
+  ])
+  try {
+    const others = await volumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
+    const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
+    if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    run.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
+  }
 }
 
 async function freeBytesAt(path: string): Promise<number> {

@@ -6,8 +6,11 @@ import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Change } from '../../../engine/report/events.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
+import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { parseUsage, type Usage, usageScript } from '../../../kube/backup/folders.ts'
+import { isDataFolder } from '../../../kube/backup/objects.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
+import { localStorage } from '../../../roles/local-storage/role.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 
@@ -19,24 +22,37 @@ export interface Volume {
 /** Where the system `volumes` creates those of the class `local`. */
 const provisionedFolder = '/srv/volumes'
 
-/** The folders in which the lab may keep volumes. The export comes last: it is the largest, and is read last. */
-export function volumeFolders(run: Run): readonly Volume[] {
+/** The NFS export, if the lab has a storage host. */
+export function exportOf(run: Run): Volume | undefined {
+  const [host] = run.reach().hostsOf('storage')
+  return host === undefined ? undefined : { host, path: run.view(host).varsOf(nfsServer).path }
+}
+
+/** The folders in which the lab may keep volumes, whatever `--limit` says. None lies within another. */
+export function volumeFolders(run: Run, also: readonly Volume[] = []): readonly Volume[] {
+  const { hostsOf } = run.reach()
   const ofSystems = systemsIn(run).flatMap(({ use: { storage } }) =>
     storage && !('shared' in storage) ? Object.values(storage) : [],
   )
-  const onNodes = [...new Set([provisionedFolder, ...ofSystems])]
-  return [
-    ...run.hostsIn('cluster').flatMap(host => onNodes.map(path => ({ host, path }))),
-    ...run.hostsIn('storage').map(host => ({ host, path: run.view(host).varsOf(nfsServer).path })),
+  const ofUser = (host: string) => run.view(host).varsOf(localStorage).backup.filter(isDataFolder)
+  const all = [
+    ...hostsOf('cluster').flatMap(host =>
+      [provisionedFolder, ...ofSystems, ...ofUser(host)].map(path => ({ host, path })),
+    ),
+    ...hostsOf('storage').map(host => ({ host, path: run.view(host).varsOf(nfsServer).path })),
+    ...also,
   ]
+  const distinct = [...new Map(all.map(volume => [sectionOf(volume), volume])).values()]
+  return distinct.filter(volume => !distinct.some(other => other !== volume && contains(other, volume)))
 }
 
 export const sectionOf = ({ host, path }: Volume): string => `volumes/${host}${path}`
 
-export function storageAddress(run: Run): string | undefined {
-  const [host] = run.hostsIn('storage')
-  return host && run.view(host).lab.addressOf(host).value
-}
+export const contains = (outer: Volume, inner: Volume): boolean =>
+  outer.host === inner.host && isWithin(inner.path, outer.path)
+
+export const addressOf = (run: Run, volume: Volume | undefined): string | undefined =>
+  volume && run.view(volume.host).lab.addressOf(volume.host).value
 
 export async function measure(run: Run, { host, path }: Volume, since = new Date()): Promise<Usage> {
   const answer = await run.reach().readOn(host, usageScript(path, since), 1800)

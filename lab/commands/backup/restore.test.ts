@@ -20,10 +20,13 @@ beforeEach(async () => {
 })
 afterEach(() => rm(folder, { recursive: true }))
 
+const exported = { host: 'nfs', path: '/mnt/nfs-share', diskBytes: 5e6 }
+
 async function write(differing: Partial<Contents> = {}): Promise<void> {
   await writeBackup(at('backup'), await readKey(at('config/andamio/backup.key')), {
     ...{ lab: lab.lab, time: '2026-01-02T03:04:05.000Z', kubernetesVersion: versions.kubernetes.version, ca: '' },
-    volumes: [{ host: 'nfs', path: '/mnt/nfs-share', diskBytes: 5e6 }],
+    storageAddress: '192.0.2.1',
+    volumes: [exported],
     state: new Map([['registry.json', Buffer.from('{}')]]),
     sections: new Map(),
     ...differing,
@@ -68,11 +71,21 @@ it('refuses a wrong key', async () => {
 it.each<[string, Partial<Contents>]>([
   ['of the lab shop', { lab: 'shop' }],
   ['of Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
-  ['no /srv/volumes on worker9', { volumes: [{ host: 'worker9', path: '/srv/volumes', diskBytes: 1 }] }],
+  ['/etc/keys/own.yaml', { encryptionFile: '/etc/keys/own.yaml' }],
   ['no /etc on nfs', { volumes: [{ host: 'nfs', path: '/etc', diskBytes: 1 }] }],
 ])('refuses a backup that does not fit: %s', async (words, differing) => {
   await write(differing)
   await expectRefusal(words)
+})
+
+it('restores the volumes that have a host, and names the others', async () => {
+  const nodes = ['worker1', 'worker9'].map(host => ({ host, path: '/srv/volumes', diskBytes: 1 }))
+  await write({ volumes: [...nodes, { ...exported, host: 'renamed' }] })
+  const { exit, stdout } = await run('restore', at('backup'), '--check')
+  expect(stdout).toMatch(/would change +worker1 +backup: restore \/srv\/volumes/)
+  expect(stdout).toMatch(/would change +nfs +backup: restore \/mnt\/nfs-share/)
+  expect(stdout).toContain('Not restored: the inventory has no /srv/volumes on worker9')
+  expect(exit).toBe(2)
 })
 
 it('--no-volumes restores a backup with volumes of hosts that have left', async () => {

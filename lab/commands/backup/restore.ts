@@ -3,7 +3,6 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
-import { askName } from '../../../engine/play/confirm.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
@@ -16,6 +15,7 @@ import { unpackFolder } from '../../../kube/backup/folders.ts'
 import { moveNfsVolumes, releaseNodes } from '../../../kube/backup/objects.ts'
 import {
   clearNode,
+  installEncryption,
   installEtcd,
   installExternalEtcd,
   installKeys,
@@ -24,14 +24,17 @@ import {
 import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
-import { megabytes, playTasks, sectionOf, storageAddress, type Task } from './parts.ts'
-import { checkHosts, describeLoss, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
+import { recordBackup } from './history.ts'
+import { addressOf, exportOf, megabytes, playTasks, type Task } from './parts.ts'
+import { checkHosts, findLosses, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
+import { chooseEncryption, type Encryption } from './restore-encryption.ts'
 
 const titles = {
   state: "Restore the lab's state",
   stage: 'Unpack the snapshot',
   stop: 'Stop the cluster',
   etcd: 'Restore etcd',
+  encryption: 'Restore the key of the Secrets',
   volumes: 'Restore the volumes',
   adapt: 'Adapt the cluster to its hosts',
 }
@@ -48,6 +51,7 @@ export interface RestoreSteps {
 export function restore(options: RestoreOptions): RestoreSteps {
   let plan: Restore
   let founder: string
+  let encryption: Encryption | undefined
   const step = (plays: readonly string[], perform: Step['perform']): Step => {
     return { title: plays.join(' | '), roles: [], groups: [], plays, perform }
   }
@@ -55,17 +59,22 @@ export function restore(options: RestoreOptions): RestoreSteps {
     begin: step([titles.state], async run => {
       plan = await openRestore(run, options)
       await checkHosts(run, plan)
+      encryption = await chooseEncryption(run, plan, { canWait: true })
       await confirm(run, plan)
-      await restoreState(run, plan)
+      await restoreState(run, plan, options)
     }),
-    beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.volumes], async run => {
+    beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.encryption, titles.volumes], async run => {
       // Again, for the hosts that were started or created since.
-      if (!run.options.check) await checkHosts(run, plan)
+      if (!run.options.check) {
+        await checkHosts(run, plan)
+        encryption ??= await chooseEncryption(run, plan)
+      }
       const member = await chooseMember(run)
       const controlPlanes = run.hostsIn(controlPlaneGroup)
       founder = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
       await replaceCluster(run, plan, founder, member)
+      if (encryption) await restoreEncryption(run, encryption, encryption.isOwn ? controlPlanes : [founder])
       await restoreVolumes(run, plan)
     }),
     afterControlPlane: step([titles.adapt], async run => {
@@ -78,22 +87,21 @@ export function restore(options: RestoreOptions): RestoreSteps {
 
 async function confirm(run: Run, plan: Restore): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
-  const loss = await describeLoss(run, plan)
   const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
-  const asks = !run.options.check && !run.options.yes && loss.length > 0
-  if (asks) return askName(run, [intact, ...loss].join('\n'), 'nothing was restored')
   run.emit({ type: 'notice', level: 'info', text: intact })
-  if (loss.length > 0) run.emit({ type: 'notice', level: 'warning', text: loss.join('\n') })
+  const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
+  await run.consent(await findLosses(run, plan), { reason, byName: true })
 }
 
-function restoreState(run: Run, { backup, volumes, snapshot }: Restore): Promise<void> {
+function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true }: RestoreOptions): Promise<void> {
   const flags = [
     ...['--key', backup.key.file],
-    ...(snapshot ? ['--snapshot', snapshot.name] : volumes.length < backup.volumes.length ? ['--no-volumes'] : []),
+    ...(snapshot ? ['--snapshot', snapshot] : volumes ? [] : ['--no-volumes']),
   ]
   async function perform(): Promise<void> {
     await writePrivateFile(restoreMarker(run), commandFor(run.lab, 'restore', backup.file, ...flags))
     for (const [path, content] of backup.state) await writePrivateFile(join(run.stateFolder, path), content)
+    await recordBackup(run, { file: backup.file, time: backup.time, hasVolumes: backup.volumes.length > 0 })
   }
   const changes = [{ attribute: 'CA, certificates and tokens', before: null, after: `of ${backup.time}` }]
   return playTasks(run, titles.state, [
@@ -101,7 +109,7 @@ function restoreState(run: Run, { backup, volumes, snapshot }: Restore): Promise
   ])
 }
 
-/** One that has data of etcd, if any has. It is replaced last, so that the lab never looks as if it had no cluster. */
+/** Prefers a member that still has etcd data. It is replaced last, so that the lab never looks as if it had no cluster. */
 async function chooseMember(run: Run): Promise<string> {
   const hosts = etcdHostsOf(run.reach())
   for (const host of hosts) {
@@ -113,7 +121,7 @@ async function chooseMember(run: Run): Promise<string> {
 
 async function stage(run: Run, { backup, snapshot, time }: Restore, member: string): Promise<void> {
   async function perform(): Promise<void> {
-    const file = snapshot && { on: await run.hostWriter(snapshot.host), path: snapshot.path }
+    const file = snapshot && { ...snapshot, on: await run.hostWriter(snapshot.host) }
     await stageEtcd(await run.hostWriter(member), run.view(member).lab.addressOf(member).now(), backup, file)
   }
   const changes = [{ attribute: 'snapshot', before: null, after: `of ${time.toISOString()}` }]
@@ -146,14 +154,21 @@ async function replaceCluster(run: Run, { backup, time }: Restore, founder: stri
   await run.closeApi(cluster)
 }
 
+function restoreEncryption(run: Run, { path, config, source }: Encryption, hosts: readonly string[]): Promise<void> {
+  const taskOn = (target: string): Task => ({
+    ...{ target, kind: 'restore', id: path, changes: [{ attribute: 'keys', before: null, after: `from ${source}` }] },
+    perform: async () => installEncryption(await run.hostWriter(target), path, config),
+  })
+  return playTasks(run, titles.encryption, hosts.map(taskOn))
+}
+
 function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
   const tasks = volumes.map((volume): Task => {
-    const { host, path, diskBytes } = volume
-    const name = sectionOf(volume)
+    const { host, path, diskBytes, section } = volume
     return {
       ...{ target: host, kind: 'restore', id: path },
       changes: [{ attribute: 'files', before: null, after: `${megabytes(diskBytes)} of ${backup.time}` }],
-      perform: async () => unpackFolder(await run.hostWriter(host), path, name, () => readSection(backup, name)),
+      perform: async () => unpackFolder(await run.hostWriter(host), path, section, () => readSection(backup, section)),
     }
   })
   return playTasks(run, titles.volumes, tasks)
@@ -166,7 +181,7 @@ function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<v
     changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
     perform: async () => releaseNodes(await api(), founder),
   }
-  const [before, after] = [backup.storageAddress, storageAddress(run)]
+  const [before, after] = [backup.storageAddress, addressOf(run, exportOf(run))]
   if (!before || !after || before === after) return playTasks(run, titles.adapt, [nodes])
   const volumes: Task = {
     ...{ target: cluster.name, kind: 'restore', id: 'NFS volumes' },

@@ -6,17 +6,18 @@ import type { Run } from '../../../../engine/play/run.ts'
 import { counted } from '../../../../engine/report/text.ts'
 import type { HostShell } from '../../../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../../../engine/shell/sh.ts'
-import { type Backup, readBackup, writeBackup } from '../../../../kube/backup/archive.ts'
+import { type Backup, controlPlaneSection, readBackup, writeBackup } from '../../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../../kube/backup/key.ts'
 import { stageEtcd } from '../../../../kube/backup/restore-etcd.ts'
 import {
-  controlPlaneSection,
   identityScript,
   intactScript,
   packControlPlane,
+  parseIdentity,
   saveScript,
   timerFolder,
 } from '../../../../kube/backup/snapshot.ts'
+import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
 import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { etcdSnapshots } from '../../../etcd-snapshots/role.ts'
@@ -54,8 +55,12 @@ save_snapshot "$folder/etcd.db"`
 export function snapshotTimer(run: Run): Check {
   const { keep } = run.view(firstEtcdHost(run)).varsOf(etcdSnapshots)
   const [storage = ''] = run.lab.groups.get('storage') ?? []
-  const list = async (): Promise<readonly string[]> =>
-    (await outputOf(run, storage, sh`ls ${timerFolder}`)).match(/^etcd-.*\.db$/gm) ?? []
+  /** Those of this cluster: the timer keeps the snapshots of an earlier one. */
+  async function list(): Promise<readonly string[]> {
+    const namespace = await (await clusterOf(run)).get({ apiVersion: 'v1', kind: 'Namespace', name: 'kube-system' })
+    const script = sh`cd ${timerFolder} && { LC_ALL=C grep -lsF -e ${namespace?.metadata.uid ?? ''} etcd-*.db || :; }`
+    return (await outputOf(run, storage, script)).match(/^etcd-.*\.db$/gm) ?? []
+  }
   return skipUnless(keep > 0, 'needs vars: { etcd-snapshots: { keep: 24 } }', {
     id: 'S4-09-timer',
     title: 'A timer keeps the newest snapshots on the storage host',
@@ -133,9 +138,9 @@ async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<
   const [file, keyFile] = [join(folder, 'backup.tar.age'), join(folder, 'backup.key')]
   await createKey(keyFile)
   const [key, on] = [await readKey(keyFile), await run.hostWriter(masterOf(run))]
-  const [kubernetesVersion = '', ...ca] = (await outputOf(run, on.host, identityScript)).split('\n')
+  const identity = parseIdentity(await outputOf(run, on.host, identityScript))
   await writeBackup(file, key, {
-    ...{ lab: run.lab.name, time: new Date().toISOString(), kubernetesVersion, ca: ca.join('\n') },
+    ...{ lab: run.lab.name, time: new Date().toISOString(), ...identity },
     ...{
       volumes: [],
       state: new Map(),

@@ -1,0 +1,45 @@
+// The lab's backups are recorded in its state folder: a file may have any name, and another lab may have this lab's.
+import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import * as z from 'zod'
+import { writePrivateFile } from '../../../engine/pki/authority.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { NewestBackup } from '../../../engine/report/events.ts'
+import { counted } from '../../../engine/report/text.ts'
+
+const entry = z.object({ file: z.string(), time: z.iso.datetime(), hasVolumes: z.boolean() })
+type Entry = z.infer<typeof entry>
+type Lab = Pick<Run, 'stateFolder'>
+
+const historyFile = ({ stateFolder }: Lab): string => join(stateFolder, 'backups.json')
+
+/** Oldest first. A damaged record counts as empty, which promises no backup. */
+const readHistory = (lab: Lab): Promise<readonly Entry[]> =>
+  readFile(historyFile(lab), 'utf8')
+    .then(text => z.array(entry).parse(JSON.parse(text)))
+    .catch(() => [])
+
+export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
+  const others = (await readHistory(lab)).filter(({ file }) => file !== backup.file)
+  const all = [...others, backup].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
+  await writePrivateFile(historyFile(lab), `${JSON.stringify(all, undefined, 2)}\n`)
+}
+
+/** Of the recorded backups whose files are still there. Never throws. */
+export async function newestBackup(lab: Lab, now: number = Date.now()): Promise<NewestBackup> {
+  const backups = (await readHistory(lab)).filter(({ file }) => existsSync(file))
+  const [newest, full] = [backups.at(-1), backups.findLast(({ hasVolumes }) => hasVolumes)]
+  if (!newest) return { summary: 'none known' }
+  const age = ({ time }: Entry): string => describeAge(now - Date.parse(time))
+  const lack = newest === full ? '' : `, without volumes${full ? ` (with them: ${age(full)})` : ''}`
+  return { summary: age(newest) + lack, time: newest.time, file: newest.file }
+}
+
+function describeAge(milliseconds: number): string {
+  const minutes = Math.floor(milliseconds / 60_000)
+  const hours = Math.floor(minutes / 60)
+  if (hours >= 48) return `${counted(Math.floor(hours / 24), 'day')} ago`
+  if (hours >= 1) return `${counted(hours, 'hour')} ago`
+  return minutes >= 1 ? `${counted(minutes, 'minute')} ago` : 'just now'
+}

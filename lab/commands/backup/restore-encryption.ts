@@ -1,0 +1,103 @@
+// Finds the EncryptionConfiguration with which a restored cluster can read its Secrets.
+import type { Run } from '../../../engine/play/run.ts'
+import { Secret } from '../../../engine/shell/secret.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { keysOf, unusableSnapshot } from '../../../kube/backup/stored-snapshots.ts'
+import { encryptionFlag, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { encryptionConfig, identity } from '../../../kube/kubeadm/encryption-config.ts'
+import { controlPlane } from '../../../roles/control-plane/role.ts'
+import { hasAnotherCluster, mismatch, type Restore } from './restore-checks.ts'
+
+interface Candidate {
+  readonly config: Secret
+  /** Where it was found. */
+  readonly source: string
+}
+
+export interface Encryption extends Candidate {
+  /** Where the API servers will read it. */
+  readonly path: string
+  /** The inventory names the file, so no join copies it to the other control planes. */
+  readonly isOwn: boolean
+}
+
+/**
+ * Undefined if the keys of the backup are all that the cluster needs. With `canWait`, also if the user's own file is
+ * nowhere yet: a role of theirs may still write it. Throws `backup-mismatch`.
+ */
+export async function chooseEncryption(
+  run: Run,
+  plan: Restore,
+  { canWait = false } = {},
+): Promise<Encryption | undefined> {
+  const { backup, snapshot } = plan
+  const [host = ''] = run.hostsIn(controlPlaneGroup)
+  const named = run.view(host).varsOf(controlPlane).apiServerFlags[encryptionFlag]
+  const isOwn = named !== undefined
+  const path = isOwn ? String(named) : nodePaths().encryption
+  const { encryptionFile = path } = backup
+  if (!isOwn && encryptionFile !== path) {
+    const next = `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${encryptionFile} } }, and add its folder to apiServerMounts.`
+    throw mismatch(
+      run,
+      backup,
+      `its Secrets are encrypted with ${encryptionFile}, which the inventory does not name`,
+      next,
+    )
+  }
+  if (!isOwn && !snapshot) return undefined
+
+  const needed = snapshot?.keys ?? []
+  const [best] = (await findCandidates(run, plan, path, isOwn))
+    .map(one => ({ ...one, missing: needed.filter(key => !keysOf(one.config.reveal()).includes(key)) }))
+    .sort((a, b) => a.missing.length - b.missing.length)
+  if (!best) {
+    const cause = `neither the backup nor a control plane has ${path}, the key of the Secrets`
+    if (!canWait) throw mismatch(run, backup, cause, `Copy that file to ${host}, then run the same command again.`)
+    run.emit({
+      type: 'notice',
+      level: 'warning',
+      text: `So far, ${cause}. Unless a role writes it, the restore stops.`,
+    })
+    return undefined
+  }
+  const { missing, ...found } = best
+  if (snapshot && missing.length > 0) {
+    const cause = `it has Secrets that are stored with ${missing.join(', ')}, which neither the backup nor the hosts have`
+    // Our rotation purges etcd. After one by hand, its file keeps traces of a key that no Secret needs.
+    if (!isOwn || missing.length === needed.length)
+      throw unusableSnapshot(snapshot.name, cause, 'Give a backup that was made while that key was in use.')
+    const what = `any Secrets that the snapshot still stores with ${missing.join(', ')}`
+    await run.consent([{ host, what, detail: `which ${found.source} lacks`, consent: 'yes' }])
+  }
+  return { ...found, path, isOwn }
+}
+
+/** The most likely first. */
+async function findCandidates(
+  run: Run,
+  { backup, snapshot }: Restore,
+  path: string,
+  isOwn: boolean,
+): Promise<readonly Candidate[]> {
+  async function read(host: string, file: string): Promise<readonly Candidate[]> {
+    const answer = await run.reach().readOn(host, sh`cat ${file}`)
+    if (answer.is !== 'present' || answer.state === '') return []
+    return [{ config: new Secret(`${answer.state}\n`), source: `${file} on ${host}` }]
+  }
+  // A restore moves etcd's folder aside together with a copy of /etc/kubernetes.
+  const beside = ['/encryption.yaml', path.replace(/^\/etc/, '')]
+  // Earlier releases saved only our file, even if the API server used another.
+  const saved = isOwn && backup.encryptionFile === undefined ? undefined : backup.encryption
+  // Every cluster of ours has a key1.
+  const holders = !isOwn && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
+  const plain = new Secret(encryptionConfig([{ name: identity }]), { mixed: true })
+  const found = await Promise.all([
+    ...(snapshot ? beside.map(file => read(snapshot.host, snapshot.path + file)) : []),
+    saved ? [{ config: saved, source: 'the backup' }] : [],
+    ...holders.map(host => read(host, path)),
+    isOwn ? [] : [{ config: plain, source: 'a cluster without encryption' }],
+  ])
+  return found.flat()
+}
