@@ -9,8 +9,7 @@ import { normalize, restartAnnotation, withField } from './normalize.ts'
 import { isProvided, ownerLabel, ownerOf } from './ownership.ts'
 import type { Note, ReadObject } from './read/reading.ts'
 import {
-  accountsOf,
-  claimsIn,
+  claimFields,
   definedKindOf,
   namespaceRef,
   referencesOf,
@@ -115,11 +114,12 @@ export class Catalog {
 
   /** The declared objects that must exist before this one can be applied and become ready. */
   needsOf({ object, bundle }: Declared): readonly Declared[] {
-    const volumes = claimsIn(object).flatMap(claim => this.#volumes.get(storageClassOf(claim)) ?? [])
+    const volumes = claimFields(object).flatMap(({ value }) => this.#volumes.get(storageClassOf(value)) ?? [])
+    const references = referencesOf(object)
     return [
       this.crdOf(object),
-      ...referencesOf(object).map(ref => this.find(ref)),
-      ...accountsOf(object).flatMap(account => this.#bindings.get(keyOf(account))),
+      ...references.map(ref => this.find(ref)),
+      ...references.flatMap(ref => this.#bindings.get(keyOf(ref))),
       ...volumes.filter(volume => volume.bundle === bundle),
     ].filter(needed => needed !== undefined)
   }

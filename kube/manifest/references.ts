@@ -1,8 +1,8 @@
 /** What an object needs, read from its fields. No schema has checked the objects yet, so any field may be malformed. */
 import type { Json } from '../../engine/report/events.ts'
-import { kindOf } from '../api/kinds.ts'
-import type { AnyObject, KindRef, ObjectRef } from '../api/objects.ts'
-import { fieldAt } from './read/reading.ts'
+import { builtIn, kindOf } from '../api/kinds.ts'
+import { type AnyObject, type KindRef, keyOf, type ObjectRef } from '../api/objects.ts'
+import { type FieldPath, fieldAt } from './read/reading.ts'
 
 /** The values at a path such as `spec.volumes.name`, where a list stands for each of its items. */
 export const valuesAt = (root: unknown, path: string): readonly Json[] =>
@@ -12,6 +12,29 @@ export const valuesAt = (root: unknown, path: string): readonly Json[] =>
 
 export const stringsAt = (root: unknown, ...paths: readonly string[]): readonly string[] =>
   paths.flatMap(path => valuesAt(root, path)).filter(value => typeof value === 'string')
+
+export interface Field {
+  readonly value: Json
+  readonly path: FieldPath
+}
+
+export const rootOf = (object: AnyObject): Field => ({ value: object as Json, path: [] })
+
+/** Like `valuesAt`, with the path of each value. */
+export function fieldsAt(roots: readonly Field[], dotted: string): readonly Field[] {
+  let fields = roots
+  for (const name of dotted.split('.')) {
+    const children: Field[] = []
+    for (const { value, path } of fields) {
+      const child = fieldAt(value, [name])
+      if (Array.isArray(child))
+        for (const [index, item] of child.entries()) children.push({ value: item, path: [...path, name, index] })
+      else if (child !== undefined && child !== null) children.push({ value: child, path: [...path, name] })
+    }
+    fields = children
+  }
+  return fields
+}
 
 const podTemplatePaths: Readonly<Record<string, readonly string[]>> = {
   Pod: [],
@@ -34,80 +57,146 @@ export function podSpecOf(object: AnyObject): Json | undefined {
 
 export const containerLists = ['initContainers', 'containers'] as const
 
-const inContainers = (...paths: readonly string[]) =>
-  containerLists.flatMap(list => paths.map(path => `${list}.${path}`))
-
-const configPaths = {
-  ConfigMap: [
-    'volumes.configMap.name',
-    'volumes.projected.sources.configMap.name',
-    ...inContainers('env.valueFrom.configMapKeyRef.name', 'envFrom.configMapRef.name'),
-  ],
-  Secret: [
-    'volumes.secret.secretName',
-    'volumes.projected.sources.secret.name',
-    ...inContainers('env.valueFrom.secretKeyRef.name', 'envFrom.secretRef.name'),
-  ],
+/** The spec of a workload's pods; none for any other kind. */
+export function podFields(object: AnyObject): readonly Field[] {
+  const path = podTemplatePath(object)
+  return path ? fieldsAt([rootOf(object)], [...path, 'spec'].join('.')) : []
 }
 
-/** Objects of the core group in the namespace of `object`. */
-const siblings = ({ metadata: { namespace = 'default' } }: AnyObject, kind: string, names: readonly string[]) =>
-  [...new Set(names)].map((name): ObjectRef => ({ apiVersion: 'v1', kind, namespace, name }))
+export const containerFields = (object: AnyObject): readonly Field[] =>
+  containerLists.flatMap(list => fieldsAt(podFields(object), list))
+
+/** A claim itself, or the claim templates of a StatefulSet. */
+export const claimFields = (object: AnyObject): readonly Field[] =>
+  kindOf(object) === 'PersistentVolumeClaim'
+    ? [rootOf(object)]
+    : fieldsAt([rootOf(object)], 'spec.volumeClaimTemplates')
+
+/**
+ * How an object depends on one that it names.
+ * - `needs`: it is refused or does not become ready without the other, which is applied first.
+ * - `reads`: the same, and its pods are replaced when the other changes.
+ * - `prefers`: the other is applied first, but need not exist.
+ * - `names`: it does not work without the other, but their order does not matter.
+ */
+type Dependence = 'needs' | 'reads' | 'prefers' | 'names'
+
+/** `at` leads to a mapping. Its field `name` has the name; `namespace`, `optional`, keys and ports are beside it. */
+type Row = readonly [at: string, name: string, kind: string, dependence: Dependence]
+
+/** In place of a kind: the mapping's own field `kind` has it. */
+const anyKind = '*'
+
+const bindingRows: readonly Row[] = [
+  ['roleRef', 'name', anyKind, 'needs'],
+  ['subjects', 'name', anyKind, 'names'],
+]
+const webhookRows: readonly Row[] = [['webhooks.clientConfig.service', 'name', 'Service', 'names']]
+
+/** Every field that names another object, by the kind or the part of an object that has it. */
+const table: Readonly<Record<string, readonly Row[]>> = {
+  object: [['metadata', 'namespace', 'Namespace', 'needs']],
+  claim: [
+    ['spec', 'storageClassName', 'StorageClass', 'prefers'],
+    ['spec', 'volumeName', 'PersistentVolume', 'needs'],
+  ],
+  pod: [
+    ['', 'priorityClassName', 'PriorityClass', 'needs'],
+    ['', 'runtimeClassName', 'RuntimeClass', 'needs'],
+    ['', 'serviceAccountName', 'ServiceAccount', 'needs'],
+    ['', 'serviceAccount', 'ServiceAccount', 'needs'],
+    ['volumes.configMap', 'name', 'ConfigMap', 'reads'],
+    ['volumes.projected.sources.configMap', 'name', 'ConfigMap', 'reads'],
+    ['volumes.secret', 'secretName', 'Secret', 'reads'],
+    ['volumes.projected.sources.secret', 'name', 'Secret', 'reads'],
+    ['imagePullSecrets', 'name', 'Secret', 'needs'],
+    ['volumes.persistentVolumeClaim', 'claimName', 'PersistentVolumeClaim', 'needs'],
+  ],
+  container: [
+    ['env.valueFrom.configMapKeyRef', 'name', 'ConfigMap', 'reads'],
+    ['envFrom.configMapRef', 'name', 'ConfigMap', 'reads'],
+    ['env.valueFrom.secretKeyRef', 'name', 'Secret', 'reads'],
+    ['envFrom.secretRef', 'name', 'Secret', 'reads'],
+  ],
+  StatefulSet: [['spec', 'serviceName', 'Service', 'prefers']],
+  Secret: [['metadata.annotations', 'kubernetes.io/service-account.name', 'ServiceAccount', 'needs']],
+  ServiceAccount: [['imagePullSecrets', 'name', 'Secret', 'names']],
+  Ingress: [
+    ['spec', 'ingressClassName', 'IngressClass', 'names'],
+    ['spec.defaultBackend.service', 'name', 'Service', 'names'],
+    ['spec.rules.http.paths.backend.service', 'name', 'Service', 'names'],
+    ['spec.tls', 'secretName', 'Secret', 'names'],
+    ['metadata.annotations', 'nginx.ingress.kubernetes.io/auth-secret', 'Secret', 'names'],
+  ],
+  HorizontalPodAutoscaler: [['spec.scaleTargetRef', 'name', anyKind, 'names']],
+  RoleBinding: bindingRows,
+  ClusterRoleBinding: bindingRows,
+  MutatingWebhookConfiguration: webhookRows,
+  ValidatingWebhookConfiguration: webhookRows,
+  ValidatingAdmissionPolicyBinding: [['spec', 'policyName', 'ValidatingAdmissionPolicy', 'names']],
+  APIService: [['spec.service', 'name', 'Service', 'names']],
+  CustomResourceDefinition: [['spec.conversion.webhook.clientConfig.service', 'name', 'Service', 'names']],
+}
+
+export interface Reference {
+  readonly ref: ObjectRef
+  readonly dependence: Dependence
+  /** Of the field with the name. */
+  readonly path: FieldPath
+  /** The mapping that has this field. */
+  readonly holder: Field
+}
+
+const kindsByName = new Map(builtIn.map(kind => [kind.kind, kind]))
+
+/** All references of an object to objects of built-in kinds. */
+export function listReferences(object: AnyObject): readonly Reference[] {
+  const root = [rootOf(object)]
+  const parts = [
+    ['object', root],
+    ['claim', claimFields(object)],
+    ['pod', podFields(object)],
+    ['container', containerFields(object)],
+    [kindOf(object), root],
+  ] as const
+  const references: Reference[] = []
+  for (const [part, fields] of parts)
+    for (const [at, field, kind, dependence] of fields.length > 0 ? (table[part] ?? []) : [])
+      for (const holder of at === '' ? fields : fieldsAt(fields, at)) {
+        const ref = readRef(holder.value, field, kind, object)
+        if (ref) references.push({ ref, dependence, holder, path: [...holder.path, field] })
+      }
+  return references
+}
+
+function readRef(holder: Json, field: string, kind: string, { metadata }: AnyObject): ObjectRef | undefined {
+  const written = fieldAt(holder, [field])
+  const served = kindsByName.get(kind === anyKind ? String(fieldAt(holder, ['kind'])) : kind)
+  if (!served || typeof written !== 'string' || written === '') return undefined
+  // Annotations write `namespace/name`.
+  const [name = '', prefix] = written.split('/').reverse()
+  const namespace = String(prefix || fieldAt(holder, ['namespace']) || metadata.namespace || 'default')
+  return { apiVersion: served.apiVersion, kind: served.kind, ...(served.namespaced && { namespace }), name }
+}
+
+function selectRefs(object: AnyObject, test: (reference: Reference) => boolean): readonly ObjectRef[] {
+  const selected = listReferences(object).filter(test)
+  return [...new Map(selected.map(({ ref }) => [keyOf(ref), ref])).values()]
+}
 
 export const namespaceRef = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'Namespace', name })
 
+/** The objects that are applied before this one. */
+export const referencesOf = (object: AnyObject): readonly ObjectRef[] =>
+  selectRefs(object, ({ dependence }) => dependence !== 'names')
+
 /** The ConfigMaps and Secrets that a workload's containers read. */
-export function configsOf(object: AnyObject): readonly ObjectRef[] {
-  const pod = podSpecOf(object)
-  if (!pod) return []
-  return Object.entries(configPaths).flatMap(([kind, paths]) => siblings(object, kind, stringsAt(pod, ...paths)))
-}
-
-/** A claim itself, or the claim templates of a StatefulSet. */
-export const claimsIn = (object: AnyObject): readonly unknown[] =>
-  kindOf(object) === 'PersistentVolumeClaim' ? [object] : valuesAt(object, 'spec.volumeClaimTemplates')
-
-/** The objects that this one names, and without which it is refused or does not become ready. */
-export function referencesOf(object: AnyObject): readonly ObjectRef[] {
-  const pod = podSpecOf(object)
-  const claims = claimsIn(object)
-  const clusterWide = (apiVersion: string, kind: string, names: readonly string[]) =>
-    names.map(name => ({ apiVersion, kind, name }))
-  return [
-    ...stringsAt(object, 'metadata.namespace').map(namespaceRef),
-    ...clusterWide('storage.k8s.io/v1', 'StorageClass', stringsAt({ claims }, 'claims.spec.storageClassName')),
-    ...clusterWide('v1', 'PersistentVolume', stringsAt({ claims }, 'claims.spec.volumeName')),
-    ...clusterWide('scheduling.k8s.io/v1', 'PriorityClass', stringsAt(pod, 'priorityClassName')),
-    ...clusterWide('node.k8s.io/v1', 'RuntimeClass', stringsAt(pod, 'runtimeClassName')),
-    ...accountsOf(object),
-    ...configsOf(object),
-    ...siblings(object, 'Secret', stringsAt(pod, 'imagePullSecrets.name')),
-    ...siblings(object, 'PersistentVolumeClaim', stringsAt(pod, 'volumes.persistentVolumeClaim.claimName')),
-    ...siblings(object, 'Service', pod ? stringsAt(object, 'spec.serviceName') : []),
-    ...roleOf(object),
-  ]
-}
-
-/** The ServiceAccount of a workload's pods, or of a Secret with its token. */
-export function accountsOf(object: AnyObject): readonly ObjectRef[] {
-  const ofToken = kindOf(object) === 'Secret' && object.metadata.annotations?.['kubernetes.io/service-account.name']
-  const names = ofToken ? [ofToken] : stringsAt(podSpecOf(object), 'serviceAccountName', 'serviceAccount')
-  return siblings(object, 'ServiceAccount', names)
-}
-
-function roleOf(binding: AnyObject): readonly ObjectRef[] {
-  const [kind, name] = stringsAt(binding, 'roleRef.kind', 'roleRef.name')
-  if (!kind || !name) return []
-  const { namespace = 'default' } = binding.metadata
-  return [{ apiVersion: binding.apiVersion, kind, name, ...(kind === 'Role' && { namespace }) }]
-}
+export const configsOf = (object: AnyObject): readonly ObjectRef[] =>
+  selectRefs(object, ({ dependence }) => dependence === 'reads')
 
 /** The ServiceAccounts to which a RoleBinding or ClusterRoleBinding grants its role. */
 export const subjectsOf = (binding: AnyObject): readonly ObjectRef[] =>
-  valuesAt(binding, 'subjects').flatMap(subject => {
-    const [kind, name, namespace = binding.metadata.namespace] = stringsAt(subject, 'kind', 'name', 'namespace')
-    return kind === 'ServiceAccount' && name && namespace ? [{ apiVersion: 'v1', kind, name, namespace }] : []
-  })
+  binding.subjects ? selectRefs(binding, ({ ref }) => ref.kind === 'ServiceAccount') : []
 
 /** The workload that a HorizontalPodAutoscaler scales, as `showRef` names it; undefined for any other object. */
 export function scaleTargetOf(object: AnyObject): string | undefined {

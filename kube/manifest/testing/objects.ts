@@ -82,3 +82,11 @@ export function crd(group: string, scope = 'Namespaced'): AnyObject {
 }
 
 export const note = (group: string, name: string, fields?: object) => objectOf(`${group}/v1`, 'Note', name, fields)
+
+/** Routes `path` of the host `NAME.test` to a port of the Service web. */
+export function ingress(name: string, { path = '/', port = 80, spec = {} } = {}): AnyObject {
+  const paths = [{ path, pathType: 'Prefix', backend: { service: { name: 'web', port: { number: port } } } }]
+  return objectOf('networking.k8s.io/v1', 'Ingress', name, {
+    spec: { rules: [{ host: `${name}.test`, http: { paths } }], ...spec },
+  })
+}

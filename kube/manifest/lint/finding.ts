@@ -1,0 +1,50 @@
+import { isMap, isNode, isScalar, LineCounter } from 'yaml'
+import type { ClusterReader } from '../../api/reader.ts'
+import type { Declared } from '../catalog.ts'
+import { readText } from '../read/files.ts'
+import type { FieldPath } from '../read/reading.ts'
+import { parseDocuments } from '../read/syntax.ts'
+
+/** A reason why an object will not work, found without a cluster. */
+export interface Finding {
+  readonly declared: Declared
+  readonly path: FieldPath
+  readonly message: string
+  readonly next: string
+  /** The API server is certain to refuse the object. */
+  readonly isInvalid?: boolean
+  /** Whether an existing cluster has what the files lack. */
+  isResolved?(reader: ClusterReader): Promise<boolean>
+}
+
+/**
+ * `file:line:column` of a finding's field, or of its nearest parent that is written. The object is parsed again, because
+ * keeping the positions of all fields would cost every run memory.
+ */
+export function locate({ declared: { place, object }, path }: Finding): string {
+  const [, file, line, column] = /^(.+):(\d+):(\d+)$/.exec(place) ?? []
+  if (!file) return place
+  const [linesBefore, indent] = [Number(line) - 1, Number(column) - 1]
+  const lines = new LineCounter()
+  try {
+    const text = readText(file)
+      .split(/\r\n?|\n/)
+      .slice(linesBefore)
+      .join('\n')
+    const [document] = parseDocuments(' '.repeat(indent) + text.slice(indent), lines)
+    // The lines of a template are not those of its output.
+    if (document?.get('kind') !== object.kind) return place
+    for (let depth = path.length; depth > 0; depth--) {
+      const parent = document.getIn(path.slice(0, depth - 1), true)
+      const node = isMap(parent)
+        ? parent.items.find(({ key }) => isScalar(key) && key.value === path[depth - 1])?.key
+        : document.getIn(path.slice(0, depth), true)
+      if (!isNode(node) || !node.range) continue
+      const position = lines.linePos(node.range[0])
+      return `${file}:${linesBefore + position.line}:${position.col}`
+    }
+  } catch {
+    // The file has changed since it was read.
+  }
+  return place
+}

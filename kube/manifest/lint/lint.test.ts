@@ -1,0 +1,215 @@
+import { describe, expect, test } from 'vitest'
+import type { AnyObject } from '../../api/objects.ts'
+import { kubernetesMinors } from '../../versions.ts'
+import {
+  invalidObjects,
+  lintApp,
+  serviceWith,
+  strictCrd,
+  validObjects,
+  withContainer,
+  withPod,
+} from '../testing/lint.ts'
+import {
+  autoscaler,
+  claim,
+  claimSpec,
+  configMap,
+  crd,
+  deployment,
+  ingress,
+  job,
+  note,
+  objectOf,
+  secret,
+  service,
+  withMetadata,
+  workload,
+} from '../testing/objects.ts'
+import type { Finding } from './finding.ts'
+import { hostnameLabel } from './placement.ts'
+import { loadDefinitions } from './schemas.ts'
+
+const show = ({ message, next }: Finding): string => `${message} ${next}`
+
+describe('validation', () => {
+  const refusalsOf = (object: AnyObject) =>
+    lintApp([object, strictCrd]).filter(({ isInvalid }) => isInvalid !== undefined)
+
+  test.each(invalidObjects)('%s', (text, object) => {
+    const refusals = refusalsOf(object)
+    expect(refusals.map(show)).toEqual([expect.stringContaining(text)])
+    expect(refusals[0]?.isInvalid).toBe(true)
+  })
+
+  test.each(validObjects)('an odd $kind is valid', object => expect(refusalsOf(object).map(show)).toEqual([]))
+
+  test('a mutating webhook may complete an object', () => {
+    const webhook = objectOf('admissionregistration.k8s.io/v1', 'MutatingWebhookConfiguration', 'inject')
+    expect(lintApp([withContainer({ image: undefined }), webhook])).toMatchObject([{ isInvalid: false }])
+  })
+
+  test.each(Object.keys(kubernetesMinors))('Kubernetes %s has schemas', minor => {
+    expect(loadDefinitions(`${minor}.0`)).toHaveProperty(['apps/v1 Deployment'])
+  })
+})
+
+const web = deployment('web')
+const readsKey = (more = {}) =>
+  withContainer({ env: [{ name: 'A', valueFrom: { secretKeyRef: { name: 'db', key: 'password', ...more } } }] })
+const calls = (value: string, name = 'URL') => withContainer({ env: [{ name, value }] })
+const rbac = (kind: string, fields: object) => objectOf('rbac.authorization.k8s.io/v1', kind, 'init', fields)
+const binding = rbac('RoleBinding', {
+  roleRef: { kind: 'Role', name: 'init' },
+  subjects: [{ kind: 'ServiceAccount', name: 'init' }],
+})
+const jobThatMay = (verb: string) => [
+  job('init', { pod: { serviceAccountName: 'init' } }),
+  objectOf('v1', 'ServiceAccount', 'init'),
+  rbac('Role', { rules: [{ resources: ['secrets'], verbs: [verb] }] }),
+  binding,
+]
+const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }]
+const volume = (spec: object) =>
+  objectOf('v1', 'PersistentVolume', 'disk', {
+    spec: { accessModes: claimSpec.accessModes, capacity: { storage: '1Gi' }, ...spec },
+  })
+const onNode = (name: string) =>
+  volume({
+    nodeAffinity: {
+      required: { nodeSelectorTerms: [{ matchExpressions: [{ key: hostnameLabel, operator: 'In', values: [name] }] }] },
+    },
+  })
+const hostPath = { hostPath: { path: '/data' } }
+const mounts = (path: string) =>
+  deployment('web', {
+    pod: { volumes: [{ name: 'a', hostPath: { path } }] },
+    container: { volumeMounts: [{ name: 'a', mountPath: '/a' }] },
+  })
+const hostPort = { ports: [{ containerPort: 80, hostPort: 80 }] }
+const database = (replicas: number) =>
+  workload('StatefulSet', 'db', { spec: { replicas, volumeClaimTemplates: [claim('data')] } })
+
+type Objects = readonly AnyObject[]
+
+/** A part of the warning, objects that cause it, and similar ones that do not. */
+const cases: readonly (readonly [string, Objects, Objects])[] = [
+  ['Secret default/db (keys: password), which no file', [readsKey()], [readsKey({ optional: true })]],
+  [
+    'Secret other/db, at k8s/all.yaml:4:1, is in another',
+    [readsKey(), withMetadata(secret('db', {}), { namespace: 'other' })],
+    [],
+  ],
+  [
+    'Did you mean PASSWORD?',
+    [readsKey(), secret('db', { PASSWORD: 'a' })],
+    [readsKey(), secret('db', { password: 'a' })],
+  ],
+  ['`secrets: { db: { envFile: ./.env } }`', [readsKey(), ...jobThatMay('get')], [readsKey(), ...jobThatMay('create')]],
+  [
+    'Secret default/db',
+    [readsKey(), crd('a.test'), note('a.test', 'x')],
+    [readsKey(), crd('a.test'), note('a.test', 'db')],
+  ],
+  [
+    '`configMaps: { conf: { files: [./FILE] } }`',
+    [withPod({ volumes: [{ name: 'a', configMap: { name: 'conf' } }] })],
+    [withPod({ volumes: [{ name: 'a', configMap: { name: 'kube-root-ca.crt' } }] })],
+  ],
+  [
+    'ServiceAccount default/web',
+    [withPod({ serviceAccountName: 'web' })],
+    [withPod({ serviceAccountName: 'default' })],
+  ],
+  ['Role default/init', [binding, objectOf('v1', 'ServiceAccount', 'init')], jobThatMay('get')],
+  ['Did you mean web?', [web, autoscaler('wep', 1)], [web, autoscaler('web', 1)]],
+  [
+    'Service default/web, which no file',
+    [ingress('a')],
+    [ingress('a'), serviceWith({ type: 'ExternalName', externalName: 'a.test', selector: null, ports: null })],
+  ],
+  [
+    'port 8080 of Service default/web, which has only 80',
+    [web, service('web'), ingress('a', { port: 8080 })],
+    [web, service('web'), ingress('a')],
+  ],
+  ['select `{ app: web }`', [web, service('web-svc')], [web, service('web')]],
+  [
+    'leads to the port http',
+    [web, serviceWith({ ports: [{ port: 80, targetPort: 'http' }] })],
+    [web, serviceWith({ ports: [{ port: 80, targetPort: 81 }] })],
+  ],
+  [
+    '`targetPort: 3000`',
+    [withContainer({ ports: [{ containerPort: 3000 }] }), service('web')],
+    [withContainer(hostPort), service('web')],
+  ],
+  ['Service default/mongo,', [calls('mongodb://a:b@mongo:27017/x')], [calls('mongodb://db.example.org/x')]],
+  ['Service other/db,', [calls('db.other.svc', 'DB_HOST')], [calls('localhost', 'DB_HOST')]],
+  [
+    'port 81 of Service default/web',
+    [
+      withContainer({ envFrom: [{ configMapRef: { name: 'a' } }] }),
+      configMap('a', { URL: 'http://web:81' }),
+      service('web'),
+    ],
+    [calls('http://web:81'), serviceWith({ clusterIP: 'None' })],
+  ],
+  ['`omit: [Note]`', [note('a.test', 'a'), note('a.test', 'b')], [note('a.test', 'a'), crd('a.test')]],
+  ['`apiVersion: a.test/v1`', [objectOf('a.test/v2', 'Note', 'a'), crd('a.test')], []],
+  ['the kind Deployment of apps/v2', [{ ...web, apiVersion: 'apps/v2' }], [web]],
+  ['no node has the name minikube', [withPod({ nodeName: 'minikube' })], [withPod({ nodeName: 'a' })]],
+  [
+    'labels: { disk: "ssd" }',
+    [withPod({ nodeSelector: { disk: 'ssd' } })],
+    [withPod({ nodeSelector: { disk: 'ssd' } }, 0)],
+  ],
+  [
+    '`replicas: 2`',
+    [deployment('web', { container: hostPort, spec: { replicas: 3 } })],
+    [deployment('web', { container: hostPort, spec: { replicas: 2 } })],
+  ],
+  ['has the host port 80/TCP', [withContainer(hostPort), workload('DaemonSet', 'proxy', { container: hostPort })], []],
+  [
+    'requests nvidia.com/gpu',
+    [withContainer({ resources: { limits: { 'nvidia.com/gpu': 1 } } })],
+    [withContainer({ resources: { limits: { 'nvidia.com/gpu': 0 } } })],
+  ],
+  ['PersistentVolumeClaim default/data, which', [withPod({ volumes })], []],
+  [
+    'in the storage class "odd"',
+    [claim('data', { storageClassName: 'odd' })],
+    [claim('data', { storageClassName: 'odd' }), volume({ storageClassName: 'odd' })],
+  ],
+  ['StatefulSet default/db may stay Pending', [database(2), onNode('a')], [database(1), onNode('a')]],
+  [
+    'In (my-laptop)',
+    [withPod({ volumes }), claim('data'), onNode('my-laptop')],
+    [withPod({ volumes }), claim('data'), onNode('b')],
+  ],
+  [
+    'finds an empty folder',
+    [withPod({ volumes }), claim('data'), volume(hostPath)],
+    [withPod({ volumes, nodeName: 'a' }), claim('data'), volume(hostPath)],
+  ],
+  ['keeps data in a hostPath', [mounts('/data')], [mounts('/var/log')]],
+]
+
+test.each(cases)('a warning: %s', (text, wrong, right) => {
+  expect(lintApp(wrong).map(show)).toEqual([expect.stringContaining(text)])
+  expect(lintApp(right).map(show)).toEqual([])
+})
+
+test('a value of the wrong shape in any field is no crash', () => {
+  function* damage(value: unknown): Iterable<unknown> {
+    yield* [null, 'text', [null], {}]
+    if (typeof value === 'object' && value !== null)
+      for (const [key, inner] of Object.entries(value))
+        for (const odd of damage(inner)) yield Object.assign(structuredClone(value), { [key]: odd })
+  }
+  const samples = [readsKey(), service('web'), ingress('a'), database(1), onNode('a'), mounts('/data'), strictCrd]
+  const damaged = samples.flatMap(object => [...damage(object.spec)].map(spec => ({ ...object, spec }) as AnyObject))
+  expect(lintApp(damaged.map((object, index) => withMetadata(object, { name: `o${index}` }))).length).toBeGreaterThan(
+    100,
+  )
+})

@@ -1,0 +1,61 @@
+/** Judges the objects of a lab before it has a cluster. */
+import type { Schema } from '@cfworker/json-schema'
+import { isCustom } from '../../api/kinds.ts'
+import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { fieldAt } from '../read/reading.ts'
+import { valuesAt } from '../references.ts'
+import type { Finding } from './finding.ts'
+import { findUnschedulable, type PlannedNode } from './placement.ts'
+import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
+import { findUnmatchedSelectors } from './services.ts'
+import { findUnknownKinds, findUnresolved } from './unresolved.ts'
+import { findInvalidFields } from './validate.ts'
+import { findVolumeProblems } from './volumes.ts'
+
+interface Lab {
+  readonly kubernetesVersion: string
+  readonly nodes: readonly PlannedNode[]
+  /** Bundles with an entry under `apps`, which advice can refer to. */
+  readonly apps: readonly string[]
+}
+
+/** Returns findings about `objects`. Their references are resolved in the whole catalog. */
+export function lint(
+  catalog: Catalog,
+  objects: readonly Declared[],
+  { kubernetesVersion, nodes, apps }: Lab,
+): readonly Finding[] {
+  if (objects.length === 0) return []
+  const definitions = loadDefinitions(kubernetesVersion)
+  const isApp = ({ bundle }: Declared): boolean => apps.includes(bundle.name)
+  const invalid: Finding[] = []
+  const unknown: Declared[] = []
+  for (const ofKind of indexBy(objects, ({ ref }) => [`${ref.apiVersion} ${ref.kind}`]).values()) {
+    const schema = findSchema(ofKind[0] as Declared, catalog, definitions)
+    for (const declared of ofKind)
+      if (!schema) unknown.push(declared)
+      // A template that is rendered again has placeholders so far.
+      else if (!('render' in declared)) invalid.push(...findInvalidFields(declared, schema, definitions ?? {}))
+  }
+  const mayBeCompleted = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
+    kind => catalog.ofKind(kind).length > 0,
+  )
+  return [
+    ...(mayBeCompleted ? invalid.map(finding => ({ ...finding, isInvalid: false })) : invalid),
+    ...findUnknownKinds(catalog, unknown, isApp),
+    ...findUnresolved(catalog, objects, isApp),
+    ...findUnmatchedSelectors(catalog, objects),
+    ...findUnschedulable(catalog, objects, nodes),
+    ...findVolumeProblems(catalog, objects, nodes),
+  ]
+}
+
+/** Undefined for a kind that neither Kubernetes nor a CRD of the lab serves. */
+function findSchema({ ref }: Declared, catalog: Catalog, definitions: Definitions | undefined): Schema | undefined {
+  const builtIn = definitions?.[`${ref.apiVersion} ${ref.kind}`]
+  if (builtIn || !isCustom(ref)) return definitions ? builtIn : {}
+  const version = valuesAt(catalog.crdOf(ref)?.object, 'spec.versions').find(
+    each => fieldAt(each, ['served']) && ref.apiVersion.endsWith(`/${fieldAt(each, ['name'])}`),
+  )
+  return version ? convertCrdSchema(fieldAt(version, ['schema', 'openAPIV3Schema'])) : undefined
+}

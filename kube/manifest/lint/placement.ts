@@ -1,0 +1,298 @@
+/** Where the scheduler can put pods: by the nodes' names, labels and taints, and by the pods' requests. */
+import { kindOf } from '../../api/kinds.ts'
+import { type AnyObject, refOf, showRef } from '../../api/objects.ts'
+import type { ClusterReader } from '../../api/reader.ts'
+import type { Catalog, Declared } from '../catalog.ts'
+import { parseQuantity } from '../quantity.ts'
+import { fieldAt, type Mapping } from '../read/reading.ts'
+import { containerFields, fieldsAt, podFields, podSpecOf, scaleTargetOf, stringsAt, valuesAt } from '../references.ts'
+import { isAwaited } from '../status.ts'
+import type { Finding } from './finding.ts'
+import { mappingAt, matches, showSelector } from './selectors.ts'
+import { podLabelsOf } from './services.ts'
+
+export interface PlannedNode {
+  readonly name: string
+  readonly labels: Mapping
+  /** As in a Node's spec. */
+  readonly taints: readonly unknown[]
+}
+
+export const hostnameLabel = 'kubernetes.io/hostname'
+const required = 'requiredDuringSchedulingIgnoredDuringExecution'
+const affinityTerms = `affinity.nodeAffinity.${required}.nodeSelectorTerms`
+
+const listNodes = (reader: ClusterReader) => reader.list({ apiVersion: 'v1', kind: 'Node' })
+
+export const readNodes = async (reader: ClusterReader): Promise<readonly PlannedNode[]> =>
+  (await listNodes(reader)).map(({ metadata: { name, labels = {} }, spec }) => ({
+    name,
+    labels,
+    taints: valuesAt(spec, 'taints'),
+  }))
+
+export const matchesTerms = (terms: readonly unknown[], { name, labels }: PlannedNode): boolean =>
+  terms.length === 0 ||
+  terms.some(
+    term =>
+      matches(term, labels) && matches({ matchExpressions: valuesAt(term, 'matchFields') }, { 'metadata.name': name }),
+  )
+
+function tolerates(pod: unknown, taint: unknown): boolean {
+  if (fieldAt(taint, ['effect']) === 'PreferNoSchedule') return true
+  return valuesAt(pod, 'tolerations').some(toleration => {
+    const isSame = (field: string) => (fieldAt(toleration, [field]) ?? '') === (fieldAt(taint, [field]) ?? '')
+    const covers = (field: string) => !fieldAt(toleration, [field]) || isSame(field)
+    return covers('key') && covers('effect') && (fieldAt(toleration, ['operator']) === 'Exists' || isSame('value'))
+  })
+}
+
+/** The nodes on which a workload's pods may run. */
+export function selectNodes<N extends PlannedNode>(workload: AnyObject, nodes: readonly N[]): readonly N[] {
+  const pod = podSpecOf(workload)
+  const [nodeName] = stringsAt(pod, 'nodeName')
+  const [selector, terms] = [{ matchLabels: mappingAt(pod, 'nodeSelector') }, valuesAt(pod, affinityTerms)]
+  return nodes.filter(
+    node =>
+      (nodeName ? node.name === nodeName : node.taints.every(taint => tolerates(pod, taint))) &&
+      matches(selector, node.labels) &&
+      matchesTerms(terms, node),
+  )
+}
+
+export const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['spec', 'replicas']) ?? 1)
+
+/** Workloads that lack a node, whatever the size of the nodes. */
+export function findUnschedulable(
+  catalog: Catalog,
+  objects: readonly Declared[],
+  nodes: readonly PlannedNode[],
+): readonly Finding[] {
+  const daemons = catalog.ofKind('DaemonSet')
+  return objects.flatMap(declared => {
+    const { object } = declared
+    if (!podSpecOf(object) || replicasOf(object) === 0) return []
+    const eligible = selectNodes(object, nodes)
+    // A DaemonSet may be meant for nodes that only other clusters have.
+    if (eligible.length === 0) return object.kind === 'DaemonSet' ? [] : describeNoNode(declared, nodes)
+    return [...findExclusions(declared, eligible, daemons), ...findDevices(declared)]
+  })
+}
+
+function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Finding {
+  const pod = podFields(declared.object)
+  const [named] = fieldsAt(pod, 'nodeName')
+  const selectors = [
+    ...fieldsAt(pod, 'nodeSelector').map(({ value, path }) => ({ value: { matchLabels: value }, path })),
+    ...fieldsAt(pod, affinityTerms),
+  ]
+  const wanted = named ? `the name ${named.value}` : selectors.map(({ value }) => showSelector(value)).join('; ')
+  const labels = Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')).map(([key, value]) => `${key}: "${value}"`)
+  let next = `Give a worker the label in the inventory: \`vars: { kubelet: { labels: { ${labels.join(', ') || 'KEY: VALUE'} } } }\``
+  if (named || wanted.includes(hostnameLabel))
+    next = `Remove this, or name one of: ${nodes.map(({ name }) => name).join(', ')}.`
+  const [tainted] = selectNodes(
+    declared.object,
+    nodes.map(node => ({ ...node, taints: [], keys: stringsAt(node, 'taints.key') })),
+  )
+  return {
+    declared,
+    path: (named ?? selectors[0])?.path ?? [],
+    message: `${declared.id} cannot be scheduled: ${tainted ? `it does not tolerate the taints of ${tainted.name}` : `no node has ${wanted}`}`,
+    next: tainted
+      ? `Add \`tolerations: [${tainted.keys.map(key => `{ key: ${key}, operator: Exists }`).join(', ')}]\` to the pod.`
+      : next,
+    isResolved: async reader => selectNodes(declared.object, await readNodes(reader)).length > 0,
+  }
+}
+
+const hostPortsOf = (workload: AnyObject) =>
+  fieldsAt(containerFields(workload), 'ports').flatMap(({ value, path }) => {
+    const port = fieldAt(value, [fieldAt(podSpecOf(workload), ['hostNetwork']) ? 'containerPort' : 'hostPort'])
+    return port ? { port: `${port}/${fieldAt(value, ['protocol']) ?? 'TCP'}`, path } : []
+  })
+
+/** A host port, or an anti-affinity to itself, allows one pod on each node. */
+function findExclusions(
+  declared: Declared,
+  nodes: readonly PlannedNode[],
+  daemons: readonly Declared[],
+): readonly Finding[] {
+  const { object, id } = declared
+  const ports = hostPortsOf(object)
+  for (const { port, path } of ports) {
+    const holder = daemons.find(
+      other =>
+        other !== declared &&
+        hostPortsOf(other.object).some(held => held.port === port) &&
+        selectNodes(other.object, nodes).length === nodes.length,
+    )
+    if (!holder) continue
+    const message = `${id} cannot be scheduled: ${holder.id} has the host port ${port} on its nodes`
+    return [{ declared, path, message, next: 'Choose another port, or use a Service in place of `hostPort`.' }]
+  }
+  const antiAffinities = fieldsAt(podFields(object), `affinity.podAntiAffinity.${required}`).filter(({ value }) => {
+    const selector = fieldAt(value, ['labelSelector'])
+    return fieldAt(value, ['topologyKey']) === hostnameLabel && selector && matches(selector, podLabelsOf(object))
+  })
+  const [reason] = [...ports, ...antiAffinities]
+  if (!reason || replicasOf(object) <= nodes.length) return []
+  const message = `${id} needs a node for each of its ${replicasOf(object)} pods, and can run on ${nodes.length}`
+  return [{ declared, path: reason.path, message, next: `Add workers, or write \`replicas: ${nodes.length}\`.` }]
+}
+
+/** Extended resources such as `nvidia.com/gpu`. */
+const findDevices = (declared: Declared): readonly Finding[] =>
+  fieldsAt(containerFields(declared.object), 'resources.limits').flatMap(({ value, path }) =>
+    Object.entries(value ?? {})
+      .filter(([name, amount]) => name.includes('/') && parseQuantity(amount) > 0)
+      .map(([name]) => ({
+        declared,
+        path: [...path, name],
+        message: `${declared.id} requests ${name}, which a node offers only with the device and its plugin`,
+        next: 'Remove this line, unless a worker has both.',
+        isResolved: async (reader: ClusterReader) =>
+          (await listNodes(reader)).some(node => name in mappingAt(node, 'status.allocatable')),
+      })),
+  )
+
+/** Bytes and millicores. */
+export type Amounts = Readonly<Record<'memory' | 'cpu', number>>
+
+export interface SizedNode extends PlannedNode {
+  readonly free: Amounts
+}
+
+/** The pods of one workload. */
+export interface Demand {
+  readonly workload: AnyObject
+  readonly requests: Amounts
+  /** The least number that must run. */
+  readonly replicas: number
+}
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0)
+
+/** As the scheduler counts: a limit stands in for a request, and an init container runs alone unless it is a sidecar. */
+function requestOf(pod: unknown, resource: keyof Amounts): number {
+  const read = (holder: unknown, bound: string) => fieldAt(holder, ['resources', bound, resource])
+  const amountOf = (container: unknown) => parseQuantity(read(container, 'requests') ?? read(container, 'limits')) || 0
+  const first = valuesAt(pod, 'initContainers')
+  const running = [
+    ...valuesAt(pod, 'containers'),
+    ...first.filter(init => fieldAt(init, ['restartPolicy']) === 'Always'),
+  ]
+  return parseQuantity(read(pod, 'requests')) || Math.max(sum(running.map(amountOf)), ...first.map(amountOf))
+}
+
+/** Of the workloads that `up` waits for. */
+export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
+  const autoscalers = new Map(objects.map(object => [scaleTargetOf(object), object]))
+  return objects.flatMap(workload => {
+    const pod = podSpecOf(workload)
+    if (!pod || !isAwaited(workload) || !(replicasOf(workload) > 0) || fieldAt(workload, ['spec', 'suspend'])) return []
+    const requests = { memory: requestOf(pod, 'memory'), cpu: Math.round(requestOf(pod, 'cpu') * 1000) }
+    const autoscaler = autoscalers.get(showRef(refOf(workload)))
+    const least = autoscaler ? Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1) : Number.POSITIVE_INFINITY
+    return requests.memory + requests.cpu > 0
+      ? { workload, requests, replicas: Math.min(replicasOf(workload), least) }
+      : []
+  })
+}
+
+/** A node while pods are placed on it. */
+type Bin = PlannedNode & { readonly free: Record<keyof Amounts, number> }
+type Pod = Demand & { readonly bins: readonly Bin[] }
+type Resources = readonly (keyof Amounts)[]
+
+const roomFor = ({ requests }: Pod, { free }: Bin, resources: Resources): number =>
+  Math.min(
+    ...resources.map(name =>
+      requests[name] > 0 ? Math.max(0, Math.floor(free[name] / requests[name])) : Number.POSITIVE_INFINITY,
+    ),
+  )
+
+function put({ requests }: Pod, { free }: Bin, count: 1 | -1): void {
+  free.memory -= count * requests.memory
+  free.cpu -= count * requests.cpu
+}
+
+/** Kubernetes' limit for a cluster of ten nodes. More pods are only added up. */
+const mostPods = 1100
+const mostAttempts = 5000
+
+/**
+ * Returns the workloads that do not fit; none if all do.
+ * - `any`: they fit if any placement exists, or if the search for one gives up. So a shortage is certain.
+ * - `spread`: small pods come first, each on the emptiest node, which is the scheduler on a bad day.
+ */
+export function findUnplaced(
+  demands: readonly Demand[],
+  nodes: readonly SizedNode[],
+  resources: Resources,
+  strategy: 'any' | 'spread',
+): readonly Demand[] {
+  const [main = 'memory'] = resources
+  const all: readonly Bin[] = nodes.map(node => ({ ...node, free: { ...node.free } }))
+  const groups = demands
+    .map((demand): Pod => ({ ...demand, bins: selectNodes(demand.workload, all) }))
+    .filter(({ bins, requests }) => bins.length > 0 && resources.some(name => requests[name] > 0))
+    .sort((one, other) => other.requests[main] - one.requests[main])
+  const isDaemon = ({ workload }: Pod) => kindOf(workload) === 'DaemonSet'
+  for (const daemon of groups.filter(isDaemon)) {
+    if (daemon.bins.some(bin => roomFor(daemon, bin, resources) < 1)) return [daemon]
+    for (const bin of daemon.bins) put(daemon, bin, 1)
+  }
+  const others = groups.filter(group => !isDaemon(group))
+  const tooLarge = others.filter(group => sum(group.bins.map(bin => roomFor(group, bin, resources))) < group.replicas)
+  if (tooLarge.length > 0) return tooLarge
+
+  // A pod that ends gives its room back.
+  const lasting = others.filter(
+    ({ workload }) => (fieldAt(podSpecOf(workload), ['restartPolicy']) ?? 'Always') === 'Always',
+  )
+  const usable = all.filter(bin => lasting.some(({ bins }) => bins.includes(bin)))
+  const exceeds = (name: keyof Amounts) =>
+    sum(lasting.map(({ requests, replicas }) => requests[name] * replicas)) >
+    sum(usable.map(({ free }) => Math.max(0, free[name])))
+  if (resources.some(exceeds)) return lasting
+  if (sum(lasting.map(({ replicas }) => replicas)) > mostPods) return []
+  const pods = lasting.flatMap(group => Array.from({ length: group.replicas }, () => group))
+  return (strategy === 'any' ? canPack(pods, usable, resources) : canSpread(pods.toReversed(), resources))
+    ? []
+    : lasting
+}
+
+/** Backtracks over pods, largest first. Nodes that accept the same pods and have the same room are interchangeable. */
+function canPack(pods: readonly Pod[], bins: readonly Bin[], resources: Resources): boolean {
+  const accepted = bins.map(bin => pods.map(pod => Number(pod.bins.includes(bin))).join(''))
+  const classes = accepted.map(pattern => accepted.indexOf(pattern))
+  const describeState = () =>
+    bins.map(({ free }, index) => [classes[index], ...resources.map(name => free[name])].join()).sort()
+  const failed = new Set<string>()
+  function place(index: number): boolean {
+    const pod = pods[index]
+    if (!pod || failed.size > mostAttempts) return true
+    const state = `${index} ${describeState()}`
+    if (failed.has(state)) return false
+    for (const bin of pod.bins.filter(each => roomFor(pod, each, resources) > 0)) {
+      put(pod, bin, 1)
+      if (place(index + 1)) return true
+      put(pod, bin, -1)
+    }
+    failed.add(state)
+    return false
+  }
+  return place(0)
+}
+
+function canSpread(pods: readonly Pod[], resources: Resources): boolean {
+  const [main = 'memory'] = resources
+  for (const pod of pods) {
+    const fitting = pod.bins.filter(bin => roomFor(pod, bin, resources) > 0)
+    if (fitting.length === 0) return false
+    const emptiest = fitting.reduce((best, bin) => (bin.free[main] > best.free[main] ? bin : best))
+    put(pod, emptiest, 1)
+  }
+  return true
+}

@@ -1,0 +1,224 @@
+/** Finds what the API server would refuse. No message quotes a value of a Secret. */
+import { type OutputUnit, type Schema, validate } from '@cfworker/json-schema'
+import { closest } from '../../../engine/suggest.ts'
+import { kindOf } from '../../api/kinds.ts'
+import type { AnyObject } from '../../api/objects.ts'
+import type { Declared } from '../catalog.ts'
+import { parseQuantity } from '../quantity.ts'
+import { type FieldPath, fieldAt } from '../read/reading.ts'
+import { containerFields, fieldsAt, podFields, rootOf, stringsAt, valuesAt } from '../references.ts'
+import type { Finding } from './finding.ts'
+import type { Definitions } from './schemas.ts'
+import { mappingAt, matches } from './selectors.ts'
+import { podLabelsOf } from './services.ts'
+
+/** `fault` continues a sentence whose subject is the field. A doubtful one depends on the cluster's settings or defaults. */
+type Problem = readonly [path: FieldPath, fault: string, next: string, certainty?: 'doubtful']
+
+export function findInvalidFields(declared: Declared, schema: Schema, definitions: Definitions): readonly Finding[] {
+  const { object, id } = declared
+  const { errors } = validate(object, schema, '7', definitions, false)
+  const problems = errors.flatMap(error => explain(error, object, path => schemaAt(schema, path, definitions)))
+  // A misspelled or misplaced field would break the rules, too.
+  if (problems.length === 0) problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object) ?? []))
+  return problems.map(([path, fault, next, certainty]) => ({
+    declared,
+    path,
+    message: `${id}: ${path.join('.').replace(/\.(\d+)(?=\.|$)/g, '[$1]')} ${fault}`,
+    next,
+    isInvalid: certainty !== 'doubtful',
+  }))
+}
+
+function schemaAt(root: Schema, path: FieldPath, definitions: Definitions): Schema {
+  const resolve = (schema: Schema): Schema => (schema.$ref ? resolve(definitions[schema.$ref] ?? {}) : schema)
+  return path.reduce<Schema>(
+    ({ properties, items, additionalProperties }, key) =>
+      resolve((properties?.[key] ?? items ?? additionalProperties ?? {}) as Schema),
+    resolve(root),
+  )
+}
+
+const typeNames: Readonly<Record<string, readonly [name: string, next: string]>> = {
+  string: ['text', 'Write one value, in quotes.'],
+  integer: ['a whole number', 'Write a number, without quotes.'],
+  number: ['a number', 'Write a number, without quotes.'],
+  boolean: ['true or false', 'Write it without quotes.'],
+  array: ['a list', 'Start each item with `- `.'],
+  object: ['a mapping', 'Write `key: value`, with a space after the colon and no dash before the key.'],
+}
+
+/** The OpenAPI document also requires fields that the server lets default to zero. These it does not. */
+const essentialFields = [
+  'selector',
+  'template',
+  'containers',
+  'containerPort',
+  'mountPath',
+  'pathType',
+  'backend',
+  'schedule',
+  'roleRef',
+]
+
+/** Errors that only wrap others have no explanation. */
+function explain(
+  { keyword, keywordLocation, instanceLocation, error }: OutputUnit,
+  object: AnyObject,
+  schemaOf: (path: FieldPath) => Schema,
+): Problem[] {
+  const path = instanceLocation
+    .split('/')
+    .slice(1)
+    .map(step => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'))
+  if (keywordLocation.endsWith('/propertyNames/enum'))
+    return [[path, 'is an unknown field', adviseOnField(path, schemaOf)]]
+  const value = fieldAt(object, path)
+  // Null stands for a field that is not set.
+  if (value === null) return []
+  const schema = schemaOf(path)
+  switch (keyword) {
+    case 'required': {
+      const [, name = ''] = /"(.*)"/.exec(error) ?? []
+      const problem = [
+        [...path, name],
+        'is missing',
+        `Add \`${name}: ${schemaOf([...path, name]).enum?.[0] ?? '...'}\`.`,
+      ] as const
+      return [essentialFields.includes(name) ? problem : [...problem, 'doubtful']]
+    }
+    case 'type': {
+      const [name, next = 'Correct the value.'] = typeNames[String([schema.type].flat()[0])] ?? [schema.type]
+      return [[path, `must be ${name}`, next]]
+    }
+    case 'enum':
+      return [
+        [
+          path,
+          `cannot be ${JSON.stringify(value)}`,
+          `Write one of: ${schema.enum?.filter(item => item !== '').join(', ')}.`,
+        ],
+      ]
+    case 'pattern':
+    case 'minimum':
+    case 'maximum':
+      return [
+        [
+          path,
+          `cannot be ${JSON.stringify(value)}`,
+          schema.description ? `Write ${schema.description}.` : `The ${keyword} is ${schema[keyword]}.`,
+        ],
+      ]
+    default:
+      return []
+  }
+}
+
+/** Most unknown fields are misspelled, or indented one level too much or too little. */
+function adviseOnField(path: FieldPath, schemaOf: (path: FieldPath) => Schema): string {
+  const [name, parent] = [String(path.at(-1)), path.slice(0, -1)]
+  const fieldsOf = (at: FieldPath) => Object.keys(schemaOf(at).properties ?? schemaOf([...at, 0]).properties ?? {})
+  const meant = closest(name, fieldsOf(parent), 2)
+  if (meant) return `Did you mean \`${meant}\`?`
+  const ancestors = parent.map((_, depth) => parent.slice(0, depth)).reverse()
+  const home = [...ancestors, ...fieldsOf(parent).map(field => [...parent, field])].find(at =>
+    fieldsOf(at).includes(name),
+  )
+  if (!home) return 'Remove it; `kubectl explain` lists the fields.'
+  return `Check its indentation: ${home.filter(key => Number.isNaN(Number(key))).join('.') || 'the top level'} has such a field.`
+}
+
+function* checkPod(workload: AnyObject): Iterable<Problem> {
+  const [pod] = podFields(workload)
+  if (!pod) return
+  const volumes = [
+    ...stringsAt(pod.value, 'volumes.name'),
+    ...stringsAt(workload, 'spec.volumeClaimTemplates.metadata.name'),
+  ]
+  const names = new Set<unknown>()
+  for (const container of containerFields(workload)) {
+    const { value, path } = container
+    if (!fieldAt(value, ['image'])) yield [[...path, 'image'], 'is missing', 'Add `image: NAME`.']
+    if (names.has(fieldAt(value, ['name'])))
+      yield [[...path, 'name'], 'is the name of another container', 'Rename one of them.']
+    names.add(fieldAt(value, ['name']))
+    for (const mount of fieldsAt([container], 'volumeMounts.name'))
+      if (!volumes.includes(String(mount.value)))
+        yield [
+          mount.path,
+          'names no volume of the pod',
+          `Add ${mount.value} to \`volumes\`${volumes.length > 0 ? `, or name one of: ${volumes.join(', ')}` : ''}.`,
+        ]
+    for (const [resource, limit] of Object.entries(mappingAt(value, 'resources.limits')))
+      if (parseQuantity(fieldAt(value, ['resources', 'requests', resource])) > parseQuantity(limit))
+        yield [[...path, 'resources', 'requests', resource], 'is above its limit', `Request at most ${limit}.`]
+    for (const probe of ['readiness', 'liveness', 'startup'])
+      for (const port of ['httpGet', 'tcpSocket'].flatMap(action =>
+        fieldsAt([container], `${probe}Probe.${action}.port`),
+      ))
+        if (typeof port.value === 'string' && !stringsAt(value, 'ports.name').includes(port.value))
+          yield [port.path, 'names no port of the container', "Write the port's number, without quotes.", 'doubtful']
+  }
+  if (workload.kind === 'Pod') return
+  const policies = workload.kind.endsWith('Job') ? ['OnFailure', 'Never'] : ['Always']
+  if (!policies.includes(String(fieldAt(pod.value, ['restartPolicy']) || 'Always')))
+    yield [
+      [...pod.path, 'restartPolicy'],
+      `must be ${policies.join(' or ')}`,
+      `Write \`restartPolicy: ${policies[0]}\`.`,
+    ]
+  if (workload.apiVersion === 'apps/v1' && !matches(fieldAt(workload, ['spec', 'selector']), podLabelsOf(workload)))
+    yield [
+      ['spec', 'selector'],
+      "does not match the pods' labels",
+      'Repeat its labels in spec.template.metadata.labels.',
+    ]
+}
+
+function isBase64(text: string): boolean {
+  const joined = text.replace(/[\r\n]/g, '')
+  return joined.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(joined)
+}
+
+const mostDataBytes = 2 ** 20
+
+function* checkData(object: AnyObject): Iterable<Problem> {
+  let bytes = 0
+  for (const field of ['data', 'binaryData'])
+    for (const [key, value] of Object.entries(mappingAt(object, field))) {
+      const isEncoded = object.kind === 'Secret' || field === 'binaryData'
+      bytes += Buffer.byteLength(String(value ?? ''), isEncoded ? 'base64' : 'utf8')
+      if (!/^[-\w.]{1,253}$/.test(key))
+        yield [[field, key], 'is not a valid key', 'Use letters, digits, dashes, dots and underscores.']
+      if (isEncoded && !isBase64(String(value ?? '')))
+        yield [[field, key], 'is not base64', `Plain text goes under \`${field === 'data' ? 'stringData' : 'data'}:\`.`]
+    }
+  if (bytes > mostDataBytes) yield [['data'], 'is larger than 1 MiB', 'Put large files into the image or a volume.']
+}
+
+/** Rules that relate several fields, by kind. */
+const rules: Readonly<Record<string, (object: AnyObject) => Iterable<Problem>>> = {
+  ConfigMap: checkData,
+  Secret: checkData,
+  *Service(service) {
+    const ports = fieldsAt([rootOf(service)], 'spec.ports')
+    const { type, clusterIP, clusterIPs } = mappingAt(service, 'spec')
+    if (ports.length === 0 && type !== 'ExternalName' && clusterIP !== 'None' && !clusterIPs)
+      yield [['spec', 'ports'], 'is missing', 'Add `ports: [{ port: NUMBER }]`, or `clusterIP: None`.']
+    for (const { value, path } of ports) {
+      const nodePort = Number(fieldAt(value, ['nodePort']) ?? 0)
+      if (ports.length > 1 && !fieldAt(value, ['name']))
+        yield [[...path, 'name'], 'is missing', 'Name each port if there are several.']
+      if (nodePort && (type || 'ClusterIP') === 'ClusterIP')
+        yield [[...path, 'nodePort'], 'is not for the type ClusterIP', 'Write `type: NodePort`.']
+      else if (nodePort && (nodePort < 30000 || nodePort > 32767))
+        yield [[...path, 'nodePort'], 'is outside the default range', 'Use a port from 30000 to 32767.', 'doubtful']
+    }
+  },
+  *PersistentVolumeClaim(claim) {
+    if (valuesAt(claim, 'spec.accessModes').length === 0)
+      yield [['spec', 'accessModes'], 'is missing', 'Add `accessModes: [ReadWriteOnce]`.']
+    if (valuesAt(claim, 'spec.resources.requests.storage').length === 0)
+      yield [['spec', 'resources'], 'requests no storage', 'Write `resources: { requests: { storage: 1Gi } }`.']
+  },
+}

@@ -1,0 +1,153 @@
+/** Which volume a claim gets, and whether pods find their data on every node that may run them. */
+import { type AnyObject, keyOf } from '../../api/objects.ts'
+import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { parseQuantity } from '../quantity.ts'
+import { type FieldPath, fieldAt } from '../read/reading.ts'
+import { claimFields, containerFields, type Field, fieldsAt, podFields, stringsAt, valuesAt } from '../references.ts'
+import type { Finding } from './finding.ts'
+import { hostnameLabel, matchesTerms, type PlannedNode, readNodes, replicasOf, selectNodes } from './placement.ts'
+import { matches, showSelector } from './selectors.ts'
+
+export const capacityOf = (volume: AnyObject): number => parseQuantity(fieldAt(volume, ['spec', 'capacity', 'storage']))
+
+/** Whether a PersistentVolume fits the spec of a claim. */
+export function satisfies(volume: AnyObject, claim: unknown): boolean {
+  const { spec, metadata } = volume
+  return (
+    (fieldAt(claim, ['volumeName']) ?? metadata.name) === metadata.name &&
+    (fieldAt(spec, ['storageClassName']) ?? '') === (fieldAt(claim, ['storageClassName']) ?? '') &&
+    valuesAt(claim, 'accessModes').every(mode => valuesAt(spec, 'accessModes').includes(mode)) &&
+    capacityOf(volume) >= parseQuantity(fieldAt(claim, ['resources', 'requests', 'storage']))
+  )
+}
+
+const claimRef = ({ ref: { namespace = 'default' } }: Declared, name: string) => ({
+  apiVersion: 'v1',
+  kind: 'PersistentVolumeClaim',
+  namespace,
+  name,
+})
+
+export function findVolumeProblems(
+  catalog: Catalog,
+  objects: readonly Declared[],
+  nodes: readonly PlannedNode[],
+): readonly Finding[] {
+  const free = new Set(
+    catalog.ofKind('PersistentVolume').toSorted((one, other) => capacityOf(one.object) - capacityOf(other.object)),
+  )
+  const provisioned = catalog
+    .ofKind('StorageClass')
+    .flatMap(({ object }) => (object.provisioner === 'kubernetes.io/no-provisioner' ? [] : [object.metadata.name]))
+  const users = indexBy(objects, declared =>
+    fieldsAt(podFields(declared.object), 'volumes.persistentVolumeClaim.claimName').map(({ value }) =>
+      keyOf(claimRef(declared, String(value))),
+    ),
+  )
+
+  /** Binds the claim, or that of each replica, to the smallest volume that fits. */
+  function bind(declared: Declared, claim: Field): readonly Finding[] {
+    const spec = fieldAt(claim.value, ['spec'])
+    const isTemplate = claim.path.length > 0
+    const findings: Finding[] = []
+    for (let ordinal = 0; ordinal < replicasOf(declared.object); ordinal++) {
+      const name = isTemplate
+        ? `${stringsAt(claim.value, 'metadata.name')}-${declared.ref.name}-${ordinal}`
+        : declared.ref.name
+      const volume = [...free].find(
+        ({ object }) =>
+          satisfies(object, spec) &&
+          matches(fieldAt(spec, ['selector']), object.metadata.labels ?? {}) &&
+          stringsAt(object, 'spec.claimRef.name').every(reserved => reserved === name),
+      )
+      if (!volume) return [...findings, ...findUnbound(declared, claim, name, provisioned)]
+      free.delete(volume)
+      const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
+      if (user) findings.push(...findMisplaced(volume, user, nodes))
+    }
+    return findings
+  }
+
+  return objects.flatMap(declared => [
+    ...claimFields(declared.object).flatMap(claim => bind(declared, claim)),
+    ...listDataFolders(declared.object).flatMap(({ path }) => findScattered(declared, path, declared, nodes)),
+  ])
+}
+
+function findUnbound(
+  declared: Declared,
+  { value, path }: Field,
+  name: string,
+  provisioned: readonly string[],
+): readonly Finding[] {
+  const [className] = stringsAt(value, 'spec.storageClassName')
+  const [volumeName] = stringsAt(value, 'spec.volumeName')
+  if (!volumeName && (className === undefined ? provisioned.length > 0 : provisioned.includes(className))) return []
+  const needs = valuesAt(value, 'spec.resources.requests.storage')
+    .concat(valuesAt(value, 'spec.accessModes'))
+    .join(', ')
+  return [
+    {
+      declared,
+      path: [...path, 'spec', volumeName ? 'volumeName' : 'storageClassName'],
+      message: `${declared.id} may stay Pending: no PersistentVolume or provisioner offers ${needs} in the storage class "${className ?? ''}"${volumeName ? ` as ${volumeName}` : ''}`,
+      next: `Add a volume that fits, or write \`storageClassName: ${needs.includes('Many') ? 'nfs' : 'local'}\` in place of this line.`,
+      async isResolved(reader) {
+        const hasClass =
+          className && (await reader.find({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', name: className }))
+        if (hasClass && !volumeName && hasClass.provisioner !== 'kubernetes.io/no-provisioner') return true
+        return fieldAt(await reader.find(claimRef(declared, name)), ['status', 'phase']) === 'Bound'
+      },
+    },
+  ]
+}
+
+function findMisplaced(volume: Declared, user: Declared, nodes: readonly PlannedNode[]): readonly Finding[] {
+  const terms = valuesAt(volume.object, 'spec.nodeAffinity.required.nodeSelectorTerms')
+  if (terms.length === 0)
+    return fieldAt(volume.object, ['spec', 'hostPath']) ? findScattered(volume, ['spec', 'hostPath'], user, nodes) : []
+  const isReachable = (among: readonly PlannedNode[]) =>
+    selectNodes(user.object, among).some(node => matchesTerms(terms, node))
+  const [node] = selectNodes(user.object, nodes)
+  if (!node || isReachable(nodes)) return []
+  return [
+    {
+      declared: volume,
+      path: ['spec', 'nodeAffinity'],
+      message: `${user.id} cannot be scheduled: its ${volume.id} needs a node with ${terms.map(showSelector).join('; ')}`,
+      next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
+      isResolved: async reader => isReachable(await readNodes(reader)),
+    },
+  ]
+}
+
+/** What a pod mounts to inspect or configure its node. */
+const systemFolder = /^\/($|(dev|etc|lib|proc|run|sys|usr|var\/(run|log|lib\/(kubelet|docker|containerd)))(\/|$))/
+
+/** The hostPath volumes that a workload may write its data to. */
+const listDataFolders = (workload: AnyObject): readonly Field[] =>
+  fieldsAt(podFields(workload), 'volumes').filter(
+    ({ value: volume }) =>
+      stringsAt(volume, 'hostPath.path').some(folder => !systemFolder.test(folder)) &&
+      fieldsAt(containerFields(workload), 'volumeMounts').some(
+        ({ value: mount }) => fieldAt(mount, ['name']) === fieldAt(volume, ['name']) && !fieldAt(mount, ['readOnly']),
+      ),
+  )
+
+function findScattered(
+  declared: Declared,
+  path: FieldPath,
+  user: Declared,
+  nodes: readonly PlannedNode[],
+): readonly Finding[] {
+  const eligible = selectNodes(user.object, nodes)
+  if (eligible.length < 2 || user.ref.kind === 'DaemonSet') return []
+  return [
+    {
+      declared,
+      path,
+      message: `${user.id} keeps data in a hostPath and can run on ${eligible.length} nodes: a pod that moves finds an empty folder`,
+      next: `Add \`nodeSelector: { ${hostnameLabel}: NODE }\` to the pod, with the node that has its data, or for a new app any of: ${eligible.map(({ name }) => name).join(', ')}.`,
+    },
+  ]
+}
