@@ -1,13 +1,14 @@
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
 import { limits } from '../../kube/manifest/read/reading.ts'
 import { configMap, writeFolder } from '../../kube/manifest/read/testing/folder.ts'
+import { deployment } from '../../kube/manifest/testing/objects.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 /** `up --check` with one app for each of these folders. Returns all that it prints, in one line. */
-async function check(files: Readonly<Record<string, string | Buffer>>, folders: readonly string[]) {
+async function check(files: Readonly<Record<string, string | Buffer>>, folders: readonly string[], entry: object = {}) {
   const folder = writeFolder(files)
   const size = { memory: '2G', cpus: 2 }
   const inventory = {
@@ -18,12 +19,17 @@ async function check(files: Readonly<Record<string, string | Buffer>>, folders: 
       nfs: { groups: ['storage', 'registry'], ...size },
     },
     groups: { cluster: { children: ['control-plane', 'workers'] } },
-    apps: Object.fromEntries(folders.map(name => [name, { manifests: name }])),
+    apps: Object.fromEntries(folders.map(name => [name, { manifests: name, ...entry }])),
   }
   writeFileSync(join(folder, 'lab.yaml'), stringify(inventory))
+  const plan = join(folder, 'plan.json')
   const homes = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(folder, 'lab.yaml'), '--check'], homes)
-  return { exit, output: (stdout + stderr).replace(/\s+/g, ' ') }
+  const { exit, stdout, stderr } = await inProcess(
+    'up',
+    ['-i', join(folder, 'lab.yaml'), '--check', '--diff', '--out', plan],
+    homes,
+  )
+  return { exit, plan, output: (stdout + stderr).replace(/\s+/g, ' ') }
 }
 
 test('files as people save them are planned, and those of other tools are named', async () => {
@@ -72,4 +78,45 @@ test('all mistakes are reported together, before the first play', async () => {
   expect(output).toContain('9 mistakes')
   expect(output).not.toContain('PLAY')
   expect(exit).toBe(64)
+})
+
+const web = (container: object) =>
+  stringify(deployment('web', { container: { image: 'nginx', ...container } }), { aliasDuplicateObjects: false })
+const needsSecret = {
+  'shop/web.yaml': `${configMap('first')}---\n${web({ envFrom: [{ secretRef: { name: 'db' } }] })}`,
+}
+
+test('a missing Secret is a warning with its line and its fix, which the end of the plan repeats', async () => {
+  const { exit, output } = await check(needsSecret, ['shop'])
+  const line = needsSecret['shop/web.yaml'].split('\n').findIndex(text => text.endsWith('name: db')) + 1
+  const warning = `web.yaml:${line}:17: Deployment default/web refers to Secret default/db`
+  const parts = output.split(/PLAY (?!RECAP)/)
+  expect(parts[0]).toContain(warning)
+  expect(parts[0]).toContain('under apps.shop: `secrets: { db: { envFile: ./.env } }`')
+  expect(parts.at(-1)).toContain(warning)
+  expect(exit).toBe(2)
+})
+
+test('that fix supplies the Secret, whose values are neither printed nor saved', async () => {
+  const files = { ...needsSecret, '.env': 'PASSWORD=correct-horse\nPIN=zq-47\n' }
+  const { exit, output, plan } = await check(files, ['shop'], { secrets: { db: { envFile: './.env' } } })
+  expect(output).toContain('manifest Secret default/db ')
+  expect(output).not.toContain('refers to')
+  for (const value of ['correct-horse', 'zq-47'].flatMap(text => [text, btoa(text)]))
+    expect(output + readFileSync(plan, 'utf8')).not.toContain(value)
+  expect(exit).toBe(2)
+})
+
+test('a missing env file stops the run before it can touch the Secret', async () => {
+  const { exit, output } = await check({ ...needsSecret, '.env.example': 'A=' }, ['shop'], { secrets: { db: '.env' } })
+  expect(output).toMatch(/\.env does not exist.*Copy \S+\.env\.example/)
+  expect([exit, output.includes('PLAY')]).toEqual([64, false])
+})
+
+test('a new lab is refused for invalid objects and small hosts together', async () => {
+  const { exit, output } = await check({ 'shop/web.yaml': web({ comand: ['x'], resources: { limits: { cpu: 3 } } }) }, [
+    'shop',
+  ])
+  expect(output).toMatch(/web.yaml:17:11: .*Did you mean `command`.*`cpus: 4`/)
+  expect([exit, output.includes('PLAY')]).toEqual([64, false])
 })

@@ -1,24 +1,27 @@
-import { usageError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { hasHosts } from '../../engine/play/run-parts.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { fileTrouble } from '../../engine/play/stop.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { failedReading, type Note, type Reading, refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import type { Catalog } from '../../kube/manifest/catalog.ts'
+import type { Finding } from '../../kube/manifest/lint/finding.ts'
+import { lint } from '../../kube/manifest/lint/lint.ts'
+import { failedReading, type Note, refuseMistakes } from '../../kube/manifest/read/reading.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import type { App } from '../../roles/apps/app.ts'
 import { platformOf } from '../../roles/images/role.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import { systemImages } from '../../roles/systems/images.ts'
-import { type AnySystem, selectedApp, systemsFact, systemsOf } from '../../roles/systems/system.ts'
-import { findShortage } from './lab-requests.ts'
+import { type AnySystem, systemsFact, systemsOf } from '../../roles/systems/system.ts'
+import { listInvalid, reportFindings } from './lab-findings.ts'
+import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
 
@@ -88,20 +91,37 @@ interface Files {
 
 /**
  * If the run applies manifests, throws one error with all mistakes in manifests and Dockerfiles, before any question
- * or host. Returns the steps, after those that print what was found and check that it fits.
+ * or host. Returns the steps, with those that report what was found.
  */
 export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: readonly string[]): readonly Step[] {
   const { lab, apps } = files
   if (!appliesManifests(steps)) return steps
   const [controlPlane = ''] = lab.groups.get(controlPlaneGroup) ?? []
   const isLeftOut = onlyRoles?.includes(roles.manifests.name) === false || !lab.selected.includes(controlPlane)
-  const { mistakes = [], notes = [], objects = [] } = isLeftOut ? {} : checkSystems(files)
+  const { catalog, mistakes = [] } = isLeftOut ? {} : checkSystems(files)
+  const findings = catalog ? lintOwnObjects(catalog, files) : []
   const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
+  if (all.length > 0) all.push(...listInvalid(findings))
   refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
-  return [describeApps(apps, notes), checkRequests(objects.map(({ object }) => object)), ...steps]
+  const selected = apps.filter(({ system }) => !files.app || system.name === files.app)
+  const objects = catalog?.objects.map(({ object }) => object) ?? []
+  const { first, beforeApply, last } = reportFindings(findings, objects, selected.flatMap(listWarnings))
+  const applying = steps.findIndex(step => appliesManifests([step]))
+  return [describeApps(selected, catalog?.notes ?? []), first, ...steps.toSpliced(applying, 0, beforeApply), last]
 }
 
-function checkSystems({ lab, known, app }: Files): Partial<Reading> {
+/** The shipped systems are linted by their tests, which saves every run the time. */
+function lintOwnObjects(catalog: Catalog, { lab, known, app }: Files): readonly Finding[] {
+  const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
+  const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
+  const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
+  return lint(catalog, own, { kubernetesVersion, nodes: planNodes(lab.hosts), apps: Object.keys(lab.apps ?? {}) })
+}
+
+function checkSystems({ lab, known, app }: Files): {
+  readonly catalog?: Catalog
+  readonly mistakes?: readonly Failure[]
+} {
   const view = inventoryView(lab, 'lab', { [systemsFact]: known })
   const used = systemsOf(view)
   const ofImages = used.flatMap(({ system }) => {
@@ -112,35 +132,23 @@ function checkSystems({ lab, known, app }: Files): Partial<Reading> {
       return failedReading(fileTrouble(error) ?? error).mistakes
     }
   })
-  const { mistakes, notes, objects } = labObjects(view)
-  return { mistakes: [...mistakes, ...ofImages], notes, objects }
+  const catalog = labObjects(view)
+  return { catalog, mistakes: [...catalog.mistakes, ...ofImages] }
 }
 
-/** Only warns on a lab that exists: its hosts may be larger than the inventory says. */
-const checkRequests = (objects: readonly AnyObject[]): Step => ({
-  title: 'Check memory and CPU requests',
-  roles: [],
-  groups: [],
-  async perform(run) {
-    const shortage = findShortage(run.lab, objects)
-    if (!shortage) return
-    if (!hasHosts(run)) throw usageError(shortage)
-    run.emit({ type: 'notice', level: 'warning', text: `${shortage.message}: ${shortage.cause}. ${shortage.next}` })
-  },
-})
+const listWarnings = ({ system, warnings }: App): readonly string[] =>
+  [...new Set(warnings)].map(text => `${system.name}: ${text}`)
 
 const describeApps = (apps: readonly App[], doubts: readonly Note[]): Step => ({
   title: 'Describe the apps',
   roles: [],
   groups: [],
   async perform(run) {
-    const selected = selectedApp(run.view(sharedTarget))
-    for (const { system, notes, warnings } of apps.filter(app => !selected || app.system.name === selected)) {
-      const { name, requires = [] } = system
-      const text = `App ${name}: ${[...new Set(notes)].join('\n')}`
+    for (const app of apps) {
+      const { name, requires = [] } = app.system
+      const text = `App ${name}: ${[...new Set(app.notes)].join('\n')}`
       run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
-      for (const warning of new Set(warnings))
-        run.emit({ type: 'notice', level: 'warning', text: `${name}: ${warning}` })
+      for (const warning of listWarnings(app)) run.emit({ type: 'notice', level: 'warning', text: warning })
     }
     for (const { place, message } of doubts)
       run.emit({ type: 'notice', level: 'warning', text: `${place}: ${message}` })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
-import { findShortage } from './lab-requests.ts'
+import { findShortage, findWorkerSize } from './lab-requests.ts'
 
 const deployment = (replicas: number, memory: string, more = {}, cpu: string | number = 0) => ({
   apiVersion: 'apps/v1',
@@ -17,7 +17,20 @@ test.each([
   ['replicas that need a worker each', [deployment(3, '1100Mi')], false],
   ['workloads that are too much together', [deployment(3, '1Gi'), deployment(2, '1Gi')], false],
   ['no replicas', [deployment(0, '9Gi')], true],
-  ['a pod that may run on the control plane', [deployment(1, '3Gi', { tolerations: [{ operator: 'Exists' }] })], true],
+  ['three pods whose sum fits', ['1100Mi', '1200Mi', '1300Mi'].map(size => deployment(1, size)), false],
+  ['pods that fit in one way only', [deployment(2, '800Mi'), deployment(4, '600Mi')], true],
+  ['pods for one node', [deployment(3, '1Gi', { nodeSelector: { 'kubernetes.io/hostname': 'a' } })], false],
+  [
+    'a large init container',
+    [deployment(1, '1Mi', { initContainers: [{ resources: { requests: { memory: '3Gi' } } }] })],
+    false,
+  ],
+  ['pods beside a DaemonSet', [deployment(4, '1Gi'), { ...deployment(1, '1Mi'), kind: 'DaemonSet' }], false],
+  [
+    'Jobs that run in turn',
+    [1, 2, 3].map(() => ({ ...deployment(1, '2Gi', { restartPolicy: 'Never' }), kind: 'Job', apiVersion: 'batch/v1' })),
+    true,
+  ],
 ])('%s', (_, objects, fits) => {
   const fitsOn = (provider: 'ec2' | 'local' | 'docker', size: InventoryHost['size']) =>
     findShortage({ provider, hosts: twoWorkers(size), file: '' }, objects) === undefined
@@ -39,4 +52,31 @@ test.each([
   expect(shortage && [shortage.code, shortage.message]).toEqual(
     message && ['cpu-requests', expect.stringContaining(message)],
   )
+})
+
+test('only a pod with a toleration may run on the control plane', () => {
+  const hosts = [
+    ...twoWorkers({ memory: '2G' }),
+    { name: 'cp', groups: ['control-plane'], size: { memory: '4G' }, vars: {} },
+  ]
+  const codeFor = (pod: object) =>
+    findShortage({ provider: 'local', hosts, file: '' }, [deployment(1, '3Gi', pod)])?.code
+  expect([codeFor({}), codeFor({ tolerations: [{ operator: 'Exists' }] })]).toEqual(['memory-requests', undefined])
+})
+
+test('a pod that wants all memory of a host is a doubtful case', () => {
+  const lab = { provider: 'local', hosts: twoWorkers({ memory: '2G' }), file: '' } as const
+  expect(findShortage(lab, [deployment(1, '2Gi')])).toBeUndefined()
+  expect(findShortage(lab, [deployment(1, '2Gi')], false)?.next).toContain('`memory: 3G`')
+})
+
+test.each([
+  ['local', deployment(2, '1Gi', {}, '500m'), {}],
+  ['local', deployment(4, '1Gi', {}, '500m'), { memory: '3G', cpus: 2 }],
+  ['local', deployment(1, '1Ti'), {}],
+  ['ec2', deployment(4, '1Gi'), { type: 't3.medium' }],
+  ['docker', deployment(4, '1Gi'), {}],
+] as const)('workers are sized for the pods: %s %#', (provider, object, size) => {
+  const hosts = twoWorkers(provider === 'ec2' ? { type: 't3.small' } : { memory: '2G', cpus: 1 })
+  expect(findWorkerSize({ provider, hosts }, [object])).toEqual(size)
 })

@@ -5,8 +5,16 @@ import type { Failure } from '../../engine/report/events.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
-import { fieldAt } from '../../kube/manifest/read/reading.ts'
-import { bytesOf, listAt } from '../../roles/apps/platform.ts'
+import { labLabel } from '../../kube/kubeadm/config.ts'
+import {
+  type Amounts,
+  findUnplaced,
+  hostnameLabel,
+  listDemands,
+  type SizedNode,
+} from '../../kube/manifest/lint/placement.ts'
+import { anyValue, mappingAt } from '../../kube/manifest/lint/selectors.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
 
 /** GiB and vCPUs of EC2's burstable instances, at most: https://aws.amazon.com/ec2/instance-types/t3/ */
 const burstable: Readonly<Record<string, readonly [gibibytes: number, cpus: number]>> = {
@@ -19,7 +27,7 @@ const burstable: Readonly<Record<string, readonly [gibibytes: number, cpus: numb
 }
 
 /** Bytes and millicores; infinite if the inventory does not tell. */
-function sizeOf({ size: { memory, cpus, type } }: InventoryHost): { readonly memory: number; readonly cpu: number } {
+function sizeOf({ size: { memory, cpus, type } }: InventoryHost): Amounts {
   const [, name = ''] = /^t[234][ag]?\.(\w+)$/.exec(String(type)) ?? []
   const [gibibytes = Number.POSITIVE_INFINITY, vcpus = Number.POSITIVE_INFINITY] = burstable[name] ?? []
   return {
@@ -41,90 +49,115 @@ function systemCpuOn({ groups }: InventoryHost, hosts: readonly InventoryHost[])
   return flannel + controlPlane + (count(etcdGroup) === 0 ? etcd : 0) + (isOnlyNode ? coreDns : 0)
 }
 
-interface ComputeResource {
-  readonly field: 'memory' | 'cpu'
-  readonly code: string
-  readonly name: string
-  /** NaN for anything but a quantity. */
-  parse(quantity: unknown): number
-  show(amount: number): string
-  /** What a worker has for the pods of the manifests. */
-  free(worker: InventoryHost, hosts: readonly InventoryHost[]): number
-  readonly more: string
-}
+const controlPlaneRole = 'node-role.kubernetes.io/control-plane'
+const isWorker = ({ groups }: InventoryHost): boolean => groups.includes('workers')
 
-const computeResources: readonly ComputeResource[] = [
-  {
-    field: 'memory',
-    code: 'memory-requests',
-    name: 'memory',
-    parse: bytesOf,
-    show: gigabytes,
-    free: worker => sizeOf(worker).memory,
-    more: 'more memory',
-  },
-  {
-    field: 'cpu',
-    code: 'cpu-requests',
-    name: 'CPU',
-    parse: quantity => Math.round(Number(String(quantity).replace(/m$/, 'e-3')) * 1000),
-    show: millicores => `${millicores}m`,
-    free: (worker, hosts) => sizeOf(worker).cpu - systemCpuOn(worker, hosts),
-    more: 'more CPUs',
-  },
-]
-
-/** What one pod of a workload requests, and the least number of its pods that run on the workers. */
-function demandOf(object: AnyObject, autoscalers: readonly AnyObject[], { field, parse }: ComputeResource) {
-  const { kind, metadata, spec } = object
-  const pod = fieldAt(spec, ['template', 'spec'])
-  // With a toleration or a node's name, it may run on the control plane.
-  if (!['Deployment', 'StatefulSet'].includes(kind) || fieldAt(pod, ['tolerations']) || fieldAt(pod, ['nodeName']))
-    return []
-  const requests = listAt(pod, 'containers').map(container => {
-    const [request, limit] = ['requests', 'limits'].map(bound => fieldAt(container, ['resources', bound, field]))
-    return parse(request ?? limit) || 0
+/** The nodes that these hosts will be, with the labels and taints of kubeadm and of the role `kubelet`. */
+export const planNodes = (hosts: readonly InventoryHost[]): readonly SizedNode[] =>
+  hosts.flatMap(host => {
+    const { name, groups, vars } = host
+    const isControlPlane = groups.includes(controlPlaneGroup)
+    if (!isControlPlane && !isWorker(host)) return []
+    const labels = {
+      [hostnameLabel]: name,
+      [labLabel]: anyValue,
+      ...{ 'kubernetes.io/os': 'linux', 'beta.kubernetes.io/os': 'linux' },
+      ...{ 'kubernetes.io/arch': anyValue, 'beta.kubernetes.io/arch': anyValue },
+      ...(isControlPlane && { [controlPlaneRole]: '' }),
+      ...Object.fromEntries(
+        Object.entries(mappingAt(vars, 'kubelet.labels')).map(([key, value]) => [key, String(value)]),
+      ),
+    }
+    const taints = [
+      ...(isWorker(host) ? [] : [`${controlPlaneRole}:NoSchedule`]),
+      ...stringsAt(vars, 'kubelet.taints'),
+    ].map(taint => /^(?<key>[^=:]*)=?(?<value>[^:]*):(?<effect>.*)$/.exec(taint)?.groups)
+    const { memory, cpu } = sizeOf(host)
+    return { name, labels, taints, free: { memory, cpu: cpu - systemCpuOn(host, hosts) } }
   })
-  const isAutoscaled = autoscalers.some(other => fieldAt(other, ['spec', 'scaleTargetRef', 'name']) === metadata.name)
-  const replicas = Math.min(Number(fieldAt(spec, ['replicas']) ?? 1), isAutoscaled ? 1 : Number.POSITIVE_INFINITY)
-  return replicas > 0 ? [{ name: showRef(refOf(object)), amount: sum(requests), replicas }] : []
-}
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0)
+/** An estimate: the kernel keeps about 5 % of the memory, and the kubelet's eviction threshold is 100 MiB. */
+const withMargin = ({ free, ...node }: SizedNode, margin: Amounts = { memory: 0, cpu: 0 }): SizedNode => ({
+  ...node,
+  free: { memory: free.memory * 0.95 - 100 * 2 ** 20 - margin.memory, cpu: free.cpu - margin.cpu },
+})
 
-type Lab = Pick<LabHosts, 'provider' | 'hosts' | 'file'>
+const shortages = [
+  { resources: ['memory'], code: 'memory-requests', name: 'memory', more: 'more memory' },
+  { resources: ['cpu'], code: 'cpu-requests', name: 'CPU', more: 'more CPUs' },
+  { resources: ['memory', 'cpu'], code: 'memory-requests', name: 'memory and CPU', more: 'more of both' },
+] as const
 
-/** A failure if the scheduler certainly cannot place all pods of these objects. */
-export function findShortage(lab: Lab, objects: readonly AnyObject[]): Failure | undefined {
-  // A kubelet in a container reports the memory and the CPUs of the whole machine.
-  if (lab.provider === 'docker') return undefined
-  return computeResources.flatMap(resource => shortageOf(resource, lab, objects) ?? [])[0]
-}
+type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 
-function shortageOf(
-  resource: ComputeResource,
-  { hosts, file }: Lab,
+/** A kubelet in a container reports the memory and the CPUs of the whole machine. */
+const hasSizedWorkers = ({ provider, hosts }: Lab): boolean => provider !== 'docker' && hosts.some(isWorker)
+
+/** A failure if the scheduler cannot place all pods of these objects: `certainly`, or only in some orders. */
+export function findShortage(
+  lab: Lab & Pick<LabHosts, 'file'>,
   objects: readonly AnyObject[],
+  certainly = true,
 ): Failure | undefined {
-  const { code, name, show, more } = resource
-  const workers = hosts.filter(({ groups }) => groups.includes('workers')).map(host => resource.free(host, hosts))
-  if (workers.length === 0) return undefined
-  const autoscalers = objects.filter(({ spec }) => fieldAt(spec, ['scaleTargetRef']))
-  const demands = objects
-    .flatMap(object => demandOf(object, autoscalers, resource))
-    .sort((one, other) => other.amount * other.replicas - one.amount * one.replicas)
-  const unplaced = demands.filter(
-    ({ amount, replicas }) => sum(workers.map(size => Math.floor(size / amount))) < replicas,
-  )
-  if (unplaced.length === 0 && sum(demands.map(({ amount, replicas }) => amount * replicas)) <= sum(workers))
-    return undefined
+  if (!hasSizedWorkers(lab)) return undefined
+  const demands = listDemands(objects)
+  const nodes = planNodes(lab.hosts).map(node => (certainly ? node : withMargin(node)))
+  for (const { resources, code, name, more } of shortages) {
+    const unplaced = findUnplaced(demands, nodes, resources, certainly ? 'any' : 'spread')
+    if (unplaced.length === 0) continue
+    const show = ({ memory, cpu }: Amounts) =>
+      resources.map(each => (each === 'cpu' ? `${cpu}m` : gigabytes(memory))).join(' and ')
+    const workers = nodes.filter(node => lab.hosts.some(host => host.name === node.name && isWorker(host)))
+    const size = Object.entries(findWorkerSize(lab, objects)).map(pair => pair.join(': '))
+    const largest = unplaced
+      .slice(0, 5)
+      .map(({ workload, replicas, requests }) => `${showRef(refOf(workload))} requests ${replicas} x ${show(requests)}`)
+    return {
+      code,
+      message: `The pods' ${name} requests ${certainly ? 'do' : 'may'} not fit on the workers, which have ${workers.map(({ free }) => show(free)).join(', ')} for them`,
+      place: lab.file,
+      cause: [...largest, ...(unplaced.length > 5 ? [`${unplaced.length - 5} more`] : [])].join('; '),
+      next: `Add workers, give them ${size.length > 0 ? `\`${size.join(', ')}\`` : more}, or lower the requests or replicas.`,
+    }
+  }
+  return undefined
+}
+
+/** For the probe and the platform systems, on each node. */
+const platformMargin: Amounts = { memory: 256 * 2 ** 20, cpu: 150 }
+
+type WorkerSize = { readonly memory?: string; readonly cpus?: number; readonly type?: string }
+
+/** The fields that each worker needs for these pods. Empty if they fit already, or if no size helps. */
+export function findWorkerSize(lab: Lab, objects: readonly AnyObject[]): WorkerSize {
+  if (!hasSizedWorkers(lab)) return {}
+  const demands = listDemands(objects)
+  function findFirst(sizes: readonly WorkerSize[], ...resources: readonly (keyof Amounts)[]): WorkerSize | undefined {
+    return [{}, ...sizes].find(size => {
+      const hosts = lab.hosts.map(host => (isWorker(host) ? { ...host, size: { ...host.size, ...size } } : host))
+      const nodes = planNodes(hosts).map(node => withMargin(node, platformMargin))
+      return resources.every(resource => findUnplaced(demands, nodes, [resource], 'spread').length === 0)
+    })
+  }
+  if (lab.provider === 'ec2') {
+    const [family] = String(lab.hosts.find(isWorker)?.size.type).split('.')
+    return (
+      findFirst(
+        Object.keys(burstable).map(name => ({ type: `${family}.${name}` })),
+        'memory',
+        'cpu',
+      ) ?? {}
+    )
+  }
+  const steps = [2, 3, 4, 6, 8, 12, 16]
   return {
-    code,
-    message: `The pods' ${name} requests do not fit on the workers, which have ${workers.map(show).join(', ')} for them`,
-    place: file,
-    cause: (unplaced.length > 0 ? unplaced : demands.slice(0, 5))
-      .map(({ name, amount, replicas }) => `${name} requests ${replicas} x ${show(amount)}`)
-      .join('; '),
-    next: `Add workers, give them ${more}, or lower the requests or replicas.`,
+    ...findFirst(
+      steps.map(gibibytes => ({ memory: `${gibibytes}G` })),
+      'memory',
+    ),
+    ...findFirst(
+      steps.map(cpus => ({ cpus })),
+      'cpu',
+    ),
   }
 }

@@ -1,7 +1,7 @@
 import { usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { loopback } from '../../engine/play/ports.ts'
+import { loopback, unprivileged } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { type AnyObject, type KubeObject, refOf, type Service } from '../../kube/api/objects.ts'
@@ -10,9 +10,10 @@ import { masterOf } from '../../kube/checks/scene.ts'
 import { withBuiltImage } from '../../kube/images/build.ts'
 import { allImages, buildsInLab } from '../../roles/images/role.ts'
 import { selectedApp } from '../../roles/systems/system.ts'
-import { clientPorts, listServices, serviceName } from '../inventory/client-ports.ts'
+import { type ClientPort, clientPorts, listServices, serviceName } from '../inventory/client-ports.ts'
 import { objectsOf } from '../inventory/lab-apps.ts'
 import { chosenSystems } from '../inventory/lab-systems.ts'
+import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
 import { needCluster } from './login.ts'
 import { workshopOf } from './mirror.ts'
 
@@ -28,11 +29,14 @@ export const needPlatform = (): Step => ({
     await needCluster().perform(run)
     const reader = await clusterOf(run)
     for (const name of required) {
-      const workload = objectsOf(run, name).find(({ apiVersion }) => apiVersion === 'apps/v1')
-      if (!workload || (await reader.get(refOf(workload)))) continue
+      const objects = objectsOf(run, name)
+      const workloads = objects.filter(({ apiVersion }) => apiVersion === 'apps/v1')
+      // A new class comes with new arguments of its controller.
+      const needed = [...workloads.slice(0, 1), ...objects.filter(({ kind }) => kind === 'IngressClass')]
+      if ((await Promise.all(needed.map(object => reader.get(refOf(object))))).every(Boolean)) continue
       throw usageError({
         code: 'needs-left-out',
-        message: `${app} requires ${name}, which is not installed yet`,
+        message: `${app} requires ${name}, which is not installed yet, or only in part`,
         place: '--app',
         next: `Run it once without --app: ${commandFor(run.lab, 'up')}`,
       })
@@ -69,7 +73,7 @@ export const buildAhead = (): Step => ({
   },
 })
 
-/** Prints where the apps answer, with the NodePorts that the cluster has given them. */
+/** Prints where the apps answer and what, with the NodePorts that the cluster has given them. */
 export const appAddresses = (): Step => ({
   title: 'Print the addresses of the apps',
   roles: [],
@@ -84,7 +88,8 @@ export const appAddresses = (): Step => ({
       const objects = objectsOf(run, system.name)
       const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
       const services = live.filter(service => names.includes(serviceName(service)))
-      const exposed = [...(await describeNodePorts(run, services)), ...(await describeIngresses(run, objects))]
+      const addresses = [...(await listNodePorts(run, services)), ...(await listIngresses(run, objects))]
+      const exposed = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
       const lines = [
         `App ${system.name}:`,
         ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
@@ -95,33 +100,54 @@ export const appAddresses = (): Step => ({
   },
 })
 
+interface Address {
+  readonly url: string
+  /** What it leads to, and what a client needs first. */
+  readonly remark: string
+  readonly via: ClientPort
+  readonly route: Route
+}
+
+/** Returns the address's line, and warns if it fails. */
+async function tryAddress(run: Run, app: string, { url, remark, via, route }: Address): Promise<string> {
+  const hasChanged = [...run.counts.values()].some(({ changed }) => changed > 0)
+  const { text, isFailure } = await tryRoute(() => run.ports.connect(via.target, via.port), route, hasChanged ? 5 : 0)
+  if (isFailure) {
+    const next = `Compare the paths and ports of its Ingress and Service with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
+    run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })
+  }
+  return `${url}${remark} (${text})`
+}
+
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
 
-async function describeNodePorts(run: Run, services: readonly Service[]): Promise<readonly string[]> {
+async function listNodePorts(run: Run, services: readonly Service[]): Promise<readonly Address[]> {
   const names = services.map(serviceName)
   const ports = clientPorts(run, services).filter(({ description }) => names.includes(description))
   const [first] = ports
   const isDirect = first !== undefined && (await run.ports.isDirect(first.target, first.port))
   const [address, condition] = isDirect ? [run.ports.addressOf(masterOf(run)), ''] : [loopback, afterForward(run)]
-  return ports.map(({ port, description }) => `http://${address}:${port} for ${description}${condition}`)
+  return ports.map(via => ({
+    url: `http://${address}:${via.port}`,
+    remark: ` for ${via.description}${condition}`,
+    via,
+    route: { scheme: 'http', host: address },
+  }))
 }
 
-interface Ingress {
-  readonly kind: string
-  readonly spec?: { readonly ingressClassName?: string; readonly rules?: readonly { readonly host?: string }[] }
-}
-
-async function describeIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly string[]> {
-  const hosts = (objects as readonly Ingress[])
-    .filter(({ kind, spec }) => kind === 'Ingress' && spec?.ingressClassName === 'traefik')
-    .flatMap(({ spec }) => (spec?.rules ?? [{}]).map(({ host }) => host))
-  const https = clientPorts(run, []).find(({ port }) => port === 443)
-  if (hosts.length === 0 || !https) return []
-  const isDirect = await run.ports.isDirect(https.target, https.port)
-  const [address, rest] = isDirect ? [run.ports.addressOf(https.target), ''] : [loopback, `:8443${afterForward(run)}`]
-  return [...new Set(hosts)].map(host =>
-    host ? `https://${host}${rest}, with \`${address} ${host}\` in /etc/hosts` : `https://${address}${rest}`,
-  )
+async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly Address[]> {
+  const addresses: Address[] = []
+  for (const route of listRoutes(objects)) {
+    const { scheme, host, path } = route
+    const via = clientPorts(run, []).find(({ port }) => port === (scheme === 'https' ? 443 : 80))
+    if (!via) continue
+    const isDirect = await run.ports.isDirect(via.target, via.port)
+    const [address, port] = isDirect ? [run.ports.addressOf(via.target), ''] : [loopback, `:${unprivileged(via.port)}`]
+    const url = `${scheme}://${host ?? address}${port}${path === '/' ? '' : path}`
+    const remark = `${isDirect ? '' : afterForward(run)}${host ? `, with \`${address} ${host}\` in /etc/hosts` : ''}`
+    addresses.push({ url, remark, via, route: { ...route, host: host ?? address } })
+  }
+  return addresses
 }
 
 function describeForward(run: Run, service: Service): readonly string[] {

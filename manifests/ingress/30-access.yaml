@@ -24,6 +24,11 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
+<% if (it.ingress.nginxClass) { %>
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, list, watch]
+<% } %>
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

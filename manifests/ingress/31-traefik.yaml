@@ -7,6 +7,16 @@ metadata:
     ingressclass.kubernetes.io/is-default-class: "true"
 spec:
   controller: traefik.io/ingress-controller
+<% if (it.ingress.nginxClass) { %>
+---
+# For apps with `ingress: nginx`.
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata:
+  name: <%= it.ingress.nginxClass %>
+spec:
+  controller: andamio.dev/<%= it.ingress.nginxClass %>
+<% } %>
 ---
 # Certificate for every name of the lab, so that an Ingress needs none of its own.
 apiVersion: v1
@@ -78,6 +88,18 @@ spec:
             - --providers.kubernetesingress.ingressclass=traefik
             # A Service without ready pods answers with 503, not with 404.
             - --providers.kubernetesingress.allowemptyservices=true
+<% if (it.ingress.nginxClass) { %>
+            - --providers.kubernetesingressnginx.ingressclass=<%= it.ingress.nginxClass %>
+            - --providers.kubernetesingressnginx.controllerclass=andamio.dev/<%= it.ingress.nginxClass %>
+            - --providers.kubernetesingressnginx.httpentrypoint=http
+            - --providers.kubernetesingressnginx.httpsentrypoint=https
+            - --providers.kubernetesingressnginx.upstreamkeepalivetimeout=1
+            # Otherwise a pattern with `pathType: Prefix` rejects the whole Ingress.
+            - --providers.kubernetesingressnginx.strictvalidatepathtype=false
+            # Only this provider's routes answer on HTTP. The redirection comes after all of them, also a default backend.
+            - --entrypoints.https.asdefault=true
+            - --entrypoints.http.http.redirections.entrypoint.priority=-2147483649
+<% } %>
             # Follow changes of pods at once; the default is to wait for two seconds.
             - --providers.providersthrottleduration=200ms
             - --providers.file.filename=/configuration/certificates.yaml

@@ -184,7 +184,7 @@ describe('platform', () => {
     const { objects, system, warnings } = await read({ 'all.yaml': text })
     expect(objects[0]?.spec).toMatchObject({ storageClassName })
     expect(system.requires).toEqual(['local', 'nfs'].includes(storageClassName) ? ['volumes'] : [])
-    expect(warnings).toHaveLength(storageClassName === 'odd' ? 1 : 0)
+    expect(warnings).toEqual([])
   })
 
   test("a class of its own with the lab's provisioner stays, and gets that provisioner", async () => {
@@ -210,7 +210,7 @@ describe('platform', () => {
     expect(notes).toContain('gets the system volumes, for StatefulSet db')
     expect(objects[0]?.spec).toEqual({ ingressClassName: 'traefik' })
     expect(objects[0]?.metadata.annotations).not.toHaveProperty(['kubernetes.io/ingress.class'])
-    expect(warnings.join()).toContain('rewrite-target')
+    expect(warnings.join()).toMatch(/rewrite-target.*`ingress: nginx`/)
   })
 
   test('an app with its own ingress controller keeps it', async () => {

@@ -24,6 +24,7 @@ import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
 import { fitToPlatform } from './platform.ts'
 import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
+import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
 
 export interface App extends Findings {
   /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
@@ -50,17 +51,21 @@ export async function readApps(
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
   return read.map(({ name, entry, documents, builds, findings }) => {
-    const { namespace, requires = [] } = entry
+    const { namespace, ingress, requires = [] } = entry
     const use = { documents, builds: findings.mistakes.length > 0 ? {} : builds, ...(namespace && { namespace }) }
     const system = {
       name,
       summary: `An app of ${file}.`,
       vars: {},
-      requires: [...new Set([...fitToPlatform(objectsOf(documents), lab, findings), ...requires])],
+      requires: [...new Set([...fitToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
       use: () => use,
     }
     const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
-    return { ...findings, system, objectNames, listFiles: () => listFiles(entry, Object.values(builds)) }
+    const listAll = () => [
+      ...listFiles(entry, Object.values(builds)),
+      ...listSuppliedFiles(entry, resolverIn(dirname(file))),
+    ]
+    return { ...findings, system, objectNames, listFiles: listAll }
   })
 }
 
@@ -77,13 +82,14 @@ async function readApp(
     const { folder, manifests, chart } = entry
     if (folder !== undefined && !isFolder(folder)) throw noFolder(folder, findings)
     if (folder !== undefined && !manifests && !chart) entry = { ...entry, ...chooseDeployment(folder, base, findings) }
-    const { objects, mistakes, notes } = await readObjects(name, entry, progress)
+    const { objects: all, mistakes, notes } = await readObjects(name, entry, progress)
     const from = [entry.chart ?? [], entry.manifests ?? []]
       .flat()
       .map(path => (existsSync(path) ? showPath(path) : path))
     findings.mistakes.push(...mistakes)
-    findings.notes.unshift(`${counted(objects.length, 'object')} from ${from.join(', ')}`)
+    findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
+    const objects = await supplyObjects(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
     return { name, entry, findings, documents: objects, builds: planBuilds(name, entry, objects, findings) }
   } catch (error) {
     findings.mistakes.push(...failedReading(error).mistakes)
@@ -98,9 +104,11 @@ export async function readObjects(name: string, entry: AppEntry, progress?: Prog
   return joinReadings([rendered, await readManifests(manifests, progress)])
 }
 
+const resolverIn = (base: string) => (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
+
 function resolvePaths(entry: AppEntry, base: string): AppEntry {
   const { folder, manifests, chart, repository, valuesFiles, images = {} } = entry
-  const absolute = (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
+  const absolute = resolverIn(base)
   return {
     ...entry,
     folder: folder && absolute(folder),

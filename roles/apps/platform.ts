@@ -1,7 +1,11 @@
 /** Fits objects that were written for minikube or a cloud to the lab's platform systems. */
+
+import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
+import { capacityOf, satisfies } from '../../kube/manifest/lint/volumes.ts'
 import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
 import { containersIn } from '../systems/images.ts'
+import { isNginxAnnotation, isSupportedAnnotation, nginxClass } from '../systems/ingress/nginx.ts'
 import type { Findings } from './project.ts'
 
 export interface Surroundings {
@@ -9,7 +13,10 @@ export interface Surroundings {
   readonly objects: readonly AnyObject[]
   /** Whether the lab has a storage host, and so the class `nfs`. */
   readonly hasNfs: boolean
+  readonly ingress: AppEntry['ingress']
 }
+
+type Objects = Pick<Surroundings, 'objects'>
 
 /** Changes class names and pull policies in place, and returns the systems that the objects need. */
 export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, findings: Findings): readonly string[] {
@@ -44,10 +51,10 @@ export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, 
 const describe = (object: AnyObject): string => showRef(refOf(object))
 export const listAt = (value: unknown, ...path: string[]): readonly unknown[] => [fieldAt(value, path) ?? []].flat()
 
-const findClass = ({ objects }: Surroundings, kind: string, name: string) =>
+const findClass = ({ objects }: Objects, kind: string, name: string) =>
   objects.find(object => object.kind === kind && object.metadata.name === name)
 
-const hasDefaultClass = ({ objects }: Surroundings, kind: string): boolean =>
+const hasDefaultClass = ({ objects }: Objects, kind: string): boolean =>
   objects.some(
     object =>
       object.kind === kind &&
@@ -102,50 +109,52 @@ function fitClaim(
   if ((isShared || name === 'nfs') && !lab.hasNfs)
     warnings.push(`${describe(owner)} needs shared storage: put a host into the group storage`)
   if (name === 'local' || name === 'nfs') return true
-  if (name !== undefined && !own && !commonClass.test(name)) {
-    warnings.push(
-      `${describe(owner)} may stay Pending: no app has the storage class ${name} or a volume that fits. The lab's classes are local and nfs`,
-    )
-    return false
-  }
+  if (name !== undefined && !own && !commonClass.test(name)) return false
   claim.storageClassName = isShared ? 'nfs' : 'local'
   if (name !== undefined) notes.push(`the storage class ${name} becomes ${claim.storageClassName}`)
   return true
 }
 
-const capacityOf = (volume: AnyObject): number => bytesOf(fieldAt(volume, ['spec', 'capacity', 'storage']))
-
-function satisfies(volume: AnyObject, claim: ClaimSpec): boolean {
-  const { spec, metadata } = volume
-  const requested = bytesOf(fieldAt(claim, ['resources', 'requests', 'storage']))
-  return (
-    (claim.volumeName ?? metadata.name) === metadata.name &&
-    (fieldAt(spec, ['storageClassName']) ?? '') === (claim.storageClassName ?? '') &&
-    listAt(claim, 'accessModes').every(mode => listAt(spec, 'accessModes').includes(mode)) &&
-    capacityOf(volume) >= requested
-  )
-}
-
-/** `512Mi` or `1G` in bytes; NaN for anything else. */
-export function bytesOf(quantity: unknown): number {
-  const [, number, unit = ' ', binary] = /^([\d.e]+)([kKMGTP])?(i)?$/.exec(String(quantity)) ?? []
-  return Number(number) * (binary ? 1024 : 1000) ** ' KMGTP'.indexOf(unit.toUpperCase())
-}
-
 const classAnnotation = 'kubernetes.io/ingress.class'
+
+const classOf = (ingress: AnyObject): string =>
+  String(fieldAt(ingress, ['spec', 'ingressClassName']) || ingress.metadata.annotations?.[classAnnotation] || '')
+
+function hasOwnController(ingress: AnyObject, lab: Objects): boolean {
+  const name = classOf(ingress)
+  return name ? findClass(lab, 'IngressClass', name) !== undefined : hasDefaultClass(lab, 'IngressClass')
+}
+
+/** Whether `ingress: nginx` would change one of these objects. */
+export const wantsNginx = (objects: readonly AnyObject[]): boolean =>
+  objects.some(
+    object => object.kind === 'Ingress' && classOf(object) !== 'traefik' && !hasOwnController(object, { objects }),
+  )
 
 /** Returns whether the system `ingress` serves it. */
 function fitIngress(ingress: AnyObject, lab: Surroundings, { notes, warnings }: Findings): boolean {
+  if (hasOwnController(ingress, lab)) return false
   const annotations = ingress.metadata.annotations ?? {}
-  const name = fieldAt(ingress, ['spec', 'ingressClassName']) || annotations[classAnnotation]
-  if (name ? findClass(lab, 'IngressClass', String(name)) : hasDefaultClass(lab, 'IngressClass')) return false
-  Object.assign(ingress.spec ?? {}, { ingressClassName: 'traefik' })
-  if (annotations[classAnnotation]) Reflect.deleteProperty(annotations, classAnnotation)
-  if (name && name !== 'traefik') notes.push(`the ingress class ${name} becomes traefik`)
-  const ignored = Object.keys(annotations).filter(key => /^nginx\.(ingress\.kubernetes\.io|org)\//.test(key))
-  if (ignored.length > 0)
+  const name = classOf(ingress)
+  const isForNginx = lab.ingress === 'nginx' && name !== 'traefik'
+  const ingressClassName = isForNginx ? nginxClass : 'traefik'
+  Object.assign(ingress.spec ?? {}, { ingressClassName })
+  Reflect.deleteProperty(annotations, classAnnotation)
+  if (name && name !== ingressClassName) notes.push(`the ingress class ${name} becomes ${ingressClassName}`)
+
+  const ignored = Object.keys(annotations).filter(
+    key => isNginxAnnotation(key) && !(isForNginx && isSupportedAnnotation(key)),
+  )
+  // With a snippet, the provider would reject the whole Ingress.
+  if (isForNginx) for (const key of ignored) Reflect.deleteProperty(annotations, key)
+  const isUndecided = lab.ingress === undefined && name !== 'traefik'
+  const next = isUndecided
+    ? "Add `ingress: nginx` to the app's entry"
+    : 'If the app depends on that, add its ingress controller as an app'
+  if (ignored.length > 0) warnings.push(`Traefik ignores ${ignored.join(', ')} of ${describe(ingress)}. ${next}`)
+  else if (isUndecided && listAt(ingress.spec, 'tls').length === 0)
     warnings.push(
-      `Traefik ignores ${ignored.join(', ')} of ${describe(ingress)}. If the app depends on that, add its ingress controller as an app`,
+      `${describe(ingress)} has no \`tls\`, but HTTP is redirected to HTTPS. ${next} for plain HTTP, or \`ingress: traefik\` to keep this`,
     )
   return true
 }

@@ -1,9 +1,11 @@
 import { usageError } from '../../../engine/errors.ts'
+import { stringsAt } from '../../../kube/manifest/references.ts'
 import { balancerOf, nodePorts } from '../../load-balancer/role.ts'
-import { defineSystem } from '../system.ts'
+import { type AnySystem, defineSystem, type SystemView, systemsFact } from '../system.ts'
 import { browserAccess, vars, wayIn } from './browser.ts'
 import { checks } from './checks.ts'
 import * as ways from './load-balancer-checks.ts'
+import { nginxClass } from './nginx.ts'
 
 export default defineSystem({
   name: 'ingress',
@@ -20,6 +22,7 @@ export default defineSystem({
       data: {
         domain,
         ports,
+        nginxClass: hasNginxIngress(view) ? nginxClass : '',
         // The system load-balancers gives it an address of its own.
         type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
       },
@@ -38,6 +41,13 @@ export default defineSystem({
   disruptiveChecks: ({ run }) => ways.disruptiveChecks(run),
   demo: ({ run }) => ways.checks(run),
 })
+
+/** Only then does Traefik get its second provider, and the right to read ConfigMaps. */
+const hasNginxIngress = (view: SystemView): boolean =>
+  (view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? [])
+    .filter(({ name }) => view.requiredBy.includes(name))
+    .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] })?.documents ?? [])
+    .some(({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass))
 
 const noDomain = (domain: string) =>
   usageError({

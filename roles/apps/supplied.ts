@@ -1,0 +1,194 @@
+/** What an app's entry changes about its objects: `omit`, `secrets` and `configMaps`. */
+import { isUtf8 } from 'node:buffer'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import type { AppEntry, DataEntry } from '../../engine/inventory/app-entry.ts'
+import { ageSecrets } from '../../engine/play/age-secrets.ts'
+import { counted } from '../../engine/report/text.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { kindOf } from '../../kube/api/kinds.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import { isFolder } from '../../kube/images/context.ts'
+import { withField } from '../../kube/manifest/normalize.ts'
+import { access } from '../../kube/manifest/read/files.ts'
+import { failedReading, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
+import { hasInvalidName } from '../../kube/manifest/read/schema.ts'
+import { listReferences } from '../../kube/manifest/references.ts'
+import { readEnvFile } from './env-file.ts'
+import type { Findings } from './project.ts'
+
+/** Returns the objects that `omit` does not name. */
+export function omitObjects(
+  documents: readonly ReadObject[],
+  { omit = [] }: AppEntry,
+  findings: Findings,
+): readonly ReadObject[] {
+  const namesOf = ({ object: { kind, metadata } }: ReadObject) => [kind, `${kind}/${metadata.name}`]
+  const omitted = new Set<ReadObject>()
+  for (const pattern of omit) {
+    const matching = documents.filter(document =>
+      namesOf(document).some(name => name.toLowerCase() === pattern.toLowerCase()),
+    )
+    for (const document of matching) omitted.add(document)
+    if (matching.length > 0) findings.notes.push(`omits ${pattern}: ${counted(matching.length, 'object')}`)
+    else {
+      const known = documents.flatMap(namesOf).filter(name => name.includes('/') === pattern.includes('/'))
+      findings.warnings.push(
+        `\`omit\` names ${pattern}, which matches no object; ${didYouMean(pattern, new Set(known), 'the app has')}`,
+      )
+    }
+  }
+  return documents.filter(document => !omitted.has(document))
+}
+
+/** Makes a path of the inventory absolute. */
+type Resolve = (path: string) => string
+
+const kinds = { secrets: 'Secret', configMaps: 'ConfigMap' } as const
+const mostBytes = 2 ** 20
+
+/**
+ * Adds the entry's Secrets and ConfigMaps, in each namespace whose objects refer to them. One that the manifests have
+ * keeps its other keys. A source that cannot be read is a mistake, so the cluster's object is neither emptied nor pruned.
+ */
+export async function supplyObjects(
+  documents: readonly ReadObject[],
+  entry: AppEntry,
+  resolve: Resolve,
+  findings: Findings,
+): Promise<readonly ReadObject[]> {
+  const all = [...documents]
+  const namespaceOf = ({ object }: ReadObject) => object.metadata.namespace || entry.namespace || 'default'
+  for (const field of ['secrets', 'configMaps'] as const)
+    for (const [name, source] of Object.entries(entry[field] ?? {})) {
+      const [kind, place] = [kinds[field], `${findings.place}.${field}.${name}`]
+      const blank = { apiVersion: 'v1', kind, metadata: { name } }
+      const data = await readData(blank, source, resolve, { ...findings, place }).catch(error => {
+        findings.mistakes.push(...failedReading(error).mistakes)
+      })
+      if (!data) continue
+      if (kind === 'Secret') maskInLogs(data, documents)
+      const isNamesake = ({ object }: ReadObject) => kindOf(object) === kind && object.metadata.name === name
+      const users = documents.filter(({ object }) =>
+        listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name),
+      )
+      const found = source.namespace
+        ? [source.namespace]
+        : (users.length > 0 ? users : documents.filter(isNamesake)).map(namespaceOf)
+      for (const namespace of new Set(found.length > 0 ? found : [entry.namespace ?? 'default'])) {
+        const index = all.findLastIndex(document => isNamesake(document) && namespaceOf(document) === namespace)
+        const base = all[index] ?? {
+          object: { ...blank, metadata: { name, namespace } },
+          file: `${field}.${name}`,
+          place,
+        }
+        all[index < 0 ? all.length : index] = withData(base, data, source.type)
+        findings.notes.push(`supplies ${counted(data.size, 'key')} of ${kind} ${namespace}/${name}`)
+      }
+    }
+  return all
+}
+
+function withData(
+  { object, generated, ...document }: ReadObject,
+  data: ReadonlyMap<string, Buffer>,
+  type?: string,
+): ReadObject {
+  let filled = type ? { ...object, type } : object
+  for (const [key, bytes] of data) {
+    for (const field of ['data', 'stringData', 'binaryData']) filled = withField(filled, [field, key], undefined)
+    const isText = object.kind === 'ConfigMap' && isUtf8(bytes)
+    const field = isText || object.kind === 'Secret' ? 'data' : 'binaryData'
+    filled = withField(filled, [field, key], bytes.toString(isText ? 'utf8' : 'base64'))
+  }
+  return {
+    ...document,
+    object: filled,
+    ...(generated && { generated: generated.filter(({ path }) => !data.has(String(path[1]))) }),
+  }
+}
+
+/**
+ * Plans and diffs never show a Secret's data, but a failing pod may log it. An env file also has values such as `true` or
+ * `postgres`, and masking those would garble the names of objects.
+ */
+function maskInLogs(data: ReadonlyMap<string, Buffer>, documents: readonly ReadObject[]): void {
+  const manifests = JSON.stringify(documents)
+  for (const [key, bytes] of data) {
+    const value = bytes.toString().trim()
+    const shortest = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
+    if (value.length >= shortest && isUtf8(bytes) && !manifests.includes(value)) new Secret(value).reveal()
+  }
+}
+
+const splitAgePath = (path: string): readonly (string | undefined)[] => /^(.+\.age)#(.+)$/.exec(path)?.slice(1) ?? []
+
+/** Paths by key. A folder stands for its files, as with `kubectl create --from-file`. */
+function listKeys({ files = [] }: DataEntry, resolve: Resolve): readonly (readonly [key: string, path: string])[] {
+  if (!Array.isArray(files)) return Object.entries(files).map(([key, path]) => [key, resolve(path)])
+  const expand = (folder: string) =>
+    access(folder, path => readdirSync(path))
+      .map(name => join(folder, name))
+      .filter(path => !isFolder(path))
+  return files
+    .map(resolve)
+    .flatMap(path => (isFolder(path) ? expand(path) : [path]))
+    .map(path => [splitAgePath(path)[1] ?? basename(path), path])
+}
+
+const listSources = (source: DataEntry, resolve: Resolve): readonly string[] => [
+  ...(source.envFile ?? []).map(resolve),
+  ...listKeys(source, resolve).map(([, path]) => splitAgePath(path)[0] ?? path),
+]
+
+export const listSuppliedFiles = ({ secrets = {}, configMaps = {} }: AppEntry, resolve: Resolve): readonly string[] =>
+  [...Object.values(secrets), ...Object.values(configMaps)].flatMap(source => listSources(source, resolve))
+
+async function readData(
+  object: AnyObject,
+  source: DataEntry,
+  resolve: Resolve,
+  { place, warnings }: Findings,
+): Promise<ReadonlyMap<string, Buffer>> {
+  const { kind, metadata } = object
+  const refuse = (message: string, next: string) => usageError({ code: 'app-invalid', message, place, next })
+  if (hasInvalidName(object))
+    throw refuse(`${metadata.name} is not a valid name for a ${kind}`, 'Use lower-case letters, digits and dashes.')
+  for (const path of listSources(source, resolve)) {
+    if (!existsSync(path)) {
+      const example = ['example', 'sample', 'template'].map(suffix => `${path}.${suffix}`).find(existsSync)
+      const create = example
+        ? `Copy ${showPath(example)} to it and fill it in.`
+        : 'Create it; paths are relative to the inventory.'
+      throw refuse(
+        `${showPath(path)} does not exist`,
+        `${create} If the cluster has this ${kind}, it is unchanged: use the same values.`,
+      )
+    }
+    const stats = statSync(path)
+    if (!stats.isFile() || stats.size > mostBytes)
+      throw refuse(
+        `${showPath(path)} is not a file of at most 1 MiB`,
+        `A ${kind} cannot hold it: put it into the image or a volume.`,
+      )
+  }
+  const data = new Map<string, Buffer>()
+  for (const path of source.envFile ?? [])
+    for (const [key, value] of Object.entries(readEnvFile(resolve(path), text => warnings.push(text))))
+      data.set(key, Buffer.from(value))
+  for (const [key, path] of listKeys(source, resolve)) {
+    const [file, name] = splitAgePath(path)
+    if (data.has(key)) throw refuse(`Two sources have the key ${key}`, 'Choose the keys with `files: { KEY: PATH }`.')
+    if (path.endsWith('.age')) throw refuse(`${showPath(path)} is encrypted`, 'Name one of its values: FILE.age#NAME.')
+    if (file && kind !== 'Secret') throw refuse('A ConfigMap would show the encrypted value', 'Move it to `secrets`.')
+    data.set(
+      key,
+      file && name ? Buffer.from((await ageSecrets(file))(name).reveal()) : access(path, each => readFileSync(each)),
+    )
+  }
+  if (data.size === 0)
+    throw refuse(`The ${kind} ${metadata.name} would be empty`, 'Give an `envFile` with NAME=value lines, or `files`.')
+  return data
+}
