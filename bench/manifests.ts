@@ -6,25 +6,16 @@
  */
 
 import { execFile } from 'node:child_process'
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { readdirSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { stringify } from 'yaml'
 import { readManifests } from '../kube/manifest/read/sources.ts'
-import {
-  configMap,
-  deployment,
-  namespace,
-  objectOf,
-  secret,
-  service,
-  withMetadata,
-} from '../kube/manifest/testing/objects.ts'
+import { namespace } from '../kube/manifest/testing/objects.ts'
 import { isolate } from '../test/support/isolate.ts'
 import { figure, say } from '../test/support/log.ts'
 import { appOf, Cluster } from '../test/support/manifests/cluster.ts'
 import { writePerformancePage } from './performance-page.ts'
+import { writeApp } from './plan/app.ts'
 import { machineSeconds, processorSeconds } from './processor.ts'
 import { commitNow, keep, type Measured, medianSeconds, type Sample } from './results.ts'
 
@@ -32,30 +23,6 @@ await isolate()
 const rounds = Number(process.argv[2] ?? 3)
 const cluster = await Cluster.start({ controllers: false })
 const { folder, kubeconfig, program } = cluster.controlPlane
-
-/** One file for each microservice, with five objects. */
-function writeFolder(size: number): string {
-  const path = join(folder, `objects-${size}`)
-  mkdirSync(path)
-  for (let index = 0; index < size / 5; index++) {
-    const name = `part${index}`
-    const container = { envFrom: [{ configMapRef: { name } }, { secretRef: { name } }], ports: [{ containerPort: 80 }] }
-    const web = deployment(name, { container, pod: { serviceAccountName: name } })
-    const unawaited = withMetadata(web, { annotations: { 'andamio.dev/wait': 'false' } })
-    const objects = [
-      objectOf('v1', 'ServiceAccount', name),
-      configMap(name),
-      secret(name, { password: name }),
-      service(name),
-      unawaited,
-    ]
-    writeFileSync(
-      join(path, `${name}.yaml`),
-      objects.map(object => stringify(object, { aliasDuplicateObjects: false })).join('---\n'),
-    )
-  }
-  return path
-}
 
 /** Of this process and all others in its PID namespace. */
 function ownCpuSeconds(): number {
@@ -91,7 +58,7 @@ const tools = {
     ]),
 }
 
-const folders = { 500: writeFolder(500), 5000: writeFolder(5000) }
+const folders = { 500: writeApp(folder, 500), 5000: writeApp(folder, 5000) }
 let runs = 0
 
 type Runs = Readonly<Record<'first' | 'converged', Sample>>
