@@ -29,6 +29,7 @@ export function clusterPlays(words, restore) {
       roles: [
         roles.containerd,
         roles.kubernetes,
+        roles.serviceNetwork,
         roles.nfsClient,
         roles.nodeImages,
         roles.apiProxy,

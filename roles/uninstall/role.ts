@@ -18,6 +18,7 @@ import { noSnapshotTimer } from '../etcd-snapshots/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
+import { noServiceNetwork } from '../service-network/role.ts'
 import { packagesRemoved } from './packages.ts'
 
 const { manifests, etcdMember } = nodePaths()
@@ -72,7 +73,7 @@ export const noSoftware = defineRole({
       inUse: inUseScript(view),
     }
     return [
-      isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer],
+      isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer, ...noServiceNetwork()],
       isStorage && noStorageServices(view),
       packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
       isNode && noNodeSettings(),
