@@ -14,6 +14,7 @@ import {
   daemonLives,
   daemonState,
   httpStatus,
+  recoverDaemon,
   startDaemon,
   stopDaemon,
 } from './serve/daemon.ts'
@@ -77,6 +78,11 @@ export async function servedState(stateFolder: string): Promise<Readonly<Record<
 export async function stopMirror(stateFolder: string): Promise<void> {
   const folder = mirrorFolder(stateFolder)
   await Promise.all(served.map(name => stopDaemon({ name, folder })))
+}
+
+/** Lets `stopMirror` find the servers of a state folder that has been deleted. */
+export async function recoverMirror(stateFolder: string, lost: string): Promise<void> {
+  await Promise.all(served.map(name => recoverDaemon({ name, folder: mirrorFolder(stateFolder) }, mirrorFolder(lost))))
 }
 
 async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry: Daemon; configuration: string }> {

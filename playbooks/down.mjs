@@ -8,7 +8,9 @@ const about = {
   uses: ['inventory', 'limit', 'check', 'yes', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
   extraOptions: [
     { flags: '--uninstall', help: 'on existing hosts: remove what up has installed, and keep exported data' },
+    { flags: '--orphans', help: 'remove the hosts of a lab of this name whose state folder is lost' },
   ],
+  removesOrphans: true,
   examples: [
     '              asks for the name of the lab first',
     '--yes         does not ask',

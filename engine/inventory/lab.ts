@@ -28,6 +28,8 @@ export interface RoleEntry {
 export interface LabHosts {
   /** The lab's name: `[a-z][a-z0-9-]{0,19}`. */
   readonly name: string
+  /** Set during a run; see `labKey`. */
+  readonly key?: string | undefined
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string
   /** The command line's options for it; left out if there were none. */
@@ -53,6 +55,9 @@ export interface LabHosts {
   /** Variables of roles that run on no host, such as `manifests`. */
   readonly vars: Readonly<Record<string, Readonly<Record<string, Json>>>>
 }
+
+/** Name of a lab's files on this machine: its own name, or `lab.ec2` beside another lab of that name. */
+export const labKey = ({ name, key = name }: Pick<LabHosts, 'name' | 'key'>): string => key
 
 /**
  * Default of a role's variable that comes from the lab: the addresses of a group. An inventory may set a list instead.

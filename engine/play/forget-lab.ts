@@ -1,13 +1,13 @@
-import { readdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { listContents } from './lab-record.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
 import type { Step } from './step.ts'
 
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host, unless they are meant to stay. The lock file stays, because this run holds it until the
- * end.
+ * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
  */
 export function forgetLab({ hostsStay = false } = {}): Step {
   return {
@@ -23,11 +23,6 @@ export function forgetLab({ hostsStay = false } = {}): Step {
   }
 }
 
-/** Lists what this machine keeps of a lab: the entries of its folder, without the lock. */
-export async function keptOf({ stateFolder }: Pick<Run, 'stateFolder'>): Promise<readonly string[]> {
-  const entries = await readdir(stateFolder).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return []
-    throw error
-  })
-  return entries.filter(entry => !entry.startsWith('lock'))
-}
+/** Lists what this machine keeps of a lab. */
+export const keptOf = async ({ stateFolder }: Pick<Run, 'stateFolder'>): Promise<readonly string[]> =>
+  listContents(stateFolder)

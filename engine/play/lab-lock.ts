@@ -6,6 +6,7 @@ import { setTimeout } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import { isAlive, ownIdentity, type ProcessIdentity, userName } from '../process/identity.ts'
 import { labsFolder } from './folders.ts'
+import { removeUnusedRecord } from './lab-record.ts'
 
 export interface LabLock {
   /** Identifies this folder among all machines and containers, until the machine reboots. */
@@ -38,6 +39,7 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
   return {
     seat: createHash('sha256').update([holder.process.bootId, hostname(), dev, ino].join()).digest('hex'),
     async release() {
+      removeUnusedRecord(stateFolder)
       await rm(path, { force: true })
       // Leave no folder for a removed lab; the folder of an existing one has keys in it.
       await rmdir(stateFolder).catch(ignoreNotEmpty)

@@ -11,6 +11,8 @@ export interface Options {
   readonly inventory: string
   /** Nothing has selected an inventory, so suggested commands need not name it. */
   readonly isDefaultInventory?: boolean
+  /** A project's inventory in this folder or above it, which a command without `--inventory` does not use. */
+  readonly ignoredInventory?: string | undefined
   readonly limit?: string
   /** Role names, separated by commas. */
   readonly only?: string

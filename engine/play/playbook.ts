@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
@@ -5,13 +6,15 @@ import { peakMemory, startup } from '../process/startup.ts'
 import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactAsItIs } from '../shell/redact.ts'
-import { cacheFolder, refuseUnreadable, stateFolder } from './folders.ts'
-import { sharedTarget } from './hosts.ts'
+import { cacheFolder, stateFolder } from './folders.ts'
+import { hosts, sharedTarget } from './hosts.ts'
+import { claimFolder, confirmLab, findDoubts, type Identity, identifyLab, recordInventory } from './lab-identity.ts'
 import { type Holder, holderOf, holderWords, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
 import { refuseLeftOut, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
+import { Watchdog } from './watchdog.ts'
 
 interface Playbook {
   readonly name: string
@@ -31,6 +34,10 @@ export interface PlaybookContext {
   readonly reporters: readonly Reporter[]
   /** Warnings for the start of the run, e.g. that a version is near its end of support. */
   readonly warnings: readonly string[]
+  /** Reasons to think that the user means another lab. Asked about on a terminal, otherwise warned of. */
+  readonly doubts?: readonly string[]
+  /** For a lab whose state folder is lost: returns a temporary one, which the run uses and then deletes. */
+  recover?(providerAt: (stateFolder: string) => Promise<Provider>, identity: Identity): Promise<string | undefined>
   /** The command line, for the resume hint of a run that changes things. */
   readonly command: string
   /** Aborted on EPIPE (the reader of stdout has closed it): the run then ends as after an interrupt. */
@@ -55,6 +62,8 @@ const resumable: readonly ExitCode[] = [exitCode.failed, exitCode.unreachable, e
 export async function perform(playbook: Playbook, context: PlaybookContext): Promise<ExitCode> {
   const { lab, options, reporters } = context
   const underWay = new UnderWay()
+  const watchdog = new Watchdog()
+  let hasLostHost = false
   let ended = false
   let begun = false
   const emit: Emit = event => {
@@ -62,19 +71,19 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     if (ended) return
     const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
     underWay.on(stamped)
+    watchdog.on(stamped)
     begun ||= begins(stamped)
     for (const reporter of reporters) reporter.on(stamped)
     ended = event.type === 'run.end'
   }
   const began = performance.now()
   const interrupt = listenForInterrupts(emit, () => leave(), context)
-  const providerContext: ProviderContext = {
-    lab,
-    stateFolder: stateFolder(lab.name),
+  const contextAt = (stateFolder: string): ProviderContext => ({
+    ...{ lab, stateFolder, emit },
     cacheFolder: cacheFolder(),
-    emit,
     signal: interrupt.signal,
-  }
+  })
+  let recovered: string | undefined
   let lock: LabLock | undefined
   let run: Run | undefined
   let exit: ExitCode
@@ -94,6 +103,8 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     })
   const remind = (exit: ExitCode): void => {
     for (const text of run?.reminders ?? []) emit({ type: 'notice', level: 'warning', text })
+    const expiry = run?.provider.expiryWarning?.()
+    if (expiry) emit({ type: 'notice', level: 'warning', text: expiry })
     if (options.check || exit === exitCode.done) return
     for (const words of run?.unlessDone.flatMap(tell => tell() ?? []) ?? [])
       emit({ type: 'notice', level: 'warning', ...words })
@@ -106,6 +117,15 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     remind(exitCode.interrupted)
     end(exitCode.interrupted)
     void endProcess(reporters)
+  }
+
+  async function endIfHostDies(run: Run): Promise<void> {
+    const dead = await watchdog.watch(run)
+    if (!dead || interrupt.signal.aborted) return
+    hasLostHost = true
+    if (!run.failures.has(dead.host)) run.count(dead.host, 'unreachable')
+    emit({ type: 'host.unreachable', ...dead })
+    interrupt.abort()
   }
 
   const before = await startup()
@@ -122,20 +142,30 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
   })
   for (const text of context.warnings) emit({ type: 'notice', level: 'warning', text })
   try {
-    await refuseUnreadable(providerContext.stateFolder)
     const holds = playbook.exclusive && !options.check
-    const parts = async (): Promise<RunParts> => ({
-      ...{ options, lab, emit, underWay, stateFolder: providerContext.stateFolder, signal: interrupt.signal },
-      known: context.known,
-      provider: await context.provider(providerContext),
-      connect: context.connect(providerContext, interrupt.signal),
-    })
+    const own = playbook.steps.some(step => !step.offline && !step.anyLab)
+    const providerAt = memoize(folder => context.provider(contextAt(folder)))
+    const identity = await identifyLab({ lab, emit, providerAt, mode: holds ? 'exact' : own ? 'tolerant' : 'offline' })
+    const folder = stateFolder(identity.key)
+    const doubts = own ? [...(context.doubts ?? []), ...findDoubts(identity, lab)] : []
+    const confirms = doubts.length > 0 && holds && !options.yes && process.stdin.isTTY
     const asking = holds ? playbook.steps.filter(step => step.asks) : []
     // Check the lock before prompting.
-    if (asking.length > 0) await refuseHeld(providerContext.stateFolder)
+    if (confirms || asking.length > 0) await refuseHeld(folder)
+    if (confirms) await confirmLab(identity, lab, doubts, interrupt.signal)
+    else for (const text of doubts) emit({ type: 'notice', level: 'warning', text })
+    recovered = await context.recover?.(providerAt, identity)
+    const providerContext = contextAt(recovered ?? folder)
+    const parts = async (): Promise<RunParts> => ({
+      ...{ options, emit, underWay, stateFolder: providerContext.stateFolder, signal: interrupt.signal },
+      lab: { ...lab, key: identity.key },
+      known: context.known,
+      provider: await providerAt(providerContext.stateFolder),
+      connect: context.connect(providerContext, interrupt.signal),
+    })
     for (const step of asking) await step.perform(new Run(await parts()))
-    if (holds) lock = await lockLab(providerContext.stateFolder, playbook.name)
-    const heldBy = lock ? undefined : await holderOf(providerContext.stateFolder)
+    if (holds) lock = await lockLab(folder, playbook.name)
+    const heldBy = lock ? undefined : await holderOf(folder)
     if (heldBy) emit(beingChanged(heldBy))
     run = new Run({
       ...(await parts()),
@@ -144,30 +174,50 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
       ...(lock && context.leaseOn ? { lease: { hosts: context.leaseOn, seat: lock.seat } } : {}),
       ...(context.onAnswers ? { onAnswers: context.onAnswers } : {}),
     })
+    // Once more at the end, where it is read.
+    if (playbook.exclusive && !confirms) run.reminders.push(...doubts)
     for (const step of playbook.steps.filter(step => step.offline)) await step.perform(run)
     // A playbook with findings reports this as one of them, as something foreseen.
-    const own = playbook.steps.some(step => !step.offline && !step.anyLab)
     if (own && playbook.tells !== 'findings') await run.refuseAnother()
     await run.find()
     refuseLeftOut(run, playbook.steps)
+    const builds = holds && (playbook.name === 'up' || plays.includes(hosts().title))
+    if (holds && own) await claimFolder(identity, run.provider)
+    if (builds && identity.isNew) recordInventory(identity, lab)
+    // Other playbooks stop hosts on purpose.
+    if (builds) void endIfHostDies(run)
     for (const step of playbook.steps.filter(step => !asking.includes(step) && !step.offline)) {
       if (interrupt.signal.aborted) throw new RunStopped(exitCode.interrupted)
       await step.perform(run)
     }
     exit = interrupt.signal.aborted ? exitCode.interrupted : verdict(run, playbook)
+    // A run that was refused or declined does not make its inventory the lab's.
+    if (builds && exit === exitCode.done) recordInventory(identity, lab)
   } catch (error) {
     exit = error instanceof RunStopped ? error.exit : exitOf(error)
     if (interrupt.signal.aborted) exit = exitCode.interrupted
     else if (!(error instanceof RunStopped)) failure = failureOf(error)
   }
+  watchdog.stop()
+  if (hasLostHost) exit = exitCode.unreachable
   await run?.lease?.release()
   remind(exit)
   await run?.close()
+  if (recovered) await rm(recovered, { recursive: true, force: true })
   await lock?.release()
   interrupt.end()
   end(exit, failure)
   for (const reporter of reporters) await reporter.close()
   return exit
+}
+
+function memoize<T>(make: (key: string) => T): (key: string) => T {
+  const made = new Map<string, T>()
+  return key => {
+    const value = made.get(key) ?? make(key)
+    made.set(key, value)
+    return value
+  }
 }
 
 /** Warns that the state may be half changed. */
@@ -244,6 +294,8 @@ function redacted(value: unknown): unknown {
 interface Interrupts {
   /** Aborted by the first interrupt. */
   readonly signal: AbortSignal
+  /** Ends the run as an interrupt does. */
+  abort(): void
   /** Restores the default handling of interrupts. */
   end(): void
 }
@@ -272,6 +324,7 @@ function listenForInterrupts(emit: Emit, leave: () => void, { unread, outdated }
   else outdated?.addEventListener('abort', () => first(outdated.reason))
   return {
     signal: controller.signal,
+    abort: () => controller.abort(),
     end() {
       process.off('SIGINT', onSignal)
       process.off('SIGTERM', onSignal)

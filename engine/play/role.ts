@@ -25,6 +25,8 @@ export interface RoleView {
   }
   readonly lab: {
     readonly name: string
+    /** Name of the lab's files on this machine; it differs from `name` beside another lab of that name. */
+    readonly key?: string | undefined
     readonly source: 'mirror' | 'upstream'
     hostsOf(group: string): readonly string[]
     /** Address that the lab's hosts use among themselves. Throws for an unknown host. */

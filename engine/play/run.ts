@@ -270,6 +270,7 @@ export class Run implements RunCore {
       },
       lab: {
         name: this.lab.name,
+        key: this.lab.key,
         source: this.lab.source,
         hostsOf: group => this.lab.groups.get(group) ?? [],
         addressOf: name => {

@@ -21,7 +21,13 @@ export type Found =
    * With the address that the host will have, if it is known already, and a more precise state from the provider: `it
    * is suspended`.
    */
-  | { readonly is: 'stopped' | 'absent'; readonly address?: string; readonly why?: string }
+  | {
+      readonly is: 'stopped' | 'absent'
+      readonly address?: string
+      readonly why?: string
+      /** The provider is starting it, or does not show its address at the moment. */
+      readonly isChanging?: true
+    }
   | { readonly is: 'unknown'; readonly why: string }
 
 /** The same information as text and as data. */
@@ -60,6 +66,15 @@ export interface Provider {
   spends?(): Promise<string | undefined>
   /** Where the hosts are, if not on this machine: `account 123456789012 at AWS, eu-west-1`. Reads only. */
   place?(): Promise<string>
+  /** Whether anything that was created from this state folder exists in that place. Reads only. */
+  isHere?(): Promise<boolean>
+  /**
+   * Fills an empty state folder with the records that `destroy` needs to remove the existing lab of this name, whoever
+   * created it. Changes nothing else.
+   */
+  recover?(): Promise<void>
+  /** Whether hosts of this name run although their state folder has certainly been deleted. Reads only. */
+  isOrphaned?(): Promise<boolean>
   /** Differences between existing hosts and the inventory that `create` does not change, one sentence each. */
   leavesAsIs?(): Promise<readonly string[]>
   /**
@@ -69,7 +84,12 @@ export interface Provider {
   another?(): Promise<Failure | undefined>
   /** CPU architecture of a host that may not exist yet, as `uname -m` or Go names it. Reads only. */
   architecture?(host: string): Promise<string | undefined>
-  find(): Promise<ReadonlyMap<string, Found>>
+  /** State of the inventory's hosts, and of those in `also`, which have left it. */
+  find(also?: readonly string[]): Promise<ReadonlyMap<string, Found>>
+  /** Drops what `find` has cached. */
+  refresh?(): void
+  /** A warning if hosts will soon be deleted by their time limit, as last seen. Sends no request. */
+  expiryWarning?(): string | undefined
   /** Address at which the hosts reach this machine; undefined if there is none yet, or if they cannot reach it. */
   operatorAddress(): string | undefined
   /** Shared resources first, then the hosts. A stopped host is started, never replaced. */
@@ -143,7 +163,7 @@ export interface BilledDisk {
 
 export interface ProviderContext {
   readonly lab: LabHosts
-  /** `$XDG_STATE_HOME/andamio/<lab>`, 0700: keys, known_hosts, process identities. */
+  /** `$XDG_STATE_HOME/andamio/<key>`, 0700: keys, known_hosts, process identities. */
   readonly stateFolder: string
   /** `$XDG_CACHE_HOME/andamio`: files that can be made again. */
   readonly cacheFolder: string
@@ -151,3 +171,7 @@ export interface ProviderContext {
   /** Aborted when the run is interrupted: ends all waits. */
   readonly signal?: AbortSignal
 }
+
+/** The end of the advice for `lab-name-taken`. */
+export const orphanAdvice =
+  'If that lab is yours and its state folder is lost, down --orphans removes it with all its data.'

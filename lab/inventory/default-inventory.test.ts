@@ -1,11 +1,12 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { stepOf } from '../../engine/play/testing/machine.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { chooseInventory, type Machine } from './default-inventory.ts'
 
@@ -75,9 +76,26 @@ test('a suggested command names `local` if the user did: a plain one may mean an
     const perform = async (run: Run) => {
       command = commandFor(run.lab, 'up')
     }
-    await inProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], perform }])
+    // With `anyLab`, a default lab that runs on this machine does not end the run.
+    await inProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], anyLab: true, perform }])
     return command
   }
   expect(await suggested('-i', 'local')).toBe('npx zx playbooks/up.mjs --inventory local')
   expect(await suggested()).toBe('npx zx playbooks/up.mjs')
+})
+
+test.each([
+  ['.', 'lab: shop', 'andamio.yaml is not used, because it has no apps'],
+  ['src', 'apps: {}', '../andamio.yaml is not used, because it is in another folder'],
+])('in the folder %s of a project with `%s`, a command says that it means another lab', async (folder, text, warning) => {
+  const project = process.env.XDG_STATE_HOME ?? ''
+  mkdirSync(join(project, 'src'))
+  writeFileSync(join(project, 'andamio.yaml'), text)
+  const cwd = process.cwd()
+  onTestFinished(() => process.chdir(cwd))
+  process.chdir(join(project, folder))
+  const run = (...args: string[]) =>
+    inProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
+  expect((await run()).stdout).toContain(warning)
+  expect((await run('-i', 'local')).stdout).not.toContain('is not used')
 })

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
@@ -42,8 +42,24 @@ export async function adaptToMachine(options: Options, read: Read, stderr: Outpu
   if (/^apps:/m.test(await readFile(projectInventory, 'utf8').catch(() => '')))
     return { ...options, inventory: projectInventory }
   const inventory = await chooseInventory(options, text => stderr.write(text))
-  return { ...options, inventory, isDefaultInventory: inventory === defaultInventory }
+  return {
+    ...options,
+    inventory,
+    isDefaultInventory: inventory === defaultInventory,
+    ignoredInventory: findProjectInventory(),
+  }
 }
+
+/** The nearest one in the working folder or above it. */
+function findProjectInventory(folder: string = process.cwd()): string | undefined {
+  const path = join(folder, projectInventory)
+  if (existsSync(path)) return relative(process.cwd(), path)
+  return dirname(folder) === folder ? undefined : findProjectInventory(dirname(folder))
+}
+
+export const warnOfIgnored = (ignored: string, used: string, lab: string): string =>
+  `${ignored} is not used, because ${ignored === projectInventory ? 'it has no apps' : 'it is in another folder'}: ` +
+  `this command is for the lab ${lab}. Choose with --inventory ${ignored} or --inventory ${used}`
 
 /**
  * The inventory of a command that names none. Where local hosts cannot run and no lab exists, `up` uses Docker, and

@@ -68,6 +68,11 @@ async function ec2Provider(context: ProviderContext, systems?: readonly AnySyste
   return make(context, {
     table: labPorts(lab, systems),
     keepsData: ['storage'],
+    dataOn: {
+      [lab.groups.get('etcd')?.length ? 'etcd' : 'control-plane']:
+        "etcd, with all of the cluster's objects and Secrets",
+      cluster: 'the volumes of the class local, such as those of databases',
+    },
     spread: ['control-plane', 'etcd'],
     unsupported,
   })

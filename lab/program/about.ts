@@ -17,6 +17,8 @@ export interface About extends OptionsFor {
   readonly patienceSeconds?: number
   /** Its own flags `--app` and `--watch` mean what they do for `up`. */
   readonly editLoop?: boolean
+  /** Its own flag `--orphans` means what it does for `down`. */
+  readonly removesOrphans?: boolean
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean
 }

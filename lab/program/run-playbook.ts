@@ -1,10 +1,14 @@
 import { appendFileSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
 import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loadInventory } from '../../engine/inventory/load.ts'
+import { stateFolder } from '../../engine/play/folders.ts'
 import { askPassphrase } from '../../engine/play/operator-secrets.ts'
 import type { Options } from '../../engine/play/options.ts'
 import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
@@ -24,8 +28,10 @@ import { workshopFact } from '../../kube/images/build.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
+import { recoverMirror } from '../../mirror/serve.ts'
 import { prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../roles/systems/system.ts'
+import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds } from '../inventory/lab-needs.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
@@ -145,6 +151,8 @@ export async function runPlaybook(
   // A plan that has been started is out of date: to resume, run the playbook that it was a plan of.
   const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
   const { stdout, stderr } = surroundings
+  const ignored = options.ignoredInventory ? [warnOfIgnored(options.ignoredInventory, options.inventory, lab.name)] : []
+  if (about.quiet) for (const text of ignored) stderr.write(`${text}\n`)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !acts || options.check || options.json
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
@@ -160,6 +168,8 @@ export async function runPlaybook(
         options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
         reporters: more.reporters ?? reporters,
         warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
+        doubts: ignored,
+        ...(about.removesOrphans && { recover: recoverOrphans(options.extra.orphans === true) }),
         command,
         ...(about.quiet ? {} : { unread }),
         leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
@@ -178,6 +188,24 @@ export async function runPlaybook(
   }
   return performPlan(given.plan, plan, runs, text => stderr.write(text))
 }
+
+/** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */
+export const recoverOrphans =
+  (isRequested: boolean): NonNullable<PlaybookContext['recover']> =>
+  async (providerAt, { name, key, isNew }) => {
+    const provider = await providerAt(stateFolder(key))
+    if (!isRequested && !(await provider.isOrphaned?.())) return undefined
+    if (!isNew && !(await provider.another?.())) return undefined
+    if (!provider.recover)
+      throw usageError({
+        message: `--orphans cannot find hosts of the provider ${provider.name}`,
+        next: 'Remove virtual machines in their hypervisor. For existing hosts, use down --uninstall.',
+      })
+    const folder = await mkdtemp(join(tmpdir(), 'andamio-orphans-'))
+    await (await providerAt(folder)).recover?.()
+    for (const lost of [key, `${name}.${provider.name}`]) await recoverMirror(folder, stateFolder(lost))
+    return folder
+  }
 
 /** Steps that a playbook performs. A mistake in the playbook is an error (exit 64) that names its line. */
 async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<readonly Step[]> {

@@ -1,3 +1,4 @@
+import { labKey } from '../../engine/inventory/lab.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -61,7 +62,7 @@ export function noClients(): Step {
     async perform(run: Run): Promise<void> {
       const known = run.view(sharedTarget).lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
       const files = known.flatMap(system =>
-        noAccess(run.lab.name, system).map(resource => ({ role: system.name, resource })),
+        noAccess(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
       if (!run.limited) await playHere(run, title, files)
     },

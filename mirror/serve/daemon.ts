@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, open, readFile, rm } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises'
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
@@ -93,6 +93,17 @@ export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promi
     while (identity && (await isAlive(identity)) && Date.now() < end) await pause(20)
   }
   await rm(noteFile(daemon), { force: true })
+}
+
+/** Writes the record of a daemon again, if it still runs although its folder `lost` has been deleted. */
+export async function recoverDaemon(daemon: Named, lost: string): Promise<void> {
+  const log = `${logFile({ ...daemon, folder: lost })} (deleted)`
+  for (const pid of await readdir('/proc').catch(() => [])) {
+    if ((await readlink(`/proc/${pid}/fd/1`).catch(() => '')) !== log) continue
+    const note = await Promise.all([readFile(`/proc/${pid}/stat`), readFile('/proc/sys/kernel/random/boot_id')])
+    await mkdir(daemon.folder, { recursive: true, mode: 0o700 })
+    await writeFile(noteFile(daemon), note)
+  }
 }
 
 type Named = Pick<Daemon, 'name' | 'folder'>

@@ -11,6 +11,7 @@ const commands = {
   init: 'write an inventory that runs the project in this folder',
   up: 'build the lab, or bring it back to what its inventory says',
   status: 'show the state of hosts, nodes and pods, and the causes of trouble',
+  list: 'list the labs of this machine',
   verify: 'run the acceptance checks',
   stop: 'shut the hosts down and keep their data; up starts them again',
   down: 'remove the lab',
@@ -36,7 +37,14 @@ const commands = {
   mirror: 'build packages and images for labs without internet',
   'import-ansible': "make an inventory from Ansible's",
 }
-const folders = { init: 'scripts', mirror: 'scripts', new: 'scripts', test: 'scripts', 'import-ansible': 'scripts' }
+const folders = {
+  init: 'scripts',
+  list: 'scripts',
+  mirror: 'scripts',
+  new: 'scripts',
+  test: 'scripts',
+  'import-ansible': 'scripts',
+}
 
 const [name = '--help', ...args] = process.argv.slice(2)
 if (name in commands) {

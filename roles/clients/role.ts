@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { labKey } from '../../engine/inventory/lab.ts'
 import { configFolder, configsFolder } from '../../engine/play/folders.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Json } from '../../engine/report/events.ts'
@@ -64,7 +65,7 @@ export const clients = defineRole({
     const others = view.asked.limited
       ? []
       : known.filter(({ name }) => !used.some(({ system }) => system.name === name))
-    return [...granted, ...(others.length === 0 ? [] : [noAccessTo(view.lab.name, others)])]
+    return [...granted, ...(others.length === 0 ? [] : [noAccessTo(labKey(view.lab), others)])]
   },
 })
 
@@ -80,7 +81,7 @@ function clientAccess({ lab }: RoleView, system: string, { certificate: [name] }
     const access = { lab: lab.name, name, nodes: addresses, ca: own.ca, token, plainText: false }
     return new Secret(`${JSON.stringify(access, undefined, 2)}\n`)
   })
-  return operatorFile(clientFile(lab.name, system), content)
+  return operatorFile(clientFile(labKey(lab), system), content)
 }
 
 /** For users' own playbooks: the role `clients` does this for every system of the lab. */
@@ -89,6 +90,6 @@ export const fileManager = defineRole({
   summary: 'Writes the credentials of the file manager, if the lab has one, for clients on this machine.',
   vars: system.vars,
   resources: ({ variant }, view) => [
-    variantOf(variant) ? clientAccess(view, system.name, credentials) : noClientFile(view.lab.name, system.name),
+    variantOf(variant) ? clientAccess(view, system.name, credentials) : noClientFile(labKey(view.lab), system.name),
   ],
 })

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import pRetry from 'p-retry'
 import * as z from 'zod'
 import { AndamioError } from '../../errors.ts'
@@ -19,8 +19,13 @@ export const labels = {
 /** Name of a host's container and of its volume. */
 export const nameOf = (lab: string, host: string): string => `andamio-${lab}-${host}`
 
+/** Stands in for the login key in a recovered state folder. */
+export const ownerFile = ({ loginKey }: LabLayout): string => `${loginKey}.owner`
+
 /** Identifies the state folder that containers belong to. Undefined if it has begun no lab. */
-export function ownerOf({ loginKey }: LabLayout): string | undefined {
+export function ownerOf(layout: LabLayout): string | undefined {
+  const { loginKey } = layout
+  if (existsSync(ownerFile(layout))) return readFileSync(ownerFile(layout), 'utf8')
   if (!existsSync(`${loginKey}.pub`)) return undefined
   return createHash('sha256').update(readPublicKey(loginKey)).digest('hex').slice(0, 16)
 }

@@ -197,11 +197,11 @@ describe('refuses', () => {
     expect(await troubles()).toMatchObject([{ code: 'tool-failed', next: expect.stringMatching(next) }])
   })
 
-  it('a lab of the same name from another state folder, with commands that remove it', async () => {
+  it('a lab of the same name from another state folder, with the command that removes it', async () => {
     const labels = { 'andamio.lab': 'test', 'andamio.owner': 'theirs' }
     standIn.containers.set('andamio-test-cp', { state: 'running', labels, args: [] })
     expect(await troubles()).toMatchObject([
-      { code: 'lab-name-taken', next: expect.stringContaining('--filter label=andamio.lab=test') },
+      { code: 'lab-name-taken', next: expect.stringContaining('down --orphans') },
     ])
   })
 

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { AndamioError } from '../../errors.ts'
@@ -7,14 +7,15 @@ import type { LabHosts } from '../../inventory/lab.ts'
 import type { SettingsOf, SizeOf } from '../../inventory/provider-fields.ts'
 import type { Failure } from '../../report/events.ts'
 import type { AnyResource } from '../../resource/resource.ts'
+import { writeFileAtomically } from '../lab/atomic.ts'
 import { ImageRecord, knownImage } from '../lab/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../lab/keys.ts'
 import { everyHost, gigabytes, inBytes, labLayout } from '../lab/layout.ts'
 import { addressIn, readRecord } from '../lab/subnet.ts'
-import type { Found, Provider, ProviderContext } from '../provider.ts'
+import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../provider.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
-import { DockerClient, docker, type Engine, labels, ownerOf, podman } from './client.ts'
+import { DockerClient, docker, type Engine, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
 import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
@@ -75,6 +76,19 @@ export async function dockerProvider(
     name: 'docker',
     ...foreseen(stateFolder, () => troubles(client, lab, hosts, ownerOf(layout), way)),
     architecture,
+    place: once(async () => `${client.tool.name} at ${await client.place()}`),
+    async isHere() {
+      const owner = ownerOf(layout)
+      if (owner === undefined) return false
+      return (await client.volumes(owner)).length > 0 || (await client.networks()).some(one => one.owner === owner)
+    },
+    async recover() {
+      const containers = await client.containers()
+      const { owner } = containers[0] ?? (await client.networks()).find(one => one.lab === lab.name) ?? {}
+      if (owner === undefined) return
+      writeFileAtomically(ownerFile(layout), owner)
+      for (const { host } of containers) mkdirSync(layout.host(host).folder, { recursive: true })
+    },
     async leavesAsIs() {
       const owner = ownerOf(layout)
       if (owner === undefined) return []
@@ -91,12 +105,12 @@ export async function dockerProvider(
         ]
       })
     },
-    async find(): Promise<ReadonlyMap<string, Found>> {
+    async find(also = []): Promise<ReadonlyMap<string, Found>> {
       // If nothing was ever begun, docker is not called.
       const begun = ownerOf(layout) !== undefined
       const list = begun ? await client.containers(true).catch((error: Error) => error) : []
       const reached = begun && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
-      return new Map(names.map(name => [name, findHost(name, layout, list, reached)]))
+      return new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
     },
     operatorAddress() {
       if (known?.by === 'port') return known.operator
@@ -247,18 +261,8 @@ const notOurs = ({ tool: { name } }: DockerClient, lab: string, containers: read
   message: `There are containers of a lab ${lab} already, which were not made from this state folder`,
   place: `${name} ps --all: ${containers.join(', ')}`,
   cause: 'they belong to another user or another XDG_STATE_HOME, or that folder is lost',
-  next: `Give this lab another name in its inventory, run down with the user and state folder of the other lab, or remove it: ${removal(name, lab)}`,
+  next: `Give this lab another name in its inventory, or use the user and state folder of the other lab. ${orphanAdvice}`,
 })
-
-/** Removes everything of a lab by its label alone. */
-const removal = (name: string, lab: string): string =>
-  [
-    ['ps --all', 'rm --force'],
-    ['volume ls', 'volume rm'],
-    ['network ls', 'network rm'],
-  ]
-    .map(([list, remove]) => `${name} ${remove} $(${name} ${list} --quiet --filter label=${labels.lab}=${lab})`)
-    .join('; ')
 
 /** Limits reserve nothing. This share of them is an estimate, taken from what local hosts use. */
 const usedShare = 0.55

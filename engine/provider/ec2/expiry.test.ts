@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { expiryFrom, isDue } from './expiry.ts'
+import { labHere } from '../testing/lab-here.ts'
+import { expiryFrom, isDue, warnOfExpiry } from './expiry.ts'
 
 const noon = Date.parse('2026-11-21T12:00:00Z')
 const wish = { hours: 8, atEnd: 'terminate' } as const
@@ -26,4 +27,17 @@ test('a missing, unreadable or different expiry is set again', () => {
   expect(isDue(expires, 'terminate', { ...wish, hours: 2 }, noon)).toBe(true)
   expect(isDue(expires, 'terminate', undefined, noon)).toBe(true)
   expect(isDue(undefined, undefined, undefined, noon)).toBe(false)
+})
+
+test('names the data of the hosts that will be terminated, once half of the time is over', () => {
+  const { lab } = labHere('ec2', { cp: {}, nfs: {}, off: {} }, { hours: 8 }, '')
+  const expires = '2027-01-01T08:00:00Z'
+  const instances = [
+    { host: 'cp', state: 'running', atEnd: 'terminate', expires },
+    { host: 'nfs', state: 'running', atEnd: 'stop', expires },
+    { host: 'off', state: 'stopped', atEnd: 'terminate', expires },
+  ]
+  const at = (time: string) => warnOfExpiry(instances, lab, { all: 'etcd' }, Date.parse(`2027-01-01T${time}:00Z`))
+  expect(at('04:00')).toBeUndefined()
+  expect(at('07:15')).toMatch(/in 45 min: AWS then deletes cp with.*\nLost with cp: etcd\.\n.*--inventory test.yaml/)
 })

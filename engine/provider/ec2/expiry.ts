@@ -1,6 +1,10 @@
+import { commandFor } from '../../inventory/command-for.ts'
+import type { LabHosts } from '../../inventory/lab.ts'
+import type { SettingsOf } from '../../inventory/provider-fields.ts'
 import type { Late } from '../../resource/late.ts'
 import type { AnyResource } from '../../resource/resource.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../resources/unit.ts'
+import type { SeenInstance } from './seen.ts'
 
 /** When a host shuts itself down, and what happens to it then: hosts with data are only stopped. */
 export interface ExpiryWish {
@@ -31,6 +35,34 @@ export function isDue(
   const fits = left >= wish.hours / 2 && left <= wish.hours + 1
   // The change from stop to terminate is left to `terminatedAtExpiry`.
   return !fits || (atEnd !== wish.atEnd && atEnd !== 'stop')
+}
+
+/** Names the data that will go, from the moment at which `up` would renew the time. */
+export function warnOfExpiry(
+  instances: readonly Pick<SeenInstance, 'host' | 'state' | 'expires' | 'atEnd'>[],
+  lab: LabHosts,
+  dataOn: Readonly<Record<string, string>>,
+  now: number,
+): string | undefined {
+  const { hours = Number.POSITIVE_INFINITY } = lab.settings as SettingsOf<'ec2'>
+  const due = instances
+    .filter(({ state, atEnd }) => state === 'running' && atEnd === 'terminate')
+    .map(({ host, expires = '' }) => ({ host, left: Date.parse(expires) - now }))
+    .filter(({ left }) => left < (hours / 2) * hour)
+  if (due.length === 0) return undefined
+  const minutes = Math.max(0, Math.floor(Math.min(...due.map(({ left }) => left)) / minute))
+  const time = minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} hours`
+  const hosts = due.map(({ host }) => host).sort()
+  const data = Object.entries(dataOn).flatMap(([group, what]) => {
+    const holders = hosts.filter(host => lab.groups.get(group)?.includes(host))
+    return holders.length === 0 ? [] : `Lost with ${holders.join(', ')}: ${what}.`
+  })
+  return [
+    `The lab expires in ${time}: AWS then deletes ${hosts.join(', ')} with their disks.`,
+    ...data,
+    `To renew the time: ${commandFor(lab, 'up')}`,
+    `To keep the data until later: ${commandFor(lab, 'stop')}`,
+  ].join('\n')
 }
 
 const service = 'andamio-ends.service'

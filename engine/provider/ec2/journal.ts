@@ -43,9 +43,9 @@ export class Journal {
     return this.#read()?.id
   }
 
-  /** Gives the lab a new id. */
-  begin(): void {
-    this.#write({ id: randomBytes(6).toString('hex'), pending: {} })
+  /** Gives the lab its id, by default a new one. */
+  begin(id: string = randomBytes(6).toString('hex')): void {
+    this.#write({ id, pending: {} })
   }
 
   pending(what: string): Pending | undefined {

@@ -3,6 +3,7 @@ import { AndamioError } from '../../errors.ts'
 import type { Emit, Failure } from '../../report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../resource/resource.ts'
 import type { LabLayout } from '../lab/layout.ts'
+import { orphanAdvice } from '../provider.ts'
 import type { Account, Reading } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
 import { type Journal, visibilitySeconds } from './journal.ts'
@@ -127,16 +128,20 @@ export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
   apply: async () => lab.journal.begin(),
 })
 
-async function look(lab: Ec2Lab): Promise<Answer<string>> {
-  const { account, journal, network } = lab
-  if (journal.id !== undefined) return present(journal.id)
+/** What carries the lab's name in this account and region, whatever its id. */
+export async function listNamed({ account, network }: Ec2Lab): Promise<readonly Marked[]> {
   const things = await Promise.all([
     account.instances.now().then(seen => seen.filter(isAlive)),
     account.groups.now(),
     account.keys.now(),
     network.own === undefined ? [] : account.network.vpcs.now(),
   ])
-  const why = foreign(lab, things.flat())
+  return things.flat()
+}
+
+async function look(lab: Ec2Lab): Promise<Answer<string>> {
+  if (lab.journal.id !== undefined) return present(lab.journal.id)
+  const why = foreign(lab, await listNamed(lab))
   return why === undefined ? absent : unknown(why)
 }
 
@@ -163,8 +168,7 @@ export async function labOfAnother(lab: Pick<Ec2Lab, 'account' | 'journal' | 'na
     cause: `${theirs.id} carries ${idTag}=${theirs.lab}, and ${journal.file} ${known}`,
     next:
       'Run the same command where the other was made (another user, another XDG_STATE_HOME), or give this lab another ' +
-      'name in its inventory. If its state folder is lost, docs/guides/ec2.md ("Another lab of this name") explains ' +
-      `how to remove it by its id, ${theirs.lab}.`,
+      `name in its inventory. ${orphanAdvice}`,
   }
 }
 

@@ -23,12 +23,12 @@ import {
   spending,
   stillThere,
 } from './cost.ts'
-import { hostEnd, isDue, noHostEnd } from './expiry.ts'
+import { hostEnd, isDue, noHostEnd, warnOfExpiry } from './expiry.ts'
 import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
 import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
-import { type Ec2Lab, groupsOf, labId, labOfAnother, mine, type Networks, type OpenPort } from './lab.ts'
+import { type Ec2Lab, groupsOf, labId, labOfAnother, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
 import { gibibytes, type HostWish } from './launch.ts'
 import { findHosts, loginOf, answers as realAnswers } from './login.ts'
 import { isPrivate } from './needs.ts'
@@ -184,6 +184,11 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       return spending(lab, wishes.filter(takesPart))
     },
     place: () => placeOf(lab),
+    isHere: async () => lab.journal.id !== undefined && mine(lab, await listNamed(lab)).length > 0,
+    async recover() {
+      const id = (await listNamed(lab)).find(one => one.lab !== undefined)?.lab
+      if (id !== undefined) lab.journal.begin(id)
+    },
     async leavesAsIs() {
       return inventoryDifferences(lab, wishes.filter(takesPart), commandFor(context.lab, 'up'))
     },
@@ -192,10 +197,13 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       const existing = lastSeen(host)
       return existing ? architectureOf(existing.type) : labArchitecture(lab)
     },
-    async find() {
+    async find(also = []) {
       const [seen] = await Promise.all([account.instances.now(), account.groups.now()])
-      return findHosts(lab, names, seen)
+      return findHosts(lab, [...names, ...also], seen)
     },
+    refresh: () => account.instances.outdated(),
+    expiryWarning: () =>
+      warnOfExpiry(mine(lab, account.instances.last ?? []), context.lab, parts.dataOn ?? {}, account.clock.now()),
     operatorAddress: () => undefined,
     create: () => ({
       shared: [
@@ -300,6 +308,8 @@ export interface Ec2Parts {
   readonly table: readonly OpenPort[]
   /** Groups whose hosts hold data: when the lab's time is over they are only stopped. */
   readonly keepsData?: readonly string[]
+  /** What the disks of each group hold, for the warning before they expire. */
+  readonly dataOn?: Readonly<Record<string, string>>
   /** Groups whose hosts are spread over zones, if they have more than one. */
   readonly spread?: readonly string[]
   /** Something in the inventory that cannot work on EC2: refused for a new lab, a warning for an existing one. */

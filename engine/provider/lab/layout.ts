@@ -22,6 +22,7 @@ export interface HostLayout {
   /** Identity of the host's process, as JSON. The process writes it itself before it becomes the host. */
   readonly process: string
   readonly console: string
+  readonly previousConsole: string
 }
 
 export function labLayout(stateFolder: string): LabLayout {
@@ -41,6 +42,7 @@ export function labLayout(stateFolder: string): LabLayout {
         disk: at('disk.img'),
         process: at('process.json'),
         console: at('console.log'),
+        previousConsole: at('console.previous.log'),
       }
     },
   }

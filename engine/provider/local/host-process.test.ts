@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { identify } from '../../process/identity.ts'
 import { needs, suiteNeeds } from '../../testing/needs.ts'
 import { type HostLayout, labLayout } from '../lab/layout.ts'
-import { endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
+import { describeExit, endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
 
 suiteNeeds('linux')
 
@@ -111,4 +111,13 @@ it.runIf(needs('root'))('gives only an urgent host a larger share of the process
     await rm(layout.process)
   }
   expect(weights).toEqual(['-5', own])
+})
+
+it('keeps the exit status of a host that died, also after its next start', async () => {
+  process.kill(-(await started(false)), 'SIGKILL')
+  await expect.poll(() => describeExit(layout)).toMatch(/with status 137 \(SIGKILL.*console\.log$/)
+  await started(false)
+  expect(await describeExit(layout)).toBeUndefined()
+  await endHost('no-such-lab', 'cp', layout)
+  expect(await readFile(layout.previousConsole, 'utf8')).toContain('exit status 137')
 })

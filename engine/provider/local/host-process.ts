@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { closeSync, openSync } from 'node:fs'
+import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { AndamioError } from '../../errors.ts'
@@ -20,6 +20,27 @@ const moreWeight = `
 renice -n -5 -p $$ >/dev/null 2>&1 || :
 `
 
+/** Stays outside the host's session, which a crashing kernel kills as a whole, and logs how the host has ended. */
+const supervise = `setsid sh -eu -c "$BOOT"
+status=$?
+printf '\\nandamio: exit status %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
+
+const exitCauses: Readonly<Record<string, string>> = {
+  134: 'SIGABRT, after a kernel panic',
+  135: `SIGBUS, as when ${memoryFolder} is full`,
+  137: 'SIGKILL, as from the OOM killer',
+}
+
+/** Describes the end of a host that neither andamio has stopped nor a reboot of this machine. */
+export async function describeExit(layout: HostLayout): Promise<string | undefined> {
+  if (!(await recordedProcess(layout))) return undefined
+  const log = await readFile(layout.console, 'utf8').catch(() => '')
+  const [, status, time] = /^andamio: exit status (\d+) at (\S+)$/m.exec(log) ?? []
+  if (status === undefined) return undefined
+  const cause = /Kernel panic.*/.exec(log)?.[0] ?? exitCauses[status]
+  return `it ended at ${time} with status ${status}${cause ? ` (${cause})` : ''}; see ${layout.console}`
+}
+
 /**
  * Starts a host that survives this run: in its own session, in the lab's namespace. The program records its identity
  * before it becomes the host, so that no running host is ever unrecorded.
@@ -27,6 +48,7 @@ renice -n -5 -p $$ >/dev/null 2>&1 || :
 export function startHost(kernel: string, machine: Machine, layout: HostLayout): void {
   const { namespace } = labNames(machine.lab)
   const script = sh`
+unset BOOT
 umask 077
 ${raw(machine.urgent ? moreWeight : '')}
 read -r boot </proc/sys/kernel/random/boot_id
@@ -37,12 +59,18 @@ printf '{"pid":%d,"startTime":"%s","bootId":"%s"}\n' $$ "$1" "$boot" >process.js
 mv process.json.new process.json
 exec ip netns exec ${namespace} ${kernel} ${kernelArguments(machine)}
 `
-  const console = openSync(layout.console, 'w', 0o600)
-  const child = spawn('sh', ['-eu', '-c', script], {
+  if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
+  const console = openSync(layout.console, 'a', 0o600)
+  const child = spawn('sh', ['-c', supervise], {
     cwd: layout.folder,
     detached: true,
     stdio: ['ignore', console, console],
-    env: { PATH: `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`, TMPDIR: memoryFolder, HOME: layout.folder },
+    env: {
+      PATH: `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`,
+      TMPDIR: memoryFolder,
+      HOME: layout.folder,
+      BOOT: script,
+    },
   })
   closeSync(console)
   child.unref()
@@ -97,15 +125,20 @@ export async function endHost(
  */
 async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string): Promise<number[]> {
   if ((await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() !== bootId) return []
+  return (await listProcesses(namespace)).filter(one => one.session === session).map(({ pid }) => pid)
+}
+
+/** Living processes in a network namespace. */
+export async function listProcesses(namespace: string): Promise<{ pid: number; session: number }[]> {
   const inside = await stat(`/run/netns/${namespace}`).catch(() => undefined)
   if (!inside) return []
   const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
   const members = pids.map(async pid => {
     const line = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
-    const [state = 'X', , , sessionOf] = fieldsFromState(line)
-    if ('ZX'.includes(state) || Number(sessionOf) !== session) return []
+    const [state = 'X', , , session] = fieldsFromState(line)
+    if ('ZX'.includes(state)) return []
     const own = await stat(`/proc/${pid}/ns/net`).catch(() => undefined)
-    return own?.ino === inside.ino && own.dev === inside.dev ? [Number(pid)] : []
+    return own?.ino === inside.ino && own.dev === inside.dev ? [{ pid: Number(pid), session: Number(session) }] : []
   })
   return (await Promise.all(members)).flat()
 }

@@ -12,7 +12,7 @@ import { readRecord } from '../lab/subnet.ts'
 import type { Found } from '../provider.ts'
 import type { DebianRelease } from './apt-sources.ts'
 import { runHere } from './command.ts'
-import { endHost, hostRuns, type Machine, recordedProcess, startHost } from './host-process.ts'
+import { describeExit, endHost, hostRuns, type Machine, recordedProcess, startHost } from './host-process.ts'
 import { hostLinks, labNames } from './names.ts'
 import { offloadsOff } from './network.ts'
 import { loginUser, makeSeed } from './seed.ts'
@@ -193,7 +193,12 @@ export async function findHost(name: string, lab: LabLayout): Promise<Found> {
         endpoint: labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] }),
       }
     }
-    return { is: (await exists(layout.disk)) ? 'stopped' : 'absent', ...(address ? { address } : {}) }
+    const why = await describeExit(layout)
+    return {
+      is: (await exists(layout.disk)) ? 'stopped' : 'absent',
+      ...(address ? { address } : {}),
+      ...(why && { why }),
+    }
   } catch (error) {
     return { is: 'unknown', why: (error as Error).message }
   }

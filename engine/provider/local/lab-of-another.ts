@@ -1,7 +1,13 @@
-import { access } from 'node:fs/promises'
-import { join } from 'node:path'
+import { access, readlink } from 'node:fs/promises'
+import { networkInterfaces } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import { identify } from '../../process/identity.ts'
 import type { Failure } from '../../report/events.ts'
-import { readRecord } from '../lab/subnet.ts'
+import { writeFileAtomically } from '../lab/atomic.ts'
+import { foldersIn, type LabLayout } from '../lab/layout.ts'
+import { readRecord, writeRecord } from '../lab/subnet.ts'
+import { orphanAdvice } from '../provider.ts'
+import { listProcesses } from './host-process.ts'
 import { labNames, type NetworkWish } from './names.ts'
 
 /** Files in which the kernel shows networks to every user; tests use other paths. */
@@ -43,13 +49,45 @@ export async function labOfAnother(
 }
 
 const ofAnyone = {
-  cause: 'it belongs to another user or to another XDG_STATE_HOME',
-  next: 'Give this lab another name in its inventory, or run the same command with the user and state folder of the other lab.',
+  cause: 'it belongs to another user or to another XDG_STATE_HOME, or that folder is lost',
+  next: `Give this lab another name in its inventory, or run the same command with the user and state folder of the other lab. ${orphanAdvice}`,
 }
 
 const ofRoot = {
   cause: 'local labs belong to root, and this user cannot read them',
   next: 'Run the same command with sudo. For a second lab, give this one another name in its inventory.',
+}
+
+/** Names of the local labs of all users that have a network since this machine's boot. */
+export const listLocalLabs = (): readonly string[] =>
+  foldersIn(places.namespaces).flatMap(namespace => /^andamio-(.+)$/.exec(namespace)?.[1] ?? [])
+
+/** A host leads a session in the lab's namespace, and runs in its folder. Linux marks one that has been deleted. */
+async function findRunningHosts(lab: string): Promise<{ name: string; pid: number; isDeleted: boolean }[]> {
+  const leaders = (await listProcesses(labNames(lab).namespace)).filter(({ pid, session }) => pid === session)
+  const hosts = leaders.map(async ({ pid }) => {
+    const link = await readlink(`/proc/${pid}/cwd`).catch(() => '')
+    const folder = link.replace(/ \(deleted\)$/, '')
+    return basename(dirname(folder)) === 'hosts' ? [{ name: basename(folder), pid, isDeleted: folder !== link }] : []
+  })
+  return (await Promise.all(hosts)).flat()
+}
+
+export async function isOrphaned(lab: string): Promise<boolean> {
+  const hosts = await findRunningHosts(lab)
+  return hosts.length > 0 && hosts.every(host => host.isDeleted)
+}
+
+/** Writes the records of the lab's network and running hosts, from what the kernel shows. */
+export async function recoverRecords(lab: string, layout: LabLayout): Promise<void> {
+  const { namespace, uplink } = await visibleParts(lab)
+  if (process.getuid?.() !== 0 || (!namespace && !uplink)) return
+  const [card] = networkInterfaces()[labNames(lab).uplink] ?? []
+  writeRecord(layout.network, { subnet: card?.cidr ?? 'unknown', addresses: {} })
+  for (const { name, pid } of await findRunningHosts(lab)) {
+    const identity = await identify(pid)
+    if (identity) writeFileAtomically(layout.host(name).process, JSON.stringify(identity))
+  }
 }
 
 const exists = (path: string): Promise<boolean> =>

@@ -10,7 +10,7 @@ import type { Found, Provider, ProviderContext } from '../provider.ts'
 import { releaseOf } from './apt-sources.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 import { findHost, type HostWish, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
-import { labOfAnother } from './lab-of-another.ts'
+import { isOrphaned, labOfAnother, recoverRecords } from './lab-of-another.ts'
 import {
   forwarding,
   lackOfSetting,
@@ -74,8 +74,10 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
     ...(subnet ? { subnet } : {}),
   }
 
-  async function find(): Promise<Map<string, Found>> {
-    const found = hosts.map(async ({ name }): Promise<[string, Found]> => [name, await findHost(name, layout)])
+  async function find(also: readonly string[] = []): Promise<Map<string, Found>> {
+    const found = [...names, ...also].map(
+      async (name): Promise<[string, Found]> => [name, await findHost(name, layout)],
+    )
     return new Map(await Promise.all(found))
   }
 
@@ -102,6 +104,8 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       return (await Promise.all(differs)).flat()
     },
     another: () => labOfAnother(network),
+    isOrphaned: () => isOrphaned(lab.name),
+    recover: () => recoverRecords(lab.name, layout),
     find,
     operatorAddress() {
       const known = readRecord(layout.network)

@@ -51,7 +51,8 @@ export function findInstance(host: string, lab: LabLayout, list: Instances, netw
   if (instance === undefined) return { is: 'absent' }
   const status = statusOf(instance, network)
   if (status.is === 'unclear') return { is: 'unknown', why: status.why }
-  if (status.is !== 'running') return { is: 'stopped', why: describe(status) }
+  if (status.is !== 'running')
+    return { is: 'stopped', why: describe(status), ...(status.is === 'on its way' && { isChanging: true }) }
   const { address } = status
   return {
     is: 'running',

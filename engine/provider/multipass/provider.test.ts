@@ -134,6 +134,7 @@ it('uses the address in the network from the inventory', async () => {
   expect(await found({ network: '192.0.2.0/24' })).toMatchObject({ is: 'running', address: '192.0.2.7' })
   expect(await found({ network: '198.51.100.0/24' })).toEqual({
     is: 'stopped',
+    isChanging: true,
     why: 'it runs, but Multipass shows no address in 198.51.100.0/24, only 10.244.0.1, 192.0.2.7',
   })
 })

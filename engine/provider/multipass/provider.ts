@@ -7,12 +7,12 @@ import type { AnyResource } from '../../resource/resource.ts'
 import { ImageRecord, knownImage } from '../lab/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../lab/keys.ts'
 import { everyHost, gigabytes, inBytes, type LabLayout, labLayout } from '../lab/layout.ts'
-import type { Found, Provider, ProviderContext } from '../provider.ts'
+import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../provider.ts'
 import { isOlder, type Patience, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
 import { MultipassClient } from './client.ts'
 import { multipassInstance, noMultipassInstance, stoppedMultipassInstance } from './instance.ts'
-import { findInstance, type Instances, looksLike, recordedName } from './instances.ts'
+import { findInstance, type Instances, looksLike, recordedName, recordName } from './instances.ts'
 import { multipass } from './tool.ts'
 
 /** Replaced in tests. */
@@ -41,6 +41,12 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
   return {
     name: 'multipass',
     ...foreseen(stateFolder, () => troubles(client, lab.name, names, layout)),
+    async recover() {
+      for (const instance of (await client.list()).keys()) {
+        const host = names.find(name => looksLike(lab.name, name, instance))
+        if (host !== undefined) recordName(layout.host(host), instance)
+      }
+    },
     async leavesAsIs() {
       const up = commandFor(lab, 'up')
       const there = hosts.filter(({ name }) => lab.selected.includes(name))
@@ -52,11 +58,12 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
         }),
       )
     },
-    async find(): Promise<ReadonlyMap<string, Found>> {
+    async find(also = []): Promise<ReadonlyMap<string, Found>> {
+      const all = [...names, ...also]
       // If no instance was ever begun, Multipass is not called.
-      const begun = names.filter(name => recordedName(layout.host(name)) !== undefined)
+      const begun = all.filter(name => recordedName(layout.host(name)) !== undefined)
       const list: Instances = begun.length === 0 ? new Map() : await client.list().catch((error: Error) => error)
-      return new Map(names.map(name => [name, findInstance(name, layout, list, network)]))
+      return new Map(all.map(name => [name, findInstance(name, layout, list, network)]))
     },
     // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
     operatorAddress: () => undefined,
@@ -118,7 +125,7 @@ const notOurs = (lab: string, names: readonly string[]): Failure => ({
   message: `Multipass has instances of a lab ${lab} already, which were not made from this state folder`,
   place: `multipass list: ${names.join(', ')}`,
   cause: 'they belong to another user or another XDG_STATE_HOME, or that folder is lost',
-  next: `Give this lab another name in its inventory, run down with the user and state folder of the other lab, or remove them: multipass delete --purge ${names.join(' ')}`,
+  next: `Give this lab another name in its inventory, or use the user and state folder of the other lab. ${orphanAdvice}`,
 })
 
 export interface SizeWish {

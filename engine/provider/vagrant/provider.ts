@@ -93,15 +93,17 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
         there.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
       )
     },
-    find: () =>
+    find: (also = []) =>
       findMachines(
         client,
-        hosts.map(({ name, machine, address }) => ({
-          host: name,
-          machine,
-          layout: layout.host(name),
-          address: address ?? readRecord(layout.network)?.addresses[name],
-        })),
+        [...hosts, ...also.map(name => ({ name, machine: name, address: undefined }))].map(
+          ({ name, machine, address }) => ({
+            host: name,
+            machine,
+            layout: layout.host(name),
+            address: address ?? readRecord(layout.network)?.addresses[name],
+          }),
+        ),
       ),
     // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
     operatorAddress: () => undefined,

@@ -4,6 +4,7 @@ import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { labKey } from '../../../engine/inventory/lab.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
@@ -65,7 +66,7 @@ export const backup = (options: BackupOptions = {}): Step => ({
     refuseDuringRestore(run)
     refuseDuringDrill(run, 'A backup would keep its fault.')
     const time = new Date().toISOString()
-    const file = resolve(options.out ?? defaultFile(run.lab.name, time))
+    const file = resolve(options.out ?? defaultFile(labKey(run.lab), time))
     const keyFile = resolve(options.key ?? defaultKeyFile())
     const isNewKey = options.key === undefined && !existsSync(keyFile)
     if (!isNewKey) await readKey(keyFile)

@@ -1,3 +1,4 @@
+import { labKey } from '../../../engine/inventory/lab.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import { defineSystem } from '../system.ts'
@@ -27,7 +28,7 @@ export default defineSystem({
         }),
         next: node =>
           node === loopback
-            ? `npx clienteFileManager --lab ${view.lab.name} ${node} for the file manager`
+            ? `npx clienteFileManager --lab ${labKey(view.lab)} ${node} for the file manager`
             : `npx clienteFileManager ${node}, or any other node, for the file manager`,
       }
     )

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { labKey } from '../../../engine/inventory/lab.ts'
 import { configFolder, configsFolder } from '../../../engine/play/folders.ts'
 import { loopback, unprivileged } from '../../../engine/play/ports.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
@@ -27,11 +28,11 @@ const authorityFile = (lab: string): string => join(configFolder(lab), 'ca.crt')
 export const browserAccess: Access = {
   grant: view => [
     operatorFile(
-      authorityFile(view.lab.name),
+      authorityFile(labKey(view.lab)),
       view.lab.fact<Credentials>(credentialsFact('ingress')).map(({ ca }) => ca),
     ),
     hostNames({
-      lab: view.lab.name,
+      lab: labKey(view.lab),
       names: namesOf(view),
       addresses: view.lab.fact<readonly string[]>(wayInFact),
       keep: view.asked.limited,
@@ -66,7 +67,7 @@ export function wayIn(view: RoleView, node?: string): string {
   const pages =
     names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}${port}`).join(', ')
   return [
-    `${pages}, in a browser that trusts ${authorityFile(view.lab.name)} (docs/systems/platform.md)`,
+    `${pages}, in a browser that trusts ${authorityFile(labKey(view.lab))} (docs/systems/platform.md)`,
     ...(missing.length === 0
       ? []
       : [`add this line to ${hostsFile}: ${forwarded ? loopback : address} ${missing.join(' ')}`]),

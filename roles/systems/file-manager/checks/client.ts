@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { withTimeout } from '../../../../engine/connection/failures.ts'
+import { labKey } from '../../../../engine/inventory/lab.ts'
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import { brokerPort, serverPort } from '../../../../images/file-manager/protocol/limits.ts'
 import type { Visit } from './visit.ts'
@@ -52,7 +53,7 @@ export async function startClient(
   { commands = [], words = [], place = 'client', json = true }: Call,
 ): Promise<Ended> {
   const { run } = visit
-  const flags = ['--lab', run.lab.name, ...(json ? ['--json'] : [])]
+  const flags = ['--lab', labKey(run.lab), ...(json ? ['--json'] : [])]
   const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(visit, node)), ...words], {
     cwd: await visit.place(place),
     // The identity belongs to the visit; the credentials are the user's own.

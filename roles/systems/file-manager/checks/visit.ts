@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { labKey } from '../../../../engine/inventory/lab.ts'
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { type Access, findAccess } from '../../../../images/file-manager/client/access.ts'
@@ -60,7 +61,7 @@ export class Visit {
 
   /** Credentials that `up` has written here for clients. Throws a `Problem` if there are none. */
   get access(): Access {
-    return findAccess('', { lab: this.run.lab.name }, process.env, () => undefined)
+    return findAccess('', { lab: labKey(this.run.lab) }, process.env, () => undefined)
   }
 
   /** Addresses of the nodes, workers first: those that users would get. */

@@ -1,0 +1,159 @@
+// A lab is its name, its provider and its place (docs/adr/0023-lab-identity.md).
+import { existsSync, realpathSync, statSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
+import { AndamioError, exitCode, usageError } from '../errors.ts'
+import { commandFor } from '../inventory/command-for.ts'
+import type { LabHosts } from '../inventory/lab.ts'
+import { shownPath } from '../inventory/text-file.ts'
+import type { Provider } from '../provider/provider.ts'
+import type { Emit } from '../report/events.ts'
+import { refuseUnreadable, stateFolder } from './folders.ts'
+import { lockLab } from './lab-lock.ts'
+import {
+  describeLab,
+  findFreeKey,
+  listLabs,
+  listLabsNamed,
+  readLabRecord,
+  readLabs,
+  recordName,
+  type StoredLab,
+  writeLabRecord,
+} from './lab-record.ts'
+import { ask, isYes } from './prompt.ts'
+
+export interface Identity extends StoredLab {
+  /** No state folder belongs to it yet. */
+  readonly isNew?: true
+}
+
+interface Search {
+  readonly lab: LabHosts
+  readonly emit: Emit
+  /**
+   * `exact` fails if the provider cannot tell the place. `tolerant`, for a run that changes nothing, then goes by
+   * provider and region; `offline` always does.
+   */
+  readonly mode: 'exact' | 'tolerant' | 'offline'
+  providerAt(stateFolder: string): Promise<Provider>
+}
+
+/** Finds the state folder of the lab that an inventory means, or a free one. Separates labs that share a folder. */
+export async function identifyLab(search: Search): Promise<Identity> {
+  const { lab, emit, mode } = search
+  const { name, provider } = lab
+  const region = lab.settings.region as string | undefined
+  await refuseUnreadable(stateFolder(name))
+  for (const stored of listLabsNamed(name)) {
+    if (readLabs(stored.key)[0]?.provider !== stored.provider) await separate(stored, emit)
+  }
+  const namesakes = listLabsNamed(name)
+  const candidates = namesakes.filter(one => one.provider === provider && (one.region ?? region) === region)
+  let found = candidates[0]
+  try {
+    if (mode !== 'offline') found = await findByPlace(candidates, namesakes, search)
+  } catch (error) {
+    if (mode === 'exact' || !(error instanceof AndamioError)) throw error
+  }
+  if (found === undefined) return { name, provider, region, key: findFreeKey(name, provider), isNew: true }
+  if (!candidates.includes(found)) return separate({ name, provider, region, key: found.key }, emit)
+  const record = join(stateFolder(found.key), recordName)
+  if (existsSync(record) && !readLabRecord(stateFolder(found.key)))
+    emit({ type: 'notice', level: 'warning', text: `${record} is damaged. The next up writes it again.` })
+  return { ...found, region }
+}
+
+/** Evidence outranks the record: old folders have none, and one Docker daemon can have several addresses. */
+async function findByPlace(
+  candidates: readonly StoredLab[],
+  namesakes: readonly StoredLab[],
+  { providerAt }: Search,
+): Promise<StoredLab | undefined> {
+  for (const lab of candidates) {
+    const provider = await providerAt(stateFolder(lab.key))
+    if (!provider.isHere || lab.place === (await provider.place?.())) return lab
+  }
+  for (const lab of new Set([...candidates, ...namesakes])) {
+    if (await (await providerAt(stateFolder(lab.key))).isHere?.()) return lab
+  }
+  return undefined
+}
+
+async function separate(guest: StoredLab, emit: Emit): Promise<StoredLab> {
+  const { moveOut } = await import('./shared-folder.ts')
+  const lock = await lockLab(stateFolder(guest.key), 'migration')
+  try {
+    const [owner = guest] = readLabs(guest.key)
+    const key = moveOut(guest, owner)
+    const text =
+      `The labs ${describeLab(owner)} and ${describeLab(guest)} shared a state folder. The second now has ` +
+      `${stateFolder(key)}. Run up for each, which updates the files of its clients.`
+    emit({ type: 'notice', level: 'warning', text })
+    return { ...guest, key }
+  } finally {
+    await lock.release()
+  }
+}
+
+/** Records whose folder this is, before anything else is written there. The caller holds the lab's lock. */
+export async function claimFolder(identity: Identity, provider: Provider): Promise<void> {
+  const folder = stateFolder(identity.key)
+  const [owner] = readLabs(identity.key)
+  // Without a place, the next run goes by evidence. This run reports the provider's failure when it needs the provider.
+  const place = (await provider.place?.().catch(() => undefined)) ?? identity.place
+  if (owner && (owner.provider !== identity.provider || ![identity.place, place].includes(owner.place))) {
+    const message = `Another run has just created the lab ${describeLab(owner)} in this folder`
+    throw new AndamioError(
+      { code: 'lab-locked', message, place: folder, next: 'Run the command again.' },
+      exitCode.locked,
+    )
+  }
+  writeLabRecord(folder, { ...identity, place })
+}
+
+export function recordInventory({ key }: Identity, lab: LabHosts): void {
+  const record = readLabRecord(stateFolder(key))
+  if (record) writeLabRecord(stateFolder(key), { ...record, inventory: pathOf(lab) })
+}
+
+/** A pipe has another real path in each run. */
+const pathOf = ({ file }: LabHosts): string =>
+  statSync(file, { throwIfNoEntry: false })?.isFile() ? realpathSync(file) : resolve(file)
+
+/** Reasons to think that the user means another lab or inventory, each with the way to that one. */
+export function findDoubts(identity: Identity, lab: LabHosts): readonly string[] {
+  const path = pathOf(lab)
+  const show = (file: string): string => shownPath(file, process.cwd())
+  const { inventory } = identity
+  if (!identity.isNew) {
+    if (inventory === undefined || inventory === path) return []
+    const built = `The lab ${lab.name} was built from ${show(inventory)}, but this command uses ${lab.file}.`
+    if (existsSync(inventory)) return [`${built} If you meant the first, give --inventory ${show(inventory)}`]
+    const wasMoved = basename(inventory) === basename(path) && lab.asked?.inventory !== undefined
+    return wasMoved ? [] : [`${built} The first was moved or deleted; if you meant it, give it with --inventory.`]
+  }
+  const isSimilar = (other: StoredLab): boolean =>
+    other.name === lab.name && (other.provider === lab.provider || lab.asked?.inventory === undefined)
+  return listLabs()
+    .filter(other => other.inventory === path || isSimilar(other))
+    .map(other => {
+      const stays = `This command is not for your existing lab ${describeLab(other)}, which stays as it is.`
+      if (other.inventory !== undefined && other.inventory !== path)
+        return `${stays} If you meant that one, give --inventory ${show(other.inventory)}`
+      const settings = { ec2: 'name, provider, region and AWS account', docker: 'name, provider and Docker context' }
+      const same = Reflect.get(settings, other.provider) ?? 'name and provider'
+      return `${stays} To reach it, use the ${same} that built it. See: ${commandFor({}, 'list')}`
+    })
+}
+
+/** Throws `not-confirmed` unless the user wants to go on. */
+export async function confirmLab(
+  identity: Identity,
+  lab: LabHosts,
+  doubts: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const question = `Continue with the lab ${describeLab(identity)} as ${lab.file} describes it? (yes/no) `
+  if (isYes(await ask([...doubts, question].join('\n'), signal))) return
+  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', next: doubts.join('\n') })
+}
