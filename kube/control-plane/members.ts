@@ -70,31 +70,31 @@ interface ControlPlaneJoin extends Omit<KubeadmJoin, 'controlPlane'> {
 }
 
 /** A control plane made by `kubeadm join`, one host at a time. */
-export function joinControlPlane(wish: ControlPlaneJoin): Resource<Worker> {
-  const { host, through, settings } = wish
+export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
+  const { host, through, settings } = desired
   const { ignorePreflightErrors = [] } = settings
   const isStacked = settings.etcdServers === undefined
-  const joining = kubeadmJoin({ ...wish, controlPlane: { ignorePreflightErrors, leave, prepare } })
+  const joining = kubeadmJoin({ ...desired, controlPlane: { ignorePreflightErrors, leave, prepare } })
 
   /** A member whose data is wiped while it has a vote costs a cluster of two its quorum. */
   async function leave(on: HostWriter): Promise<void> {
     if (!isStacked) return
     const { all, self, shell } = await findHealthyMember(await on.on(nodes), through)
-    for (const stale of all.filter(({ address }) => address === wish.address.now()))
+    for (const stale of all.filter(({ address }) => address === desired.address.now()))
       await removeMember(shell, stale, self)
   }
 
   async function prepare(on: HostWriter): Promise<void> {
     const writer = await on.on(nodes)
-    const source = isStacked ? (await findHealthyMember(writer, through)).shell.host : wish.holder
+    const source = isStacked ? (await findHealthyMember(writer, through)).shell.host : desired.holder
     await saveSnapshot(writer, await findEtcdHost(writer, source))
     await on.run(sh`rm -rf ${paths.etcdMember} ${paths.encryption}; : >${paths.joinBegun}`, { what: 'begin the join' })
-    await copySharedFiles(writer, heldBy(source, wish.sharedFiles), on)
+    await copySharedFiles(writer, heldBy(source, desired.sharedFiles), on)
   }
 
   return {
     ...joining,
-    probe: isStacked ? withVote(joining.probe as JointProbe<Worker>, wish) : joining.probe,
+    probe: isStacked ? withVote(joining.probe as JointProbe<Worker>, desired) : joining.probe,
     async apply(on, is) {
       const writer = await on.on(nodes)
       await writer.inTurn(host, async () => {

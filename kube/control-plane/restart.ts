@@ -5,7 +5,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { type Component, components, nodePaths, runsHereScript } from '../kubeadm/config.ts'
-import { toldRun } from '../kubeadm/told-run.ts'
+import { reportProgress } from '../kubeadm/progress.ts'
 import type { NodesWriter } from '../nodes/target.ts'
 import { copyEtcdData, describeHealth, findEtcdHost, hasQuorum, readMembers, saveSnapshot } from './etcd.ts'
 
@@ -107,7 +107,7 @@ const rolledBack = 'The previous manifests are back in place.'
 async function replaceManifests(on: HostShell, restart: Restart, { isDown = false } = {}): Promise<void> {
   const what = 'the control plane'
   const timeoutSeconds = 4 * startLimitSeconds
-  const { onStderrLine } = toldRun(on, what, startLimitSeconds)
+  const { onStderrLine } = reportProgress(on, what, startLimitSeconds)
   try {
     await on.run(restartScript(restart, isDown), { what, timeoutSeconds, onStderrLine, stdin: restart.stdin ?? '' })
   } catch (error) {

@@ -83,6 +83,30 @@ test("a dry run gives what kubeadm has written, and the survey finds the lab's m
   })
 })
 
+const otherFolder = (): string | undefined => parseEvidence(onNode(evidenceScript())).otherFolder
+
+test.each([
+  ['hostPath', /path: \/var\/lib\/etcd$/m, '$&-restored', '/var/lib/etcd-restored'],
+  ['every path', /\/var\/lib\/etcd/g, '/mnt/etcd', '/mnt/etcd'],
+  ['a folder inside', /data-dir=.*/, '$&/restored', '/var/lib/etcd/restored'],
+  ['only a slash', /path: \/var\/lib\/etcd$/m, '$&/', undefined],
+  ['only the path in the pod', /(data-dir=|mountPath: )\/var\/lib\/etcd/g, '$1/data', undefined],
+])("the survey finds etcd's folder after an edit of %s", (_, from, to, folder) => {
+  edit('manifests/etcd.yaml', from, to)
+  expect(otherFolder()).toBe(folder)
+})
+
+test('without a valid manifest, another folder counts if its data is newer', () => {
+  const touch = (folder: string, day: string) => onNode(`mkdir -p ${folder}/member/wal; touch -d ${day} ${folder}/member/wal/0.wal`)
+  touch('/var/lib/etcd', '2026-01-02')
+  touch('/var/lib/etcd.bak', '2026-01-03')
+  expect(otherFolder()).toBeUndefined()
+  edit('manifests/etcd.yaml', 'containers:', 'container:')
+  expect(otherFolder()).toBe('/var/lib/etcd.bak')
+  touch('/var/lib/etcd', '2026-01-03')
+  expect(otherFolder()).toBeUndefined()
+})
+
 test('the probes only read, and print no private key', () => {
   for (const script of [staticPodsScript(paths, sharedFiles), evidenceScript(), kubeletScript(paths)]) {
     expect(whyNotRead(script)).toBeUndefined()

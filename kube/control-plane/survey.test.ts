@@ -3,7 +3,7 @@ import { type Answer, absent, present, unknown } from '../../engine/resource/res
 import { nodePaths } from '../kubeadm/config.ts'
 import { type EtcdMember, parseMembers } from './etcd.ts'
 import { sharedFiles } from './shared-files.ts'
-import { type Evidence, type Findings, parseEvidence, refuseLostKeys, refuseSurvey, summarize } from './survey.ts'
+import { type Evidence, type Findings, parseEvidence, findLostKeys, findMembershipBlocker, summarize } from './survey.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 const blank = present(parseEvidence(''))
@@ -20,7 +20,7 @@ const recordedAddress = (host: string): string => `127.0.0.${names.indexOf(host)
 
 function judge(findings: Findings, members?: readonly EtcdMember[], addressOf = recordedAddress) {
   const survey = summarize('demo', findings, members)
-  const refusal = refuseSurvey(survey, findings, members && present(members), addressOf)
+  const refusal = findMembershipBlocker(survey, findings, members && present(members), addressOf)
   return { ...survey, leavers: survey.leavers.map(({ address }) => address), refusal: refusal?.code }
 }
 
@@ -73,7 +73,7 @@ test('keys are lost only if every member has answered without them', () => {
   const { encryption, kubernetes } = nodePaths()
   const without = (path: string, encrypts = true) =>
     member({ encrypts, sharedFiles: sharedFiles.filter(other => other !== path) })
-  const lost = (...answers: readonly Answer<Evidence>[]) => refuseLostKeys(summarize('demo', findingsOf(answers)))?.code
+  const lost = (...answers: readonly Answer<Evidence>[]) => findLostKeys(summarize('demo', findingsOf(answers)))?.code
   expect([lost(without(`${kubernetes}/pki/sa.key`)), lost(without(encryption))]).toEqual([
     'cluster-keys-lost',
     'cluster-keys-lost',

@@ -8,17 +8,19 @@ import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
 import { recordOf } from '../kubeadm/render.ts'
 import { filesScript, parseFiles } from '../nodes/target.ts'
 import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
+import { type EtcdData, etcdDataScript, parseEtcdData } from './etcd-data.ts'
 import { type Holders, sharedFiles } from './shared-files.ts'
 
 /** What one host has of a control plane. */
-export interface Evidence {
+export interface Evidence extends EtcdData {
   /** By admin.conf, or else by the configuration that we gave kubeadm. */
   readonly cluster: string | undefined
-  readonly hasData: boolean
   /** Its API server has been set up for an external etcd. */
   readonly usesExternalEtcd: boolean
   /** An init or join of ours has begun and not ended. */
   readonly isUnfinished: boolean
+  /** It is an init. */
+  readonly isFounding: boolean
   readonly hasKubelet: boolean
   readonly ca: string | undefined
   /** Of its kubeadm. */
@@ -35,6 +37,7 @@ export interface Evidence {
 
 export const evidenceScript = (paths: NodePaths = nodePaths()): string => sh`
 for file in ${[...flagFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then echo "exists:$file"; fi; done
+${raw(etcdDataScript(paths))}
 ${raw(filesScript([paths.ca]))}
 ${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
 ${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsMark}|${paths.encryption}`))}
@@ -42,7 +45,7 @@ ${raw(filesScript([paths.encryption], keyNameLine))}
 dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
 
 const flagFiles = (paths: NodePaths): readonly string[] => [
-  ...[`${paths.etcdMember}/wal`, paths.initBegun, paths.joinBegun, paths.kubeletConf],
+  ...[paths.initBegun, paths.joinBegun, paths.kubeletConf],
   ...[recordOf('kubelet', paths), paths.apiProxy],
 ]
 
@@ -53,9 +56,10 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
   const [admin, config] = [text(paths.adminConf), text(paths.initConfig)]
   return {
     cluster: (/^ {2}name: "?([^"\s]+)/m.exec(admin) ?? /^clusterName: "?([^"\s]+)/m.exec(config))?.[1],
-    hasData: exists(`${paths.etcdMember}/wal`),
+    ...parseEtcdData(files, paths),
     usesExternalEtcd: config.startsWith(`${componentsMark} kube-apiserver`),
     isUnfinished: exists(paths.initBegun) || exists(paths.joinBegun),
+    isFounding: exists(paths.initBegun),
     hasKubelet: exists(paths.kubeletConf),
     ca: files.get(paths.ca),
     version: /^\d+\.\d+\.\d+/.exec(text('version'))?.[0],
@@ -94,6 +98,8 @@ export interface Survey extends Members {
   readonly managesSettings: boolean
   /** Set if etcd is external. The control planes then have no leavers. */
   readonly etcd?: Members
+  /** Hosts whose cluster has lost its data or keys, and is given up by `--take-over`. They count as blank. */
+  readonly resets?: readonly string[]
 }
 
 export const surveyFact = 'control plane'
@@ -149,7 +155,7 @@ export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdM
 }
 
 /** Returns why the control plane, as it was found, cannot become what the inventory says. */
-export function refuseSurvey(
+export function findMembershipBlocker(
   survey: Survey,
   findings: Findings,
   etcd: Answer<readonly EtcdMember[]> | undefined,
@@ -173,7 +179,7 @@ export function refuseSurvey(
 }
 
 /** Returns a failure if a file that cannot be made again is on no member. */
-export function refuseLostKeys({ members, holders, encrypts, keys }: Survey): Failure | undefined {
+export function findLostKeys({ members, holders, encrypts, keys }: Survey): Failure | undefined {
   const needed = sharedFiles.filter(path => encrypts || path !== nodePaths().encryption)
   const lost = needed.filter(path => holders[path] === undefined)
   const haveAllAnswered = members.length > 0 && keys.length === members.length
@@ -184,10 +190,10 @@ export const twoClusters = (host: string, other: string): Failure => ({
   code: 'foreign-cluster',
   message: `${host} has another cluster than ${other}`,
   place: host,
-  next: "Run kubeadm reset where the cluster is not this lab's; up then joins that host to the others.",
+  next: "Decide which cluster to keep. On the hosts of the other, copy /var/lib/etcd away and run kubeadm reset, which deletes it; up then joins them.",
 })
 
-const keysLost = (hosts: readonly string[], paths: readonly string[]): Failure => ({
+export const keysLost = (hosts: readonly string[], paths: readonly string[]): Failure => ({
   code: 'cluster-keys-lost',
   message: `No control plane has ${paths.join(', ')}`,
   place: hosts.join(', '),

@@ -5,9 +5,9 @@ import { etcdCaFiles, sharedFiles } from './shared-files.ts'
 import { type Evidence, type Findings, parseEvidence, summarize } from './survey.ts'
 import {
   isStacked,
-  refuseForeignMembers,
-  refuseLostData,
-  refuseWithoutEtcd,
+  findForeignMember,
+  findSplitState,
+  findMissingEtcd,
   withExternalEtcd,
   withKeysAsData,
 } from './topology.ts'
@@ -41,17 +41,19 @@ test("a control plane is a member by its keys, a restored one is not new, and et
 })
 
 test('a running cluster never gets an empty etcd, stacked or external', () => {
-  expect(refuseWithoutEtcd(findingsOf({ cp: controlPlane }))?.code).toBe('etcd-left')
-  expect(refuseWithoutEtcd(findingsOf({ cp: host({ usesExternalEtcd: true }) }))).toBeUndefined()
+  expect(findMissingEtcd(findingsOf({ cp: controlPlane }))?.code).toBe('etcd-left')
+  expect(findMissingEtcd(findingsOf({ cp: host({ usesExternalEtcd: true }) }))).toBeUndefined()
   const lost = (cp: Answer<Evidence>, etcd1: Answer<Evidence>) =>
-    refuseLostData(ofControlPlanes({ cp }), ofEtcd({ etcd1, etcd2: absent }))?.code
+    findSplitState('demo', withKeysAsData(findingsOf({ cp })), findingsOf({ etcd1, etcd2: absent }))?.code
   expect([lost(controlPlane, host()), lost(unknown('no answer'), absent)]).toEqual(['etcd-left', 'etcd-left'])
   for (const etcd1 of [member, unknown('no answer')]) expect(lost(controlPlane, etcd1)).toBeUndefined()
   expect(lost(absent, absent)).toBeUndefined()
+  const empty = present({ ...member.state, isEmpty: true })
+  expect([lost(controlPlane, empty), lost(host(), empty), lost(host(), member)]).toEqual(['etcd-left', undefined, 'cluster-keys-lost'])
 })
 
 test("someone else's etcd, or a node, is not taken over", () => {
-  const codeOf = (etcd1: Answer<Evidence>) => refuseForeignMembers('demo', findingsOf({ etcd1 }))?.code
+  const codeOf = (etcd1: Answer<Evidence>) => findForeignMember('demo', findingsOf({ etcd1 }))?.code
   expect([host({ hasData: true }), host({ hasKubelet: true }), member, host()].map(codeOf)).toEqual([
     ...['foreign-cluster', 'foreign-cluster', undefined, undefined],
   ])

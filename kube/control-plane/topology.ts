@@ -2,11 +2,8 @@
 // planes; neither is of any use without the other.
 import type { Failure } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
-import { sh } from '../../engine/shell/sh.ts'
-import { nodePaths } from '../kubeadm/config.ts'
-import type { NodesReader } from '../nodes/target.ts'
 import { etcdCaFiles, heldBy } from './shared-files.ts'
-import { answeredIn, type Evidence, type Findings, type Members, type Survey } from './survey.ts'
+import { answeredIn, type Evidence, type Findings, type Members, type Survey, summarize } from './survey.ts'
 
 const howToMove = 'To move etcd, make a backup with the previous inventory, and restore it with this one.'
 
@@ -17,7 +14,7 @@ export const isStacked = (lab: string, findings: Findings): boolean =>
   answeredIn(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
 
 /** etcd's CA does not count: a founder gets that before its init begins. */
-const hasKeys = ({ sharedFiles }: Evidence): boolean =>
+export const hasKeys = ({ sharedFiles }: Evidence): boolean =>
   sharedFiles.some(path => path.endsWith('.key') && !etcdCaFiles.includes(path))
 
 /** A control plane without etcd is a member by its keys. */
@@ -37,7 +34,7 @@ export function withExternalEtcd(survey: Survey, { members, founder, leavers, ho
 }
 
 /** For an inventory without external etcd: its control planes would found an empty cluster. */
-export function refuseWithoutEtcd(findings: Findings): Failure | undefined {
+export function findMissingEtcd(findings: Findings): Failure | undefined {
   const user = answeredIn(findings).find(found => found.usesExternalEtcd && hasKeys(found))
   if (!user) return undefined
   return {
@@ -49,7 +46,7 @@ export function refuseWithoutEtcd(findings: Findings): Failure | undefined {
 }
 
 /** `findings` are those of the group etcd. */
-export function refuseForeignMembers(lab: string, findings: Findings): Failure | undefined {
+export function findForeignMember(lab: string, findings: Findings): Failure | undefined {
   const other = answeredIn(findings).find(
     ({ hasKubelet, hasData, cluster }) => hasKubelet || (hasData && cluster !== lab),
   )
@@ -63,26 +60,27 @@ export function refuseForeignMembers(lab: string, findings: Findings): Failure |
   }
 }
 
-/** A new etcd would show a running cluster as empty, and its kubelets would stop all pods. */
-export function refuseLostData(controlPlanes: Members, etcd: Members): Failure | undefined {
-  if (controlPlanes.members.length === 0 || etcd.members.length > 0) return undefined
-  return {
-    code: 'etcd-left',
-    message: `No host of the group etcd has the data of the cluster on ${controlPlanes.members.join(', ')}`,
-    cause: 'A new etcd would be empty.',
-    next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup.',
-  }
-}
-
-/** For a control plane that is about to be founded: new keys cannot decrypt the Secrets of an earlier one. */
-export async function refuseOrphanedData(nodes: NodesReader, { members }: Members): Promise<Failure | undefined> {
-  const script = sh`grep -lsF /registry/namespaces/kube-system ${nodePaths().etcdMember}/snap/db || :`
-  const answers = await Promise.all(members.map(host => nodes.read(host, script, 120)))
-  if (!answers.some(answer => answer.is === 'present' && answer.state !== '')) return undefined
+/**
+ * Returns a failure if only one group has its half of the cluster. A new etcd would show a running cluster as empty, and its
+ * kubelets would stop all pods; new keys cannot decrypt the Secrets. `controlPlanes` are those of `withKeysAsData`.
+ */
+export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: Findings): Failure | undefined {
+  const { members, isNew } = summarize(lab, controlPlanes)
+  const empty = answeredIn(etcdHosts).flatMap(({ host, isEmpty }) => (isEmpty ? [host] : []))
+  const withData = summarize(lab, etcdHosts).members.filter(host => !empty.includes(host))
+  if (members.length > 0 && withData.length === 0)
+    return {
+      code: 'etcd-left',
+      message: `No host of the group etcd has the data of the cluster on ${members.join(', ')}`,
+      cause: 'A new etcd would be empty.',
+      next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup.',
+    }
+  const isBlank = isNew && !answeredIn(controlPlanes).some(({ isUnfinished }) => isUnfinished)
+  if (!isBlank || !answeredIn(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
   return {
     code: 'cluster-keys-lost',
     message: 'etcd has the objects of a cluster, but no control plane has its keys',
-    place: members.join(', '),
+    place: withData.join(', '),
     cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
     next: 'Keep one of the previous control planes in the group until the new ones have joined. If all are lost, restore a backup.',
   }

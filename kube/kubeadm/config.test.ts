@@ -4,7 +4,7 @@ import { parse, parseAllDocuments } from 'yaml'
 import { Late } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { needs } from '../../engine/testing/needs.ts'
-import { initConfig, type NodePaths, nodePaths, proxyConfigScript, strangeAddress } from './config.ts'
+import { initConfig, type NodePaths, nodePaths, proxyConfigScript, findForeignAddress } from './config.ts'
 import { kubeadmInit } from './init.ts'
 import { kubeadmJoin } from './join.ts'
 import { useNodeRoot, write } from './testing/node-root.ts'
@@ -61,7 +61,7 @@ const node = (address: string | undefined, own: readonly string[] | undefined) =
 const never = { change: () => false }
 
 test('refuses an address that the host does not have, before kubeadm waits for it', () => {
-  expect(strangeAddress(node('192.0.2.1', ['10.0.0.7', '10.244.0.1']))).toEqual({
+  expect(findForeignAddress(node('192.0.2.1', ['10.0.0.7', '10.244.0.1']))).toEqual({
     code: 'address-not-own',
     message: '192.0.2.1 is not an address of cp',
     place: 'cp',
@@ -77,8 +77,8 @@ test('refuses an address that the host does not have, before kubeadm waits for i
 })
 
 test('does not refuse a host that has not answered yet, or one with another type of address', () => {
-  expect(strangeAddress(node('10.0.0.7', ['10.0.0.7']))).toBeUndefined()
-  expect(strangeAddress(node(undefined, ['10.0.0.7']))).toBeUndefined()
-  expect(strangeAddress(node('10.0.0.7', undefined))).toBeUndefined()
-  expect(strangeAddress(node('2001:db8::1', ['10.0.0.7']))).toBeUndefined()
+  expect(findForeignAddress(node('10.0.0.7', ['10.0.0.7']))).toBeUndefined()
+  expect(findForeignAddress(node(undefined, ['10.0.0.7']))).toBeUndefined()
+  expect(findForeignAddress(node('10.0.0.7', undefined))).toBeUndefined()
+  expect(findForeignAddress(node('2001:db8::1', ['10.0.0.7']))).toBeUndefined()
 })

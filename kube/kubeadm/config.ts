@@ -311,7 +311,7 @@ interface NodeAddress {
  * Refuses a node with an address that its host does not have: its kubelet would never be ready, and kubeadm would time
  * out.
  */
-export function strangeAddress({ host, address, own }: NodeAddress): Failure | undefined {
+export function findForeignAddress({ host, address, own }: NodeAddress): Failure | undefined {
   const [known, has] = [address.value, own.value]
   if (known === undefined || has === undefined || !isIPv4(known) || has.includes(known)) return undefined
   return {

@@ -21,17 +21,17 @@ const leftovers = [
 /**
  * Starts or completes an init. Checks the state of the host itself, because the
  * init of a killed run may have continued until the host's lock was free. A marker file exists while an init that
- * started on an empty host is unfinished. A completed init skips the addons: the role `addons` restores them, and init
- * would overwrite the user's settings.
+ * started on an empty host is unfinished; it lists the keys that were there before. A completed init skips the addons:
+ * the role `addons` restores them, and init would overwrite the user's settings.
  */
 export const initScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(configScript(paths, settings))}
-${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : refuseEncrypted(paths))}
+${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : exitIfEncryptedScript(paths))}
 ignored=none
 for file in ${paths.initBegun} ${paths.adminConf} ${settings.etcdServers ? `${paths.kubernetes}/pki/sa.key` : paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
   if [ -e "$file" ]; then ignored=${leftovers}; fi
 done
-if [ "$ignored" = none ]; then : > ${paths.initBegun}; fi
+if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initBegun} 2>/dev/null || [ -e ${paths.initBegun} ]; fi
 ${raw(ignoreKernelCheckScript(paths))}
 skipped=show-join-command
 if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
@@ -39,7 +39,7 @@ kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$ski
 rm -f ${paths.initBegun}`
 
 /** A playbook without the survey does not know of the encryption, and its init would drop it. */
-const refuseEncrypted = ({ encryption, etcdMember, manifests }: NodePaths): string => sh`
+const exitIfEncryptedScript = ({ encryption, etcdMember, manifests }: NodePaths): string => sh`
 if [ -e ${etcdMember} ] && grep -qsF ${encryption} ${manifests}/kube-apiserver.yaml; then
   echo 'The Secrets of this cluster are encrypted: repair it with andamio up.' >&2; exit 1
 fi`
@@ -64,6 +64,11 @@ ${raw(podNetworkGone)}`
 export async function resetNode(on: HostShell, paths: NodePaths): Promise<void> {
   await on.run(resetScript(paths), { what: 'kubeadm reset', timeoutSeconds: 300 })
 }
+
+/** A copy of etcd's data is of no use without them. */
+export const copyKeysScript = ({ kubernetes }: NodePaths): string => sh`
+aside=/var/backups/andamio/before-reset-$(date -u +%Y%m%dT%H%M%SZ)
+if [ -e ${kubernetes}/pki/ca.key ]; then mkdir -p -m 0700 "$aside"; cp -a ${kubernetes} "$aside"; fi`
 
 /**
  * Copies etcd's data and prints the path of the copy. A running etcd is stopped (SIGSTOP) during the copy, which is

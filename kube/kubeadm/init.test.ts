@@ -29,6 +29,7 @@ const nothing: InitEvidence = {
   cluster: null,
   adminConf: false,
   begun: false,
+  foundKeys: false,
   finalized: false,
   manifests: false,
   etcdMember: false,
@@ -38,6 +39,7 @@ const whole: InitEvidence = {
   cluster: 'lab',
   adminConf: true,
   begun: false,
+  foundKeys: false,
   finalized: true,
   manifests: true,
   etcdMember: true,
@@ -107,7 +109,8 @@ describe('judging the state', () => {
 
 describe('a reset is allowed only for an init of ours that never finished', () => {
   test.each([
-    ['no member', { ...whole, etcdMember: false }, true],
+    ['keys without data', { ...whole, etcdMember: false }, false],
+["started on the user's own CA", { ...whole, begun: true, foundKeys: true, finalized: false }, false],
     ['started by us and never finished', { ...whole, begun: true, finalized: false }, true],
     ['a stale marker on a finished control plane', { ...whole, begun: true }, false],
     ['a kubelet.conf that was created again by hand', { ...whole, finalized: false }, false],
@@ -150,7 +153,11 @@ describe('the difference', () => {
     expect(resource.refuse?.(foreign, never)).toMatchObject({ code: 'foreign-cluster' })
     expect(resource.refuse?.(present({ ...state, api: 'down' }), never)).toBeUndefined()
     expect(kubeadmInit({ ...wish, takeOver: true }).refuse?.(foreign, never)).toBeUndefined()
-    expect(resource.diff(foreign, never)).toEqual([{ attribute: 'cluster', before: 'kubernetes', after: 'lab' }])
+    expect(resource.diff(foreign, never)).toMatchObject([{ attribute: 'cluster', before: 'kubernetes', after: 'lab', loses: [{ consent: 'take-over' }] }])
+  })
+
+  test('keys without data are refused, also without the survey', () => {
+    expect(resource.refuse?.(present({ ...state, etcdMember: false, api: 'down' }), never)?.code).toBe('etcd-data-lost')
   })
 })
 
@@ -173,20 +180,19 @@ describe('applying', () => {
   const failed = new AndamioError({ code: 'command-failed', message: 'kubeadm init failed on cp' })
   const resource = kubeadmInit(wish)
 
-  test('copies possible data and refuses, with both alternatives', async () => {
-    const { host, left } = strictHost([
-      { what: 'kubeadm init', gives: failed },
-      { what: 'look how far init came', gives: 'adminConf\netcdMember\ncluster lab' },
-      { what: "copy etcd's data", gives: '/var/backups/andamio/etcd-1.tar.gz' },
-    ])
+  test.each([false, true])('a repair that fails resets nothing (--take-over: %s)', async takeOver => {
+    const { host } = strictHost([{ what: 'kubeadm init', gives: failed }])
     const is = present({ ...whole, finalized: false, api: 'down' as const, lacking: [] })
-    await expect(resource.apply(host, is)).rejects.toMatchObject({
-      failure: {
-        code: 'control-plane-down',
-        next: expect.stringMatching(/etcd-1\.tar\.gz on cp.*--take-over cp/),
-      },
-    })
-    expect(left).toEqual([])
+    await expect(kubeadmInit({ ...wish, takeOver }).apply(host, is)).rejects.toMatchObject({ failure: { code: 'control-plane-down' } })
+  })
+
+  test('the init of a killed run that has succeeded since the probe is kept', async () => {
+    const { host } = strictHost([
+      { what: 'look how far init came', gives: 'adminConf\nfinalized\netcdMember\ncluster lab' },
+      { what: 'kubeadm init', gives: failed },
+    ])
+    const is = present({ ...whole, begun: true, finalized: false, api: 'down' as const, lacking: [] })
+    await expect(resource.apply(host, is)).rejects.toBe(failed)
   })
 
   test('a run without its lease does not reset the control plane', async () => {
@@ -204,12 +210,12 @@ describe('applying', () => {
 
   test('resets an init of ours that never succeeded, and starts again', async () => {
     const { host, left } = strictHost([
-      { what: 'kubeadm init', gives: failed },
       { what: 'look how far init came', gives: 'adminConf\nbegun\netcdMember\ncluster lab' },
       { what: 'kubeadm reset', gives: '' },
       { what: 'kubeadm init', gives: new Error('the second init is under way') },
     ])
     const is = present({ ...whole, begun: true, finalized: false, api: 'down' as const, lacking: [] })
+    expect(resource.diff(is, never)).toContainEqual(expect.objectContaining({ after: 'reset' }))
     await expect(resource.apply(host, is)).rejects.toThrow('the second init is under way')
     expect(left).toEqual([])
   })

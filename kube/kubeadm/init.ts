@@ -13,12 +13,12 @@ import {
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  runsHereScript,
-  strangeAddress,
+  findForeignAddress,
   type WantedSettings,
 } from './config.ts'
-import { initScript, resetNode, restoreObjectsScript, snapshotScript } from './init-scripts.ts'
-import { toldRun } from './told-run.ts'
+import { lostCluster } from './wipe.ts'
+import { copyKeysScript, initScript, resetNode, restoreObjectsScript, snapshotScript } from './init-scripts.ts'
+import { reportProgress } from './progress.ts'
 
 interface KubeadmInit extends WantedSettings {
   /** Addresses of the host. */
@@ -27,7 +27,7 @@ interface KubeadmInit extends WantedSettings {
   readonly hasPeers?: boolean
   /** Runs before each `kubeadm init`. */
   readonly prepare?: ((on: HostWriter) => Promise<void>) | undefined
-  /** Removes another cluster from this host, or our own that does not start, after a snapshot. */
+  /** Removes another cluster from this host, after a copy of its data and keys. */
   readonly takeOver: boolean
 }
 
@@ -40,15 +40,14 @@ const apiLimitSeconds = 480
 
 /**
  * A control plane made by `kubeadm init`, judged by the API and the state of the host, not by a single file. An
- * interrupted init is completed by the same `kubeadm init`, with those preflight checks disabled that fail because of
- * its own leftovers: each phase keeps correct certificates, kubeconfigs, manifests and objects and writes the missing
- * ones. Only if that fails, and no data can be lost, the host is reset and init runs again. Data that may belong to a
- * cluster is copied and left in place.
+ * incomplete one is completed by the same `kubeadm init`, with those preflight checks disabled that fail because of its
+ * own leftovers: each phase keeps correct certificates, kubeconfigs, manifests and objects and writes the missing ones.
+ * The host is reset only if the diff says so, never because a repair has failed.
  */
-export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
-  const { host, lab, takeOver } = wish
+export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
+  const { host, lab, takeOver } = desired
   const paths = nodePaths()
-  const settings = resolveSettings(wish)
+  const settings = resolveSettings(desired)
   const foreign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
 
   const probe: JointProbe<ControlPlane> = {
@@ -68,25 +67,25 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
     },
     refuse(is) {
       if (is.is !== 'absent' && !takeOver && foreign(is.state)) return foreignControlPlane(host, is.state.cluster)
-      return strangeAddress(wish)
+      if (is.is !== 'absent' && !foreign(is.state) && !desired.etcdServers && hasLostData(is.state)) return lostData(host)
+      return findForeignAddress(desired)
     },
     async apply(on, is) {
-      if (wish.hasPeers) return restoreObjects(on)
-      const strange = is.is === 'present' && foreign(is.state)
-      if (strange) await clear(on)
-      try {
-        await bringUp(on, strange || is.is === 'absent' || isUnfinished(is.state))
-      } catch (error) {
-        if (!tellsOfIt(error) || is.is === 'absent') throw error
-        await clearIfAllowed(on, error)
-        await bringUp(on, true)
+      if (desired.hasPeers) return restoreObjects(on)
+      if (is.is === 'absent') return bringUp(on, true)
+      if (foreign(is.state) || mayReset(is.state)) {
+        await clear(on)
+        return bringUp(on, true)
       }
+      await bringUp(on, isUnfinished(is.state)).catch(error => {
+        throw isStartupFailure(error) ? controlPlaneDown(host, error) : error
+      })
     },
   }
 
   async function bringUp(on: HostWriter, unfinished: boolean): Promise<void> {
     if (unfinished) {
-      await wish.prepare?.(on)
+      await desired.prepare?.(on)
       await runInit(on, paths, settings.now())
     } else await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
     await untilComplete(await on.on(cluster))
@@ -107,31 +106,19 @@ export function kubeadmInit(wish: KubeadmInit): Resource<ControlPlane> {
     })
   }
 
-  /** Checks the current state of the host, which may have changed since the probe. */
-  async function clearIfAllowed(on: HostWriter, failure: AndamioError): Promise<void> {
-    const script = `${evidenceScript(paths)}\n${runsHereScript(paths)}\nruns_here etcd || echo external`
-    const output = await on.run(script, { what: 'look how far init came' })
-    // A reset would lose the keys, and leave the objects that need them in the external etcd.
-    if (output.split('\n').includes('external')) throw failure
-    const evidence = readEvidence(output)
-    if (takeOver) return clear(on)
-    if (mayReset(evidence)) return resetNode(on, paths)
-    throw controlPlaneDown(host, failure, await snapshot(on).catch(() => undefined))
-  }
-
+  /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
-    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look for data of etcd' }))
-    if (evidence.etcdMember) on.waiting('etcd is copied', 300, await snapshot(on))
+    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
+    if (foreign(evidence)) {
+      const script = `${copyKeysScript(paths)}\n${evidence.etcdMember ? snapshotScript(paths) : ''}`
+      await on.run(script, { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+    } else if (!mayReset(evidence)) return
     await resetNode(on, paths)
-  }
-
-  function snapshot(on: HostWriter): Promise<string> {
-    return on.run(snapshotScript(paths), { what: "copy etcd's data", timeoutSeconds: 300 })
   }
 }
 
 /** Whether the error means that the control plane does not start. A lost lease or an unreachable host does not. */
-const tellsOfIt = (error: unknown): error is AndamioError =>
+const isStartupFailure = (error: unknown): error is AndamioError =>
   error instanceof AndamioError &&
   ['command-failed', 'command-timeout', 'wait-timeout', 'api-refused'].includes(error.failure.code)
 
@@ -157,9 +144,10 @@ export function judge(onHost: Answer<InitEvidence>, api: Answer<ClusterParts>, h
 function differences(state: ControlPlane, lab: string): readonly Change[] {
   const changes: Change[] = []
   if (state.cluster !== null && state.cluster !== lab)
-    changes.push({ attribute: 'cluster', before: state.cluster, after: lab })
+    changes.push({ attribute: 'cluster', before: state.cluster, after: lab, loses: [lostCluster] })
   if (state.begun || !state.finalized || !state.adminConf)
     changes.push({ attribute: 'init', before: 'unfinished', after: 'finished' })
+  if (mayReset(state)) changes.push({ attribute: 'files of that init', before: 'present', after: 'reset' })
   for (const part of state.lacking) changes.push({ attribute: part, before: null, after: 'present' })
   if (state.api !== 'ready') changes.push({ attribute: 'API', before: state.api, after: 'ready' })
   return changes
@@ -174,22 +162,23 @@ const foreignControlPlane = (host: string, cluster: string | null): Failure => (
   next: `Choose another host; or, to remove that cluster from ${host} after a snapshot of its etcd, run again with --take-over ${host}.`,
 })
 
-/** The control plane does not start, and a reset could lose data of etcd. */
-const controlPlaneDown = (host: string, failure: AndamioError, snapshot: string | undefined): AndamioError =>
+/** For a playbook without the survey, which refuses this earlier. */
+const lostData = (host: string): Failure => ({
+  code: 'etcd-data-lost',
+  message: `The cluster's data is gone from /var/lib/etcd on ${host}`,
+  place: host,
+  next: 'Put it back, or restore a backup. andamio up shows how to start an empty cluster instead.',
+})
+
+const controlPlaneDown = (host: string, failure: AndamioError): AndamioError =>
   new AndamioError(
     {
       ...failure.failure,
       code: 'control-plane-down',
-      message: `The control plane on ${host} does not start, and its etcd has data that a reset would lose`,
+      message: `The control plane on ${host} does not start; its data and keys were kept`,
       place: host,
       cause: [failure.failure.message, failure.failure.cause].filter(Boolean).join(': '),
-      next: [
-        snapshot ? `etcd's data was copied to ${snapshot} on ${host}.` : '',
-        `Check journalctl -u kubelet and /var/log/pods there, fix the cause and run again;`,
-        `or discard the cluster's objects and start over with --take-over ${host}.`,
-      ]
-        .filter(Boolean)
-        .join(' '),
+      next: 'Check journalctl -u kubelet and /var/log/pods there, fix the cause and run again; or restore a backup.',
     },
     failure.exit,
     { cause: failure },
@@ -208,7 +197,7 @@ export async function runInit(on: HostWriter, paths: NodePaths, settings: NodeSe
   for (let attempt = 1; ; attempt++) {
     const what = 'kubeadm init'
     const again = attempt > 1 ? 'again, because the API server did not answer' : undefined
-    const { onStderrLine } = toldRun(on, what, limitSeconds, again)
+    const { onStderrLine } = reportProgress(on, what, limitSeconds, again)
     try {
       await on.run(initScript(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
       return
@@ -231,6 +220,8 @@ export type InitEvidence = {
   readonly adminConf: boolean
   /** An init of ours started on an empty host and has not succeeded. */
   readonly begun: boolean
+  /** It found keys there: the user's own CA, or that of an external etcd. */
+  readonly foundKeys: boolean
   /** kubelet.conf uses the rotating certificate, which one of init's last phases sets. */
   readonly finalized: boolean
   readonly manifests: boolean
@@ -246,6 +237,7 @@ export const evidenceScript = (paths: NodePaths): string => sh`
 there() { if [ -e "$1" ]; then echo "$2"; fi; }
 there ${paths.adminConf} adminConf
 there ${paths.initBegun} begun
+if [ -s ${paths.initBegun} ]; then echo foundKeys; fi
 there ${paths.etcdMember} etcdMember
 for file in ${raw(paths.manifests)}/*.yaml; do if [ -e "$file" ]; then echo manifests; break; fi; done
 if grep -qs kubelet-client-current.pem ${paths.kubeletConf}; then echo finalized; fi
@@ -261,6 +253,7 @@ export function readEvidence(output: string): InitEvidence {
     cluster: cluster?.[1] ? cluster[1] : null,
     adminConf: lines.has('adminConf'),
     begun: lines.has('begun'),
+    foundKeys: lines.has('foundKeys'),
     finalized: lines.has('finalized'),
     manifests: lines.has('manifests'),
     etcdMember: lines.has('etcdMember'),
@@ -280,8 +273,9 @@ const initEvidence = (paths: NodePaths = nodePaths()): HostProbe<InitEvidence> =
 })
 
 /**
- * Whether a reset loses nothing: etcd has no data, or only that of an init of ours that never succeeded. The second
- * case needs both signs, so that neither a leftover marker nor a restored kubelet.conf can cost a cluster.
+ * Whether a reset loses nothing: all on the host is from an init of ours that never succeeded, and may be half written.
+ * That needs both signs, so that neither a leftover marker nor a restored kubelet.conf can cost a cluster.
  */
-export const mayReset = ({ etcdMember, begun, finalized }: InitEvidence): boolean =>
-  !etcdMember || (begun && !finalized)
+export const mayReset = ({ begun, foundKeys, finalized }: InitEvidence): boolean => begun && !foundKeys && !finalized
+
+const hasLostData = ({ etcdMember, begun, finalized }: InitEvidence): boolean => finalized && !begun && !etcdMember

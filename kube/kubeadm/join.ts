@@ -22,11 +22,11 @@ import {
   type NodeSettings,
   nodePaths,
   patchesScript,
-  strangeAddress,
+  findForeignAddress,
 } from './config.ts'
 import { resetNode } from './init-scripts.ts'
 import { drainNode } from './only-nodes.ts'
-import { toldRun } from './told-run.ts'
+import { reportProgress } from './progress.ts'
 
 export interface KubeadmJoin {
   readonly lab: string
@@ -61,9 +61,9 @@ const mostAttempts = 3
  * machine-id. Leftovers of an interrupted join are removed first, and so is the node of a machine that no longer
  * exists.
  */
-export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
-  const { host, takeOver } = wish
-  const isMember = (node: Worker): boolean => hasJoined(node) && node.controlPlane === (wish.controlPlane !== undefined)
+export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
+  const { host, takeOver } = desired
+  const isMember = (node: Worker): boolean => hasJoined(node) && node.controlPlane === (desired.controlPlane !== undefined)
   const probe: JointProbe<Worker> = {
     of: 'both',
     host: joinEvidence(),
@@ -81,10 +81,10 @@ export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
       return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane }]
     },
     refuse(is) {
-      if (is.is === 'absent') return strangeAddress(wish)
+      if (is.is === 'absent') return findForeignAddress(desired)
       if (isForeign(is.state) && !takeOver) return foreignNode(host)
       const { node } = is.state
-      return node?.ready && isOther(is.state) ? duplicateNode(host, node.machineId) : strangeAddress(wish)
+      return node?.ready && isOther(is.state) ? duplicateNode(host, node.machineId) : findForeignAddress(desired)
     },
     async apply(on, is) {
       const api = await on.on(cluster)
@@ -92,9 +92,9 @@ export function kubeadmJoin(wish: KubeadmJoin): Resource<Worker> {
         if (is.state.kubelet !== 'active') await on.run('systemctl restart kubelet', { what: 'restart the kubelet' })
         if (is.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
       } else {
-        await wish.controlPlane?.leave(on)
+        await desired.controlPlane?.leave(on)
         if (is.is === 'present') await clear(on, api, is.state)
-        await join(on, api, wish)
+        await join(on, api, desired)
       }
       await untilReady(api, host)
     },
@@ -160,11 +160,11 @@ function resumeJoin({ bootstrapConf }: NodePaths): string {
 }
 
 /** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. Then it runs again. */
-async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Promise<void> {
+async function join(on: HostWriter, api: ClusterWriter, desired: KubeadmJoin): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     let trouble: string | undefined
     try {
-      return await joinOnce(on, api, wish, seen => {
+      return await joinOnce(on, api, desired, seen => {
         trouble = seen
       })
     } catch (error) {
@@ -174,7 +174,7 @@ async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Prom
       if ((trouble ?? now) === undefined) throw error
       const ask = async () => (await controlPlaneTrouble(api)) ?? true
       await api.until('the control plane to be ready, to join again', readyLimitSeconds, ask)
-      await wish.controlPlane?.leave(on)
+      await desired.controlPlane?.leave(on)
       await resetNode(on, nodePaths())
     }
   }
@@ -183,23 +183,23 @@ async function join(on: HostWriter, api: ClusterWriter, wish: KubeadmJoin): Prom
 async function joinOnce(
   on: HostWriter,
   api: ClusterWriter,
-  wish: KubeadmJoin,
+  desired: KubeadmJoin,
   onTrouble: (trouble: string) => void,
 ): Promise<void> {
-  await wish.controlPlane?.prepare(on)
-  await withJoinToken(api, wish.host, async token => {
+  await desired.controlPlane?.prepare(on)
+  await withJoinToken(api, desired.host, async token => {
     const what = 'kubeadm join'
-    const { onStderrLine, besides } = toldRun(on, what, joinLimitSeconds)
+    const { onStderrLine, besides } = reportProgress(on, what, joinLimitSeconds)
     const config = joinConfig({
-      lab: wish.lab,
-      host: wish.host,
-      address: wish.address.now(),
-      apiServer: wish.apiServer.now(),
-      controlPlane: wish.controlPlane,
+      lab: desired.lab,
+      host: desired.host,
+      address: desired.address.now(),
+      apiServer: desired.apiServer.now(),
+      controlPlane: desired.controlPlane,
       token: token.reveal(),
       caHash: caHash(api.ca),
     })
-    const joining = on.run(joinCommand(wish), { what, stdin: config, timeoutSeconds: joinLimitSeconds, onStderrLine })
+    const joining = on.run(joinCommand(desired), { what, stdin: config, timeoutSeconds: joinLimitSeconds, onStderrLine })
     const [tokenId = ''] = token.reveal().split('.')
     await watched(joining, {
       look: () => joinTrouble(api, tokenId),

@@ -1,5 +1,8 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
+import type { Resource } from '../../engine/resource/resource.ts'
+import { task } from '../../engine/resource/task.ts'
+import { type NodesWriter, nodes } from '../nodes/target.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { podNetworkGone } from '../nodes/pod-network.ts'
 import { criSocket, labLabel, nodePaths } from './config.ts'
@@ -23,15 +26,31 @@ done
 rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
 ${raw(podNetworkGone)}`
 
-/** Wipes a node. If it has data of etcd, that is moved aside, with the keys that belong to it. */
-export const clearNodeScript = sh`
-aside=/var/backups/andamio/before-restore-$(date -u +%Y%m%dT%H%M%SZ)
-if [ -e ${etcdMember} ]; then
+/** Wipes a node. If it has data of etcd or a CA's key, they are moved aside. */
+const setAsideScript = (name: string): string => sh`
+aside=/var/backups/andamio/${name}-$(date -u +%Y%m%dT%H%M%SZ)
+if [ -e ${etcdMember} ] || [ -e ${kubernetes}/pki/ca.key ]; then
   mkdir -p -m 0700 "$aside"
   if [ -e ${kubernetes} ]; then cp -a ${kubernetes} "$aside"; fi
 fi
 ${raw(wipeNodeScript)}
 if [ -e ${etcdMember} ]; then mv ${etcdMember} "$aside"; fi`
+
+export const clearNodeScript = setAsideScript('before-restore')
+
+/** Gives up what is left of a cluster on a control plane, for `--take-over`. */
+export function kubeadmReset(host: string): Resource<boolean, NodesWriter> {
+  const changes = [{ attribute: 'cluster', before: 'without its data or keys', after: null, loses: [lostCluster] }]
+  return task({ kind: 'kubeadm-reset', id: host }, nodes, changes, async writer =>
+    (await writer.shell(host)).run(setAsideScript('before-reset'), { what: 'kubeadm reset', timeoutSeconds: 900 }),
+  )
+}
+
+export const lostCluster = {
+  what: 'its cluster',
+  detail: "with all objects and pods; etcd's data and the keys are copied to /var/backups/andamio",
+  consent: 'take-over',
+} as const
 
 /** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
 const foreignScript = (lab: string): string => sh`

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { parseInstalled, pinnedPackages } from './packages.ts'
-import { type Findings, planUpgrade, refuseUpgrade } from './plan.ts'
+import { type Findings, planUpgrade, findUpgradeBlocker } from './plan.ts'
 
 const node = (kubeadm: string, kubelet = kubeadm, kubectl = kubelet) => present({ kubeadm, kubelet, kubectl })
 const found = (hosts: object): Findings => new Map(Object.entries(hosts))
 const refusal = (version: string, hosts: object) =>
-  refuseUpgrade(planUpgrade(version, found(hosts)) ?? expect.unreachable(), found(hosts))
+  findUpgradeBlocker(planUpgrade(version, found(hosts)) ?? expect.unreachable(), found(hosts))
 
 test('a node is outdated until its last package is replaced; hosts that have not joined are not', () => {
   const hosts = {

@@ -62,7 +62,7 @@ export function planUpgrade(version: string, findings: Findings): Upgrade | unde
 const minorNumber = (version: string): number => Number(version.split('.')[1])
 
 /** Returns why the nodes cannot get this version. */
-export function refuseVersion({ version, outdated }: Upgrade): Failure | undefined {
+export function findVersionBlocker({ version, outdated }: Upgrade): Failure | undefined {
   const found = Object.entries(outdated)
     .flatMap(([host, installed]) => versionsIn(installed).map(running => ({ host, running })))
     .toSorted((a, b) => compareVersions(a.running, b.running))
@@ -83,13 +83,13 @@ export function refuseVersion({ version, outdated }: Upgrade): Failure | undefin
 }
 
 /** Returns why the upgrade must not begin. */
-export function refuseUpgrade(upgrade: Upgrade, findings: Findings): Failure | undefined {
+export function findUpgradeBlocker(upgrade: Upgrade, findings: Findings): Failure | undefined {
   const [silent] = [...findings].flatMap(([host, answer]) =>
     answer.is === 'unknown'
       ? impossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
       : [],
   )
-  return refuseVersion(upgrade) ?? silent
+  return findVersionBlocker(upgrade) ?? silent
 }
 
 export const impossible = (cause: string, next: string): Failure => ({
@@ -100,7 +100,7 @@ export const impossible = (cause: string, next: string): Failure => ({
 })
 
 /** Without a pin, the roles would install the default version on a lab that has been upgraded. */
-export function refuseUnpinned(view: View, running: string | undefined): Failure | undefined {
+export function findMissingPin(view: View, running: string | undefined): Failure | undefined {
   const usual = versions.kubernetes.version
   if (pinnedVersion(view) !== undefined || running === undefined || !(minorOf(running) in kubernetesMinors))
     return undefined

@@ -14,8 +14,8 @@ import { kubelet } from '../../roles/kubelet/role.ts'
  * Earlier releases left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
  * of such a lab, this shows what would be overwritten and asks. Without a yes the run goes on, and keeps the files.
  */
-export async function agreesToRepair(run: Run, lostKeys: Failure | undefined): Promise<boolean> {
-  if (lostKeys) return keep(run, `${lostKeys.message}.`, lostKeys.next ?? '')
+export async function agreesToRepair(run: Run, blocker: Failure | undefined): Promise<boolean> {
+  if (blocker) return keep(run, `${blocker.message}.`, blocker.next ?? '')
   const hosts = run.lab.groups.get('cluster') ?? []
   const found = await Promise.all(hosts.map(async host => ({ host, changes: await differencesOn(run, host) })))
   const lines = found.flatMap(({ host, changes }) =>
@@ -44,7 +44,7 @@ function keep(run: Run, why: string, next: string): false {
 
 const settingsKinds = ['kubelet-settings', 'static-pods', 'cluster-settings']
 
-/** An expiry or a process that has ended is no setting. */
+/** Ignores certificate expiry and stopped processes: they are not manual edits. */
 async function differencesOn(run: Run, host: string): Promise<readonly Difference[]> {
   const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
   const wanted = await askRoles(run, host, roles)

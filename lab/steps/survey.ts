@@ -20,32 +20,21 @@ import {
   type Findings,
   isComplete,
   parseEvidence,
-  refuseLostKeys,
-  refuseSurvey,
   type Survey,
-  summarize,
   surveyFact,
-  twoClusters,
 } from '../../kube/control-plane/survey.ts'
-import {
-  isStacked,
-  refuseForeignMembers,
-  refuseLostData,
-  refuseOrphanedData,
-  refuseWithoutEtcd,
-  staysStacked,
-  withExternalEtcd,
-  withKeysAsData,
-} from '../../kube/control-plane/topology.ts'
+import { decide, findUnlisted, type Observed, planEtcdQuery, switchesEndpoint } from '../../kube/control-plane/decision.ts'
+import { findForeignMember, staysStacked } from '../../kube/control-plane/topology.ts'
 import { readerOf } from '../../kube/nodes/target.ts'
-import { refuseUnpinned } from '../../kube/upgrade/plan.ts'
+import { findMissingPin } from '../../kube/upgrade/plan.ts'
 import { agreesToRepair } from './manual-changes.ts'
 
 const title = 'Survey the control plane'
 
 /**
  * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
- * and whether a cluster is to be founded. Refuses what would lose the quorum or found a second cluster. Changes nothing.
+ * and whether a cluster is to be founded. Refuses what would lose the quorum, abandon data or found a second cluster.
+ * Changes nothing.
  */
 export const surveyControlPlane = (): Step => ({
   title,
@@ -57,20 +46,24 @@ export const surveyControlPlane = (): Step => ({
     const began = performance.now()
     const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
     run.emit({ type: 'play.start', play: title, hosts })
-    const findings = await readEvidence(run, hosts)
-    const survey = await surveyTopology(run, findings)
-    if (survey.members.length === 0) refuse(await controlPlaneLeft(run))
-    refuse(refuseUnpinned(run.view(sharedTarget), survey.version))
+    const observed = await observe(run, hosts)
+    const { survey, blocker, repairBlocker } = decide(observed)
+    throwIf(blocker)
+    if (observed.etcdHosts.size > 0 && !survey.etcd) run.emit({ type: 'notice', level: 'warning', text: staysStacked })
+    const isDemoted = survey.leavers.some(({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name))
+    if (run.limited && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
+    if (survey.members.length === 0) throwIf(await controlPlaneLeft(run))
+    throwIf(findMissingPin(run.view(sharedTarget), survey.version))
     run.tell(surveyFact, survey)
-    const isEarlier = membersOf(findings, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
-    if (!isEarlier) refuse(refuseLostKeys(survey))
-    else if (!(await agreesToRepair(run, refuseLostKeys(survey))))
+    const isEarlier = membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
+    if (!isEarlier) throwIf(repairBlocker)
+    else if (!(await agreesToRepair(run, repairBlocker)))
       run.tell(surveyFact, { ...survey, managesSettings: false })
     run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
   },
 })
 
-export function refuse(failure: Failure | undefined): void {
+export function throwIf(failure: Failure | undefined): void {
   if (failure) throw new AndamioError(failure)
 }
 
@@ -89,63 +82,22 @@ async function readEvidence(run: Run, hosts: readonly string[]): Promise<Finding
 const membersOf = (findings: Findings, { members }: Survey): readonly Evidence[] =>
   answeredIn(findings).filter(({ host }) => members.includes(host))
 
-/** A lab keeps the topology with which it was founded: only a restore changes it. */
-async function surveyTopology(run: Run, findings: Findings): Promise<Survey> {
-  const hosts = externalEtcdHostsOf(run.reach())
-  if (hosts.length === 0 || isStacked(run.lab.name, findings)) {
-    refuse(refuseWithoutEtcd(findings))
-    if (hosts.length > 0) run.emit({ type: 'notice', level: 'warning', text: staysStacked })
-    return surveyControlPlanes(run, findings, true)
-  }
-  const [survey, ofEtcd] = await Promise.all([
-    surveyControlPlanes(run, withKeysAsData(findings), false),
+async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
+  const [controlPlanes, etcdHosts] = await Promise.all([
     readEvidence(run, hosts),
+    readEvidence(run, externalEtcdHostsOf(run.reach())),
   ])
-  refuse(refuseForeignMembers(run.lab.name, ofEtcd))
-  const etcd = await surveyMembers(run, ofEtcd, { asks: true })
-  refuse(refuseLostData(survey, etcd))
-  if (survey.isNew && !answeredIn(findings).some(({ isUnfinished }) => isUnfinished))
-    refuse(await refuseOrphanedData(readerOf(run.reach()), etcd))
-  return withExternalEtcd(survey, etcd)
+  const addressOf = (host: string) => run.view(host).lab.addressOf(host).value
+  const onHosts = { lab: run.lab, controlPlanes, etcdHosts, takeOver: run.options.takeOver ?? [], addressOf }
+  const query = planEtcdQuery(onHosts)
+  if (query.hosts.length === 0) return onHosts
+  const withEtcd = { ...onHosts, etcd: await askEtcd(run, query.hosts, query.needsQuorum && !run.options.check) }
+  return { ...withEtcd, rivalEtcd: await readMembers(readerOf(run.reach()), findUnlisted(withEtcd)) }
 }
 
 /** For commands that replace or remove an external etcd. Throws `foreign-cluster`. */
 export async function refuseForeignEtcd(run: Run): Promise<void> {
-  refuse(refuseForeignMembers(run.lab.name, await readEvidence(run, externalEtcdHostsOf(run.reach()))))
-}
-
-/** Stacked etcd is asked only if it has, or will have, several members. */
-async function surveyControlPlanes(run: Run, findings: Findings, haveEtcd: boolean): Promise<Survey> {
-  const byFiles = summarize(run.lab.name, findings)
-  const isSeveral = findings.size > 1
-  const mayBeSeveral = isSeveral || byFiles.hasProxy
-  const switches = mayBeSeveral && membersOf(findings, byFiles).some(({ usesProxy }) => usesProxy !== isSeveral)
-  const survey = await surveyMembers(run, findings, { asks: haveEtcd && mayBeSeveral, shrinks: switches && !isSeveral })
-  const isDemoted = survey.leavers.some(
-    ({ name }) => run.lab.groups.get('workers')?.includes(name) && !findings.has(name),
-  )
-  if (run.limited && (switches || isDemoted)) refuse(needsAllHosts)
-  return survey
-}
-
-/** `asks` compares the hosts with the members that their etcd lists. With `shrinks`, some of those are known to leave. */
-async function surveyMembers(
-  run: Run,
-  findings: Findings,
-  { asks, shrinks = false }: { readonly asks: boolean; readonly shrinks?: boolean },
-): Promise<Survey> {
-  const byFiles = summarize(run.lab.name, findings)
-  const answered = membersOf(findings, byFiles).length
-  const changes = answered === byFiles.members.length && (answered < findings.size || shrinks)
-  const etcd = asks && answered > 0 ? await askEtcd(run, byFiles.members, changes && !run.options.check) : undefined
-  const survey = summarize(run.lab.name, findings, etcd?.is === 'present' ? etcd.state : undefined)
-  const unlisted = byFiles.members.filter(host => !survey.members.includes(host))
-  const theirs = await readMembers(readerOf(run.reach()), unlisted)
-  if (theirs.is === 'present' && hasQuorum(theirs.state))
-    refuse(twoClusters(unlisted.join(', '), survey.members.join(', ')))
-  const addressOf = (host: string) => run.view(host).lab.addressOf(host).value
-  refuse(refuseSurvey(survey, findings, changes || survey.leavers.length > 0 ? etcd : undefined, addressOf))
-  return survey
+  throwIf(findForeignMember(run.lab.name, await readEvidence(run, externalEtcdHostsOf(run.reach()))))
 }
 
 const quorumLimitSeconds = 240

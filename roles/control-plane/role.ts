@@ -11,6 +11,8 @@ import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { kubeadmInit } from '../../kube/kubeadm/init.ts'
+import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
+import { type AnyResource, absent, flatResources, type ResourceList } from '../../engine/resource/resource.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { desiredVersion, kubernetesImage, ownAddressesOf } from '../../kube/source.ts'
 import { installedVersion, interimEtcd, oldestControlPlane } from '../../kube/upgrade/plan.ts'
@@ -18,13 +20,19 @@ import { companionsOf, corednsImage, etcdImage } from '../../kube/versions.ts'
 import { addons } from '../addons/role.ts'
 import { kubeletOf, labelsOf } from '../kubelet/role.ts'
 import { joined, joinOf } from '../worker/role.ts'
-import { keyOf, name, settingsOf, vars } from './vars.ts'
+import { keyOf, name, settingsOf, type Vars, vars } from './vars.ts'
 
 export const controlPlane = defineRole({
   name,
   summary: 'Founds a Kubernetes cluster with kubeadm, and keeps each control plane as the inventory says.',
   vars,
   resources: (given, view) => {
+    const resources = listResources(given, view)
+    return surveyOf(view).resets?.includes(view.host) ? afterReset(view.host, resources) : resources
+  },
+})
+
+function listResources(given: Vars, view: RoleView): ResourceList {
     const { host } = view
     const survey = surveyOf(view)
     const { members, holders, managesSettings } = survey
@@ -55,12 +63,25 @@ export const controlPlane = defineRole({
       labelsOf(view, init),
       ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlane(view)), view.varsOf(addons))] : []),
     ]
-    // The API of a member may be down until its static pods are repaired; `--take-over` lets the init start over instead.
-    if (isMember && (!view.asked.takeOver || isHighlyAvailable(view.lab)))
+    // The API of a member may be down until its static pods are repaired.
+    if (isMember)
       return [first, pods, { ...init, alters: later }, later]
     return [first, { ...init, alters: [...pods, ...later] }, pods, later]
-  },
-})
+}
+
+/** What the probes have found before the reset no longer counts. */
+function afterReset(host: string, list: ResourceList): ResourceList {
+  const reset = kubeadmReset(host)
+  const alters = flatResources(list, name).map((resource): AnyResource => {
+    if (!['kubeadm-init', 'static-pods'].includes(resource.kind)) return resource
+    return {
+      ...resource,
+      diff: (is, will) => resource.diff(will.change(reset) ? absent : is, will),
+      refuse: (is, will) => resource.refuse?.(will.change(reset) ? absent : is, will),
+    }
+  })
+  return [{ ...reset, alters }, alters]
+}
 
 export const controlPlaneJoin = defineRole({
   name: 'control-plane-join',

@@ -21,7 +21,7 @@ import { refuseForeign } from '../../../kube/kubeadm/wipe.ts'
 import { expectPresent, readerOf } from '../../../kube/nodes/target.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
-import { refuseUnpinned } from '../../../kube/upgrade/plan.ts'
+import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
@@ -112,7 +112,7 @@ export async function checkHosts(run: Run, { backup, volumes, snapshot, kubernet
   // Only a pin lets the roles replace the packages of an upgraded lab.
   for (const host of running(controlPlaneGroup)) {
     const found = await readInstalled(readerOf(run.reach()), host)
-    const failure = found.is === 'present' && refuseUnpinned(run.view(sharedTarget), found.state.kubeadm)
+    const failure = found.is === 'present' && findMissingPin(run.view(sharedTarget), found.state.kubeadm)
     if (failure) throw usageError({ ...failure, next: pinVersion(kubernetesVersion) })
   }
   // The snapshot, the database that is made of it, and etcd's log.

@@ -17,15 +17,15 @@ import {
   type Findings,
   impossible,
   planUpgrade,
-  refuseUpgrade,
-  refuseVersion,
+  findUpgradeBlocker,
+  findVersionBlocker,
   type Upgrade,
   upgradeFact,
   upgradeOf,
 } from '../../../kube/upgrade/plan.ts'
 import { controlPlanesUpgrade, isDrained, nodesUpgrade } from '../../../roles/upgrade/role.ts'
 import { ifFound } from '../../steps/control-plane.ts'
-import { refuse } from '../../steps/survey.ts'
+import { throwIf } from '../../steps/survey.ts'
 import { backup } from '../backup/backup.ts'
 
 /** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
@@ -36,7 +36,7 @@ export const needLaterVersion = (): Step => ({
   async perform(run: Run): Promise<void> {
     const version = pinnedVersion(run.view(sharedTarget))
     const upgrade = version === undefined ? undefined : planUpgrade(version, await readFindings(run, []))
-    if (upgrade) refuse(refuseVersion(upgrade))
+    if (upgrade) throwIf(findVersionBlocker(upgrade))
   },
 })
 
@@ -58,10 +58,10 @@ export const prepareUpgrade = (): Step => ({
     const findings = await readFindings(run, etcdMembers)
     const upgrade = planUpgrade(version, findings)
     if (!upgrade) return
-    refuse(refuseUpgrade(upgrade, findings))
-    if (run.limited) refuse(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
+    throwIf(findUpgradeBlocker(upgrade, findings))
+    if (run.limited) throwIf(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
     if (!managesSettings)
-      refuse(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
+      throwIf(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
     const isResumed = [...etcdMembers, ...members].some(
       host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
     )
@@ -92,7 +92,7 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
     isResumed,
   ).catch(error => (isResumed && isPassing(error) ? { blocking: [], losingData: [] } : Promise.reject(error)))
   if (blocking.length > 0)
-    refuse({
+    throwIf({
       code: 'drain-blocked',
       message: 'The upgrade cannot drain the nodes',
       cause: blocking.join('; '),

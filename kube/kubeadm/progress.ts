@@ -1,6 +1,6 @@
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 
-export interface ToldRun {
+export interface Progress {
   /** Receives kubeadm's output. */
   readonly onStderrLine: (line: string) => void
   /** Text to show before the current step; undefined removes it. */
@@ -8,7 +8,7 @@ export interface ToldRun {
 }
 
 /** Reports the current step of a kubeadm run while it is waited for. */
-export function toldRun(on: HostShell, what: string, limitSeconds: number, first?: string): ToldRun {
+export function reportProgress(on: HostShell, what: string, limitSeconds: number, first?: string): Progress {
   let [besides, step]: (string | undefined)[] = [first]
   const tell = (): void => on.waiting(what, limitSeconds, [besides, step].filter(Boolean).join('; ') || undefined)
   tell()

@@ -1,0 +1,169 @@
+// Decides from what the hosts and etcd show who founds, joins or leaves the control plane, or why nothing may change.
+// Pure functions: lab/steps/survey.ts does the reading.
+import type { Failure } from '../../engine/report/events.ts'
+import { type Answer, absent, present } from '../../engine/resource/resource.ts'
+import { type EtcdMember, hasQuorum } from './etcd.ts'
+import { type AdvisedLab, adviseChoice, adviseRestoreOrRestart } from './etcd-data.ts'
+import {
+  answeredIn,
+  type Evidence,
+  type Findings,
+  findLostKeys,
+  findMembershipBlocker,
+  keysLost,
+  type Survey,
+  summarize,
+  twoClusters,
+} from './survey.ts'
+import {
+  findForeignMember,
+  findMissingEtcd,
+  findSplitState,
+  hasKeys,
+  isStacked,
+  withExternalEtcd,
+  withKeysAsData,
+} from './topology.ts'
+
+export interface Observed {
+  readonly lab: AdvisedLab & { readonly name: string }
+  readonly controlPlanes: Findings
+  /** The group `etcd`; empty unless the inventory asks for an external etcd. */
+  readonly etcdHosts: Findings
+  /** The hosts of `--take-over`. */
+  readonly takeOver: readonly string[]
+  readonly addressOf: (host: string) => string | undefined
+  /** The members that etcd lists, if `planEtcdQuery` names hosts to ask. */
+  readonly etcd?: Answer<readonly EtcdMember[]> | undefined
+  /** The same from the hosts of `findUnlisted`. */
+  readonly rivalEtcd?: Answer<readonly EtcdMember[]>
+}
+
+export interface Decision {
+  readonly survey: Survey
+  /** Nothing may change. */
+  readonly blocker: Failure | undefined
+  /** kubeadm's files must stay as they are: writing them would abandon data or keys. */
+  readonly repairBlocker: Failure | undefined
+}
+
+export function decide(observed: Observed): Decision {
+  const { lab, controlPlanes, etcdHosts, takeOver } = observed
+  const findings = etcdFindingsOf(observed)
+  const ofEtcd = summarizeEtcd(observed)
+  const moved = findMovedData(lab, findings)
+  if (isExternal(observed)) {
+    const byKeys = withKeysAsData(controlPlanes)
+    const survey = withExternalEtcd(summarize(lab.name, byKeys), ofEtcd)
+    const blocker =
+      findMembershipBlocker(survey, byKeys, undefined, observed.addressOf) ??
+      findForeignMember(lab.name, etcdHosts) ??
+      moved ??
+      findEtcdBlocker(observed) ??
+      findSplitState(lab.name, byKeys, etcdHosts)
+    return { survey, blocker, repairBlocker: findLostKeys(survey) }
+  }
+  const blocker = findMissingEtcd(controlPlanes) ?? (moved ? undefined : findEtcdBlocker(observed))
+  const remains = ofEtcd.members.length === 0 ? findRemains(lab, findings) : undefined
+  if (moved || !remains?.hosts.every(host => takeOver.includes(host)))
+    return { survey: ofEtcd, blocker, repairBlocker: moved ?? remains?.failure ?? findLostKeys(ofEtcd) }
+  const cleared = new Map([...findings].map(([host, found]) => [host, remains.hosts.includes(host) ? absent : found]))
+  const survey = { ...summarize(lab.name, cleared), version: answeredIn(findings)[0]?.version, resets: remains.hosts }
+  return { survey, blocker, repairBlocker: undefined }
+}
+
+/** A lab keeps the topology with which it was founded: only a restore changes it. */
+const isExternal = ({ lab, controlPlanes, etcdHosts }: Observed): boolean =>
+  etcdHosts.size > 0 && !isStacked(lab.name, controlPlanes)
+
+/** Of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
+function etcdFindingsOf(observed: Observed): Findings {
+  if (isExternal(observed)) return observed.etcdHosts
+  return new Map(
+    [...observed.controlPlanes].map(([host, answer]) => [
+      host,
+      answer.is === 'present' && answer.state.isEmpty && !answer.state.isUnfinished && answer.state.cluster === observed.lab.name
+        ? present({ ...answer.state, hasData: false })
+        : answer,
+    ]),
+  )
+}
+
+function summarizeEtcd(observed: Observed): Survey {
+  const { lab, etcd } = observed
+  return summarize(lab.name, etcdFindingsOf(observed), etcd?.is === 'present' ? etcd.state : undefined)
+}
+
+/** Whether the control plane goes from one host to several, or back. */
+export function switchesEndpoint(observed: Observed): boolean {
+  const findings = isExternal(observed) ? withKeysAsData(observed.controlPlanes) : etcdFindingsOf(observed)
+  const { members, hasProxy } = summarize(observed.lab.name, findings)
+  const isSeveral = findings.size > 1
+  return (
+    (isSeveral || hasProxy) &&
+    answeredIn(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isSeveral)
+  )
+}
+
+/** Which hosts to ask for etcd's members. Stacked etcd is asked only if it has, or will have, several. */
+export function planEtcdQuery(observed: Observed): {
+  readonly hosts: readonly string[]
+  readonly needsQuorum: boolean
+} {
+  const findings = etcdFindingsOf(observed)
+  const { members, hasProxy } = summarize(observed.lab.name, findings)
+  const answered = answeredIn(findings).filter(({ host }) => members.includes(host)).length
+  const isScalingIn = !isExternal(observed) && findings.size === 1 && switchesEndpoint(observed)
+  return {
+    hosts: answered > 0 && (isExternal(observed) || findings.size > 1 || hasProxy) ? members : [],
+    needsQuorum: answered === members.length && (answered < findings.size || isScalingIn),
+  }
+}
+
+/** Hosts that have the files of a member, but that etcd does not list. */
+export const findUnlisted = (observed: Observed): readonly string[] =>
+  planEtcdQuery(observed).hosts.filter(host => !summarizeEtcd(observed).members.includes(host))
+
+function findEtcdBlocker(observed: Observed): Failure | undefined {
+  const { etcd, rivalEtcd, addressOf } = observed
+  const survey = summarizeEtcd(observed)
+  if (rivalEtcd?.is === 'present' && hasQuorum(rivalEtcd.state))
+    return twoClusters(findUnlisted(observed).join(', '), survey.members.join(', '))
+  const changesMembers = planEtcdQuery(observed).needsQuorum || survey.leavers.length > 0
+  return findMembershipBlocker(survey, etcdFindingsOf(observed), changesMembers ? etcd : undefined, addressOf)
+}
+
+function findMovedData(lab: Observed['lab'], findings: Findings): Failure | undefined {
+  const moved = answeredIn(findings).find(({ cluster, isUnfinished, otherFolder }) => cluster === lab.name && !isUnfinished && otherFolder)
+  if (!moved?.otherFolder) return undefined
+  return {
+    code: 'etcd-data-moved',
+    message: `etcd on ${moved.host} has its data in ${moved.otherFolder}, not in /var/lib/etcd`,
+    place: moved.host,
+    cause: 'Repairing its manifest would abandon that data. The control plane was left unchanged.',
+    next: adviseChoice(lab, moved.host, moved.otherFolder),
+  }
+}
+
+/** For a control plane without members: the hosts that have a cluster's keys without its data, or the reverse. */
+function findRemains(
+  lab: Observed['lab'],
+  findings: Findings,
+): { readonly hosts: readonly string[]; readonly failure: Failure } | undefined {
+  const ours = answeredIn(findings).filter(({ cluster = lab.name, isFounding }) => cluster === lab.name && !isFounding)
+  // Keys on a host that has never been in the cluster are the user's own CA, which an init uses.
+  const hadData = (found: Evidence): boolean => hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)
+  const remains = ours.filter(found => hadData(found) || (found.hasData && !hasKeys(found)))
+  const hosts = remains.map(({ host }) => host)
+  const next = `Put the files back if you have moved them.\n${adviseRestoreOrRestart(lab)}`
+  if (hosts.length === 0) return undefined
+  if (!remains.some(hadData)) return { hosts, failure: { ...keysLost(hosts, ["the keys of etcd's data"]), next } }
+  const failure = {
+    code: 'etcd-data-lost',
+    message: `The cluster's data is gone from /var/lib/etcd on ${hosts.join(', ')}`,
+    place: hosts.join(', '),
+    cause: `Its keys are still there${remains.some(({ isEmpty }) => isEmpty) ? ', and etcd has started empty' : ''}. The control plane was left unchanged.`,
+    next,
+  }
+  return { hosts, failure }
+}
