@@ -386,6 +386,7 @@ function reachOf(run: Run): Reach {
       run.found.get(host)?.is === 'running'
         ? (port, at = 'itself') => run.ports.connect(host, port, at === 'itself' ? loopback : undefined)
         : undefined,
+    isCheck: run.options.check,
     mayWrite: async () => {
       await run.lease?.permit()
     },

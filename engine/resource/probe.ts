@@ -123,6 +123,8 @@ export interface Reach {
   tunnelTo(host: string): ((port: number, at?: 'itself' | 'among') => Promise<Duplex>) | undefined
   /** Number under which a port of the host is published at `addressOf`, if that is how it is reached. */
   publishedPort?(host: string, port: number): number | undefined
+  /** The run only reads, so it will not start what it finds stopped. */
+  readonly isCheck?: boolean
   /** Awaited before every single write. Throws if another run holds the lab, or has held it since. */
   mayWrite(): Promise<void>
   /** The gate, for a loss that only `apply` can find. Throws if the user does not accept it. */

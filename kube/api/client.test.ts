@@ -1,5 +1,6 @@
 import type { ServerHttp2Stream } from 'node:http2'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { freePort } from '../../engine/connection/testing/sshd.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { makeAuthority } from '../../engine/pki/x509.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
@@ -26,6 +27,16 @@ afterEach(async () => {
 const node = { apiVersion: 'v1', kind: 'Node', name: 'cp' }
 const getNode = 'GET /api/v1/nodes/cp'
 const nodeAnswer = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'cp' } }
+
+test('with failsFast, only the first request to a closed port is retried', async () => {
+  const closed = new Wire({ ...server.endpoint(), port: await freePort() })
+  const reader = new ClusterReader(new ApiClient(closed, undefined, undefined, { failsFast: true }))
+  const send = vi.spyOn(closed, 'send')
+  for (const attempts of [5, 6]) {
+    await expect(reader.get(node)).rejects.toMatchObject({ failure: { code: 'api-unreachable' } })
+    expect(send).toHaveBeenCalledTimes(attempts)
+  }
+})
 
 describe('answers', () => {
   test('404 means absent; 403 is an error with reason and request', async () => {

@@ -33,6 +33,9 @@ export class ApiClient {
   readonly #mayWrite: () => Promise<void>
   readonly #kinds = new Map<string, Promise<readonly ServedKind[]>>()
   readonly #limit = pLimit(concurrentWrites)
+  /** Once a request has used up its retries on a closed port, later ones try once, until the API answers again. */
+  readonly #failsFast: boolean
+  #isDown = false
   #wire: Wire
   #earlierRoundTrips = 0
   #renewing: Promise<void> | undefined
@@ -41,7 +44,9 @@ export class ApiClient {
     wire: Wire,
     renew: () => Promise<Wire | undefined> = async () => undefined,
     mayWrite: () => Promise<void> = async () => undefined,
+    { failsFast = false } = {},
   ) {
+    this.#failsFast = failsFast
     this.#wire = wire
     this.#renew = renew
     this.#mayWrite = mayWrite
@@ -101,11 +106,13 @@ export class ApiClient {
     }
     const attempt = call.method === 'GET' ? exchange : () => this.#limit(exchange)
     try {
-      const response = await (call.plain ? attempt() : withPatience(attempt, patience))
+      const response = await (call.plain || this.#isDown ? attempt() : withPatience(attempt, patience))
+      this.#isDown = false
       return response.status === 401 && (await this.#renewed(wire)) ? this.send(call, check) : response
     } catch (error) {
       if (error instanceof NotPermitted) throw error.reason
       if (isCertificateError(error) && (await this.#renewed(wire))) return this.send(call, check)
+      this.#isDown = this.#failsFast && /ECONNREFUSED|connection refused/i.test((error as Error).message)
       const { host, port } = this.endpoint
       throw new ApiUnreachable(`${host}:${port}`, (error as Error).message, { cause: error })
     }

@@ -35,7 +35,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
       const again = await adminConf(lab)
       return again.is === 'present' ? wireTo(lab, again.state) : undefined
     }
-    const client = new ApiClient(wireTo(lab, found.state), renew, lab.mayWrite)
+    const client = new ApiClient(wireTo(lab, found.state), renew, lab.mayWrite, { failsFast: lab.isCheck ?? false })
     return present({
       reader: new ClusterReader(client),
       writerFor: target =>

@@ -34,6 +34,7 @@ const kubeconfig = (name: string, usedBy?: Component): Credential => ({
 
 const serving = pair('apiserver', 'ca', 'kube-apiserver')
 export const etcdClient = pair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver')
+const ofEtcdMember = [pair('etcd/server', 'etcd/ca', 'etcd'), pair('etcd/peer', 'etcd/ca', 'etcd')]
 /** Only an init creates it, and kubeadm's manual advises moving it off the host. */
 const superAdmin = kubeconfig('super-admin')
 
@@ -42,8 +43,7 @@ export const credentials: readonly Credential[] = [
   pair('apiserver-kubelet-client', 'ca', 'kube-apiserver'),
   etcdClient,
   pair('front-proxy-client', 'front-proxy-ca', 'kube-apiserver'),
-  pair('etcd/server', 'etcd/ca', 'etcd'),
-  pair('etcd/peer', 'etcd/ca', 'etcd'),
+  ...ofEtcdMember,
   pair('etcd/healthcheck-client', 'etcd/ca'),
   kubeconfig('admin'),
   superAdmin,
@@ -115,8 +115,10 @@ export function compareCredential(
   if (!certificate) return [{ attribute: file, before: 'no valid certificate', after: 'issued' }]
   if (ca && !certificate.verify(ca.publicKey))
     return [{ attribute: `${file} issuer`, before: 'another CA', after: credential.ca }]
+  const names = namesOf(certificate)
   return [
-    ...(credential === serving ? compareNames(file, namesOf(certificate), servingNames(settings)) : []),
+    ...(ofEtcdMember.includes(credential) ? compareNames(file, names, sortNames([...names, settings.address])) : []),
+    ...(credential === serving ? compareNames(file, names, servingNames(settings)) : []),
     ...(isKubeconfig(credential) ? compareServer(file, read(file), serverOf(credential, settings)) : []),
     ...(isDue(certificate, now) ? [renewal(file, certificate)] : []),
   ]

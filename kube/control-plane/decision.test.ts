@@ -50,7 +50,13 @@ function decideFor(hosts: readonly Host[], takeOver: readonly string[] = []) {
   const observed = observe(hosts.map(evidenceOf), takeOver)
   const runs = hosts.map(({ keys, manifest, data }) => keys === true && manifest === 'in place' && data === 'whole')
   const hasQuorum = runs.filter(Boolean).length > hosts.length / 2
-  const members = names.map((name, index) => ({ id: name, name, address: name, isLearner: false, isHealthy: hasQuorum && runs[index] === true }))
+  const members = names.map((name, index) => ({
+    id: name,
+    name,
+    address: name,
+    isLearner: false,
+    isHealthy: hasQuorum && runs[index] === true,
+  }))
   const answer = runs.includes(true) ? present(members) : unknown('etcd is not running')
   const etcd = planEtcdQuery(observed).hosts.length > 0 ? answer : undefined
   const { survey, blocker, repairBlocker } = decide({ ...observed, etcd })
@@ -58,7 +64,9 @@ function decideFor(hosts: readonly Host[], takeOver: readonly string[] = []) {
 }
 
 const labs = [...states.map(a => [a]), ...states.flatMap(a => states.flatMap(b => states.map(c => [a, b, c])))]
-const outcomes = [[], names].flatMap(takeOver => labs.map(hosts => ({ hosts, takeOver, ...decideFor(hosts, takeOver) })))
+const outcomes = [[], names].flatMap(takeOver =>
+  labs.map(hosts => ({ hosts, takeOver, ...decideFor(hosts, takeOver) })),
+)
 type Outcome = (typeof outcomes)[number]
 
 const mayHaveData = (host: Host): boolean => host.reach === 'silent' || host.data === 'whole' || isMoved(host)
@@ -66,15 +74,47 @@ const isIntact = (host: Host): boolean => host.keys === true && host.data === 'w
 const hasAnswered = ({ reach }: Host): boolean => reach !== 'silent'
 
 test.each<[string, (outcome: Outcome) => unknown, (outcome: Outcome) => unknown]>([
-  ['no cluster is founded or reset while a host may have data', ({ hosts }) => hosts.some(mayHaveData), ({ failure, founder, resets }) => failure || !(founder || resets)],
-  ['no cluster is founded over keys without --take-over', ({ hosts, takeOver }) => takeOver.length === 0 && hosts.some(({ keys }) => keys), ({ failure, founder, resets }) => failure || !(founder || resets)],
-  ['data in another folder stops the run', ({ hosts }) => hosts.some(isMoved), ({ failure }) => failure?.code === 'etcd-data-moved'],
-  ['data without keys stops the run', ({ hosts }) => hosts.every(host => hasAnswered(host) && !host.keys) && hosts.some(mayHaveData), ({ failure }) => failure],
-  ['a host with data stays a member, and an empty etcd is none', ({ failure }) => !failure, ({ hosts, members }) =>
-      hosts.every((host, index) => members.includes(names[index] as string) === mayHaveData(host))],
-  ['a member is replaced only through a quorum', ({ leavers, failure }) => leavers.length > 0 && !failure, ({ hasQuorum }) => hasQuorum],
-  ['missing manifests, and anything on a minority, are repaired', ({ hosts, hasQuorum }) => hosts.every(isIntact) || (hasQuorum && !hosts.some(isMoved)), ({ failure }) => !failure],
-  ['--take-over starts a new cluster once all data is gone', ({ hosts, takeOver }) => takeOver.length > 0 && !hosts.some(mayHaveData), ({ failure, founder, isNew }) => !failure && founder === 'cp' && isNew],
+  [
+    'no cluster is founded or reset while a host may have data',
+    ({ hosts }) => hosts.some(mayHaveData),
+    ({ failure, founder, resets }) => failure || !(founder || resets),
+  ],
+  [
+    'no cluster is founded over keys without --take-over',
+    ({ hosts, takeOver }) => takeOver.length === 0 && hosts.some(({ keys }) => keys),
+    ({ failure, founder, resets }) => failure || !(founder || resets),
+  ],
+  [
+    'data in another folder stops the run',
+    ({ hosts }) => hosts.some(isMoved),
+    ({ failure }) => failure?.code === 'etcd-data-moved',
+  ],
+  [
+    'data without keys stops the run',
+    ({ hosts }) => hosts.every(host => hasAnswered(host) && !host.keys) && hosts.some(mayHaveData),
+    ({ failure }) => failure,
+  ],
+  [
+    'a host with data stays a member, and an empty etcd is none',
+    ({ failure }) => !failure,
+    ({ hosts, members }) =>
+      hosts.every((host, index) => members.includes(names[index] as string) === mayHaveData(host)),
+  ],
+  [
+    'a member is replaced only through a quorum',
+    ({ leavers, failure }) => leavers.length > 0 && !failure,
+    ({ hasQuorum }) => hasQuorum,
+  ],
+  [
+    'missing manifests, and anything on a minority, are repaired',
+    ({ hosts, hasQuorum }) => hosts.every(isIntact) || (hasQuorum && !hosts.some(isMoved)),
+    ({ failure }) => !failure,
+  ],
+  [
+    '--take-over starts a new cluster once all data is gone',
+    ({ hosts, takeOver }) => takeOver.length > 0 && !hosts.some(mayHaveData),
+    ({ failure, founder, isNew }) => !failure && founder === 'cp' && isNew,
+  ],
 ])('for one and three members, %s', (_, applies, holds) => {
   const cases = outcomes.filter(applies)
   expect(cases.length).toBeGreaterThan(0)

@@ -82,7 +82,10 @@ function etcdFindingsOf(observed: Observed): Findings {
   return new Map(
     [...observed.controlPlanes].map(([host, answer]) => [
       host,
-      answer.is === 'present' && answer.state.isEmpty && !answer.state.isUnfinished && answer.state.cluster === observed.lab.name
+      answer.is === 'present' &&
+      answer.state.isEmpty &&
+      !answer.state.isUnfinished &&
+      answer.state.cluster === observed.lab.name
         ? present({ ...answer.state, hasData: false })
         : answer,
     ]),
@@ -134,7 +137,9 @@ function findEtcdBlocker(observed: Observed): Failure | undefined {
 }
 
 function findMovedData(lab: Observed['lab'], findings: Findings): Failure | undefined {
-  const moved = answeredIn(findings).find(({ cluster, isUnfinished, otherFolder }) => cluster === lab.name && !isUnfinished && otherFolder)
+  const moved = answeredIn(findings).find(
+    ({ cluster, isUnfinished, otherFolder }) => cluster === lab.name && !isUnfinished && otherFolder,
+  )
   if (!moved?.otherFolder) return undefined
   return {
     code: 'etcd-data-moved',

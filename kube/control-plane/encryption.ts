@@ -15,6 +15,7 @@ import {
   parseKeys,
 } from '../kubeadm/encryption-config.ts'
 import { expectPresent, filesScript, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
+import { compactScript } from './alarms.ts'
 import { etcdctlScript, findEtcdHost } from './etcd.ts'
 import { restartComponents } from './restart.ts'
 
@@ -85,7 +86,7 @@ async function readKeys(nodes: NodesWriter, host: string): Promise<readonly Key[
     code: 'encryption-edited',
     message: `${paths.encryption} on ${host} was edited, so its keys were left as they are`,
     place: host,
-    next: 'Undo the edit. To keep it, move the file and name it in apiServerFlags.',
+    next: 'Undo the edit. To keep it, copy the file on every control plane, and name the copy in apiServerFlags and its folder in apiServerMounts.',
   })
 }
 
@@ -112,16 +113,11 @@ async function rewriteSecrets(nodes: NodesWriter, host: string, name: string): P
     const left = await on.run(countOthersScript(name), { what: 'check the Secrets in etcd' })
     return left === '0' || `${left} are not`
   })
-  await on.run(purgeScript, { what: 'compact and defragment etcd', timeoutSeconds: 600 })
+  // Earlier revisions of the Secrets stay in etcd's file, and so in snapshots, until it is compacted and rewritten.
+  await on.run(`${compactScript}\ncompact`, { what: 'compact and defragment etcd', timeoutSeconds: 600 })
 }
 
 /** Counts the Secrets in etcd that do not start with the prefix of this key. */
 const countOthersScript = (name: string): string => sh`${raw(etcdctlScript)}
 fields=$(etcdctl get --prefix /registry/secrets/ --write-out fields)
 printf '%s\n' "$fields" | grep '^"Value" : ' | grep -cvF ${`"Value" : "${name === identity ? 'k8s\\x00' : `k8s:enc:secretbox:v1:${name}:`}`} || :`
-
-/** Earlier revisions of the Secrets stay in etcd's file, and so in snapshots, until it is compacted and rewritten. */
-const purgeScript = `${etcdctlScript}
-revision=$(etcdctl get / --write-out fields | sed -n 's/^"Revision" : //p')
-etcdctl compaction --physical "$revision" >&2
-etcdctl defrag --cluster --command-timeout 120s >&2`

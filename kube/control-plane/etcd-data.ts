@@ -79,12 +79,12 @@ export function adviseRestoreOrRestart(lab: AdvisedLab): string {
   return `${adviseRestore(lab)}\nOr give up all of the cluster's objects, and start an empty one: ${command(lab, 'up', ...flags)}`
 }
 
-/** Each stops etcd, leaves one state in /var/lib/etcd, and moves the other to /var/backups. */
+/** Each stops etcd, leaves one state in /var/lib/etcd, and moves the other to /var/backups/andamio. */
 export function choiceScripts(otherFolder: string): { readonly keep: string; readonly revert: string } {
   const { etcdMember, manifests } = nodePaths()
   const other = `${otherFolder}/member`
   const choose = (kept: string, dropped: string): string =>
-    sh`set -e; ls -d ${kept}; rm -f ${manifests}/etcd.yaml; while pidof -q etcd; do sleep 1; done; mkdir -p ${dropped}; mv ${dropped} /var/backups/etcd-$(date +%s)`
+    sh`set -e; ls -d ${kept}; rm -f ${manifests}/etcd.yaml; while pidof -q etcd; do sleep 1; done; to=/var/backups/andamio/unused-$(date -u +%Y%m%dT%H%M%SZ); mkdir -p ${dropped} $to; mv ${dropped} $to`
   return {
     keep: sh`${raw(choose(other, etcdMember))}; mv ${other} ${etcdMember}`,
     // Their caches hold revisions that the earlier data does not have.
@@ -95,7 +95,7 @@ export function choiceScripts(otherFolder: string): { readonly keep: string; rea
 export function adviseChoice(lab: AdvisedLab, host: string, otherFolder: string): string {
   const { keep, revert } = choiceScripts(otherFolder)
   return [
-    `Run one of these, then ${command(lab, 'up')}. Each moves the other data to /var/backups.`,
+    `Run one of these, then ${command(lab, 'up')}. Each moves the other data to /var/backups/andamio.`,
     `To keep the data of ${otherFolder}: ${command(lab, 'exec', host, '--', keep)}`,
     `To go back to that of ${dirname(nodePaths().etcdMember)}: ${command(lab, 'exec', host, '--', revert)}`,
   ].join('\n')

@@ -155,13 +155,21 @@ export async function removeMember(
   await changeMembers(on, ['remove', member.id], sh`! grep -q ^${member.id},`)
 }
 
+const peerUrl = (address: string): string => `https://${address}:2380`
+
+/** etcd reads a member's peer URL from its flags only at the first start. */
+export async function updatePeerUrl(nodes: NodesReader, on: HostShell, address: string): Promise<void> {
+  const self = expectPresent(await readMembers(nodes, [on.host]), 'etcd').find(({ name }) => name === on.host)
+  if (self && self.address !== address)
+    await changeMembers(on, ['update', self.id, '--peer-urls', peerUrl(address)], sh`grep -qF ${peerUrl(address)}`)
+}
+
 /** Announces a new member through the etcd of another host. Returns its id, and its value of `--initial-cluster`. */
 export async function addLearner(
   nodes: NodesReader,
   on: HostShell,
   { host, address }: Pick<NodeSettings, 'host' | 'address'>,
 ): Promise<{ readonly id: string; readonly cluster: string }> {
-  const peerUrl = (at: string): string => `https://${at}:2380`
   await changeMembers(on, ['add', host, '--learner', '--peer-urls', peerUrl(address)], sh`grep -qF ${peerUrl(address)}`)
   const members = expectPresent(await readMembers(nodes, [on.host]), 'etcd')
   return {

@@ -1,12 +1,14 @@
 import { randomUUID } from 'node:crypto'
+import { isIPv6 } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseDocument } from 'yaml'
+import { parse, parseDocument } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { type Component, components, nodePaths, runsHereScript } from '../kubeadm/config.ts'
 import { reportProgress } from '../kubeadm/progress.ts'
 import type { NodesWriter } from '../nodes/target.ts'
+import { reclaimScript } from './alarms.ts'
 import { copyEtcdData, describeHealth, findEtcdHost, hasQuorum, readMembers, saveSnapshot } from './etcd.ts'
 
 const paths = nodePaths()
@@ -83,11 +85,12 @@ async function isServing(on: HostShell): Promise<boolean> {
 
 const quorumLimitSeconds = 240
 
-/** With one or two members, any restart interrupts the API: then it is enough that all are healthy. */
+/** With two members, any restart interrupts the API: then it is enough that both are healthy. One has no others to wait for. */
 async function whyNotSpare(nodes: NodesWriter, host: string, asked: string): Promise<string | undefined> {
   const answer = await readMembers(nodes, [asked])
   if (answer.is !== 'present') return answer.is === 'unknown' ? answer.why : 'etcd does not run'
   const members = answer.state
+  if (members.length === 1) return undefined
   const without = members.map(member => (member.name === host ? { ...member, isHealthy: false } : member))
   return hasQuorum(without) || members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
 }
@@ -139,6 +142,30 @@ function annotate(manifest: string): string {
   return document.toString({ lineWidth: 0 })
 }
 
+type HttpGet = { scheme?: string; host?: string; port: number | string; path: string }
+type Container = { ports?: { name: string; containerPort: number }[] } & {
+  [probe in 'livenessProbe' | 'readinessProbe']?: { httpGet?: HttpGet }
+}
+
+/** The server and the path that the kubelet asks whether a component is ready, or else alive. */
+function probeOf(manifest: string): readonly string[] {
+  const { ports, readinessProbe, livenessProbe } = parse(manifest).spec.containers[0] as Container
+  const probe = (readinessProbe ?? livenessProbe)?.httpGet
+  if (!probe) return []
+  const port = ports?.find(({ name }) => name === probe.port)?.containerPort ?? probe.port
+  const { scheme = 'HTTP', host = '127.0.0.1', path } = probe
+  return [`${scheme.toLowerCase()}://${isIPv6(host) ? `[${host}]` : host}:${port}`, path]
+}
+
+/**
+ * Defines the shell function `probe SERVER PATH`, which asks without a login, as the kubelet and HAProxy do. kubectl would
+ * prompt for a password; Kubernetes ignores it.
+ */
+const probeScript = `probe() {
+  NO_PROXY='*' kubectl --kubeconfig /dev/null --server "$1" --username none --password none \\
+    --insecure-skip-tls-verify --request-timeout 10s get --raw "$2"
+}`
+
 /** A kubelet that has not reached the API since its start removes no pod, and so starts none in its place. */
 const forgetOldPods = `replaced=$(for name in $group; do ls "$work/$name.pid" 2>/dev/null || :; done)
 if [ -n "$replaced" ]; then
@@ -152,19 +179,33 @@ fi`
  * outside the folder that the kubelet reads. The script goes on if the operator's machine disconnects.
  */
 function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
-  const staged = [...manifests].map(([name, manifest]) => sh`printf %s ${annotate(manifest)} >"$work"/new/${name}.yaml`)
+  const staged = [...manifests].map(
+    ([name, manifest]) => sh`printf %s ${annotate(manifest)} >"$work"/new/${name}.yaml
+printf %s ${probeOf(manifest).join(' ')} >"$work"/new/${name}.probe`,
+  )
   return sh`trap '' PIPE HUP
 manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio
 ${raw(getScript)}
+${raw(probeScript)}
+${raw(reclaimScript)}
 say() { echo "$*" >&2 || :; }
 # The logs of a component, without those of the pods that it had before the change.
 logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
+# A new manifest must also pass its own probe. Counts the refusals, which waiting does not end.
+ready() {
+  healthy "$1" || return 1
+  [ -s "$work/$2/$1.probe" ] || return 0
+  answer=$(probe $(cat "$work/$2/$1.probe") 2>&1) && return
+  case $answer in (*'logged in'* | *Forbidden* | *refused*) refusals=$((refusals + 1)) ;; esac
+  return 1
+}
 # Waits for a process other than the one before the change. A third restart means that it keeps crashing.
 await() {
   runs_here "$1" || return 0
   say "[control-plane] waiting for $1"
-  old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
-  until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && healthy "$1"; do
+  refusals=0 old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
+  until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && ready "$1" "$2"; do
+    if [ "$refusals" -ge 3 ]; then refused="It runs, but refuses the kubelet's anonymous probe: $answer"; return 1; fi
     if [ -e "$work/$1.pid" ] && [ -n "$(logs "$1" '[3-9].log')" ]; then return 1; fi
     [ "$(date +%s)" -lt "$end" ] || return 1
     sleep 2
@@ -183,7 +224,9 @@ roll() {
       fi
     done
     ${raw(isDown ? forgetOldPods : '')}
-    for name in $group; do await "$name" || { failed=$name; return; }; done
+    for name in $group; do await "$name" "$1" || { failed=$name; return; }; done
+    # An API server that cannot write may not start.
+    if [ "$group" = etcd ] && runs_here etcd && ! get http://127.0.0.1:2381 /health; then reclaim >/dev/null 2>&1 || :; fi
   done
 }
 rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"
@@ -193,6 +236,7 @@ ${raw(staged.join('\n'))}
 for name in ${components}; do
   if [ -e "$work/new/$name.yaml" ] && pidof -q "$name"; then cp "$manifests/$name.yaml" "$work/old/" || :; fi
 done
+refused=
 roll new
 if [ -z "$failed" ]; then rm -rf "$work"; exit 0; fi
 broken=$failed
@@ -201,6 +245,6 @@ log=$(logs "$broken" '*.log' | xargs -r grep -hE ' F ([Ee]rror|[EF][0-9]{4}|flag
 image() { grep -s ' image: ' "$1/etcd.yaml" || :; }
 if [ "$broken" != etcd ] && [ "$(image "$work/old")" != "$(image "$manifests")" ]; then rm -f "$work/old/etcd.yaml"; fi
 if [ -e "$work/old/$broken.yaml" ]; then roll old; say ${rolledBack}; fi
-say "$log"; say "$broken does not start"
+say "\${refused:-$log}"; say "$broken does not start"
 exit 1`
 }

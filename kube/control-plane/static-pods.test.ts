@@ -97,7 +97,8 @@ test.each([
 })
 
 test('without a valid manifest, another folder counts if its data is newer', () => {
-  const touch = (folder: string, day: string) => onNode(`mkdir -p ${folder}/member/wal; touch -d ${day} ${folder}/member/wal/0.wal`)
+  const touch = (folder: string, day: string) =>
+    onNode(`mkdir -p ${folder}/member/wal; touch -d ${day} ${folder}/member/wal/0.wal`)
   touch('/var/lib/etcd', '2026-01-02')
   touch('/var/lib/etcd.bak', '2026-01-03')
   expect(otherFolder()).toBeUndefined()

@@ -19,6 +19,7 @@ import { createEncryptionScript, identity } from '../kubeadm/encryption-config.t
 import { Rendering, recordOf } from '../kubeadm/render.ts'
 import { type Files, isRunning, type NodesWriter, onNodes, parseFiles, runningScript } from '../nodes/target.ts'
 import { certificatesScript, compareCredential, credentials, credentialsOf, issueScript } from './certificates.ts'
+import { updatePeerUrl } from './etcd.ts'
 import { restartAnnotation, restartComponents } from './restart.ts'
 import { copySharedFiles, type Holders } from './shared-files.ts'
 
@@ -43,7 +44,11 @@ export type Repair = {
   readonly exposed: readonly string[]
 }
 
-type State = Repair & { readonly isRecorded: boolean }
+type State = Repair & {
+  readonly isRecorded: boolean
+  /** The inventory's own encryption file equals the one that the API server uses. */
+  readonly keepsKeys?: boolean
+}
 
 /** Without its data, a member with this flag fails. Without the flag it would found an empty cluster. */
 const neverFound = { 'initial-cluster-state': 'existing' }
@@ -55,6 +60,7 @@ export function staticPods(
 ): Resource<State, NodesWriter> {
   const { host, isHighlyAvailable, flags } = wanted
   const settings = resolveSettings(wanted)
+  const ownKeys = flags?.apiServer?.[encryptionFlag]
   let rendering: Rendering | undefined
   function render(): Rendering {
     const etcd = { ...flags?.etcd, ...(isHighlyAvailable && neverFound) }
@@ -67,7 +73,8 @@ export function staticPods(
     // A controller exits when it loses its leadership, as while another host's etcd restarts.
     waits: true,
     probe: onNodes(async nodes => {
-      const output = await nodes.read(host, staticPodsScript(paths, Object.keys(holders), wanted.isEtcdHost))
+      const script = staticPodsScript(paths, Object.keys(holders), wanted.isEtcdHost)
+      const output = await nodes.read(host, ownKeys ? `${sameKeysScript(paths, String(ownKeys))}\n${script}` : script)
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       if (kind !== 'member' && files.get('cluster')?.trim() !== wanted.lab) return absent
@@ -75,7 +82,7 @@ export function staticPods(
       const rendered = await render().read(nodes, files)
       if (rendered.is !== 'present') return rendered
       const repair = planRepair(files, rendered.state, settings.value, holders, paths)
-      return present({ ...repair, isRecorded: render().isRecorded(files) })
+      return present({ ...repair, isRecorded: render().isRecorded(files), keepsKeys: files.has('same keys') })
     }),
     diff(is) {
       // On a slow host, a new controller exits until the API server answers, and the kubelet starts it again.
@@ -85,7 +92,7 @@ export function staticPods(
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
     },
-    refuse: is => (is.is === 'present' ? droppedEncryption(host, is.state.changes) : undefined),
+    refuse: is => (is.is === 'present' && !is.state.keepsKeys ? droppedEncryption(host, is.state.changes) : undefined),
     async apply(nodes, is) {
       if (is.is === 'absent') return
       const on = await nodes.shell(host)
@@ -97,6 +104,7 @@ export function staticPods(
         manifests: new Map(restart.map(name => [name, rendered.get(`${name}.yaml`) ?? ''])),
         prepare: repairScript(is.state, settings.now(), paths),
       })
+      if (restart.includes('etcd')) await updatePeerUrl(nodes, on, settings.now().address)
       await render().record(nodes, on)
     },
     async adopt(writer, is) {
@@ -127,6 +135,10 @@ ${raw(certificatesScript(paths))}
 for file in ${shared}; do if [ ! -s "$file" ]; then echo "missing:$file"; fi; done
 find ${paths.kubernetes} -type f -perm /066 '(' -name '*.key' -o -name '*.conf' -o -path ${paths.encryption} ')' -printf 'exposed:%p\n' 2>/dev/null
 ${raw(runningScript(components))}`
+
+const sameKeysScript = ({ manifests }: NodePaths, file: string): string => sh`
+used=$(sed -n ${`s/^ *- --${encryptionFlag}=//p`} ${manifests}/kube-apiserver.yaml 2>/dev/null)
+if cmp -s "$used" ${file}; then echo 'same keys:'; fi`
 
 /** Fields that differ by design: the first counts only at a member's first start. */
 const ignored = [' --initial-cluster', ` metadata.annotations.${restartAnnotation}`]
@@ -202,6 +214,6 @@ export function droppedEncryption(host: string, changes: readonly Difference[]):
     message: `The API server on ${host} encrypts Secrets with ${file}, which the inventory does not name`,
     place: host,
     cause: 'Without that file, the Secrets could no longer be read.',
-    next: `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${file} } }, and add its folder to apiServerMounts.`,
+    next: `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${file} } }, and add its folder to apiServerMounts. To use another file, make it an exact copy first.`,
   }
 }

@@ -3,7 +3,14 @@ import { type Answer, absent, present, unknown } from '../../engine/resource/res
 import { nodePaths } from '../kubeadm/config.ts'
 import { type EtcdMember, parseMembers } from './etcd.ts'
 import { sharedFiles } from './shared-files.ts'
-import { type Evidence, type Findings, parseEvidence, findLostKeys, findMembershipBlocker, summarize } from './survey.ts'
+import {
+  type Evidence,
+  type Findings,
+  findLostKeys,
+  findMembershipBlocker,
+  parseEvidence,
+  summarize,
+} from './survey.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 const blank = present(parseEvidence(''))

@@ -190,7 +190,7 @@ export const twoClusters = (host: string, other: string): Failure => ({
   code: 'foreign-cluster',
   message: `${host} has another cluster than ${other}`,
   place: host,
-  next: "Decide which cluster to keep. On the hosts of the other, copy /var/lib/etcd away and run kubeadm reset, which deletes it; up then joins them.",
+  next: 'Decide which cluster to keep. On the hosts of the other, copy /var/lib/etcd away and run kubeadm reset, which deletes it; up then joins them.',
 })
 
 export const keysLost = (hosts: readonly string[], paths: readonly string[]): Failure => ({

@@ -4,10 +4,10 @@ import { externalEtcdHostsOf } from './etcd.ts'
 import { etcdCaFiles, sharedFiles } from './shared-files.ts'
 import { type Evidence, type Findings, parseEvidence, summarize } from './survey.ts'
 import {
-  isStacked,
   findForeignMember,
-  findSplitState,
   findMissingEtcd,
+  findSplitState,
+  isStacked,
   withExternalEtcd,
   withKeysAsData,
 } from './topology.ts'
@@ -49,7 +49,11 @@ test('a running cluster never gets an empty etcd, stacked or external', () => {
   for (const etcd1 of [member, unknown('no answer')]) expect(lost(controlPlane, etcd1)).toBeUndefined()
   expect(lost(absent, absent)).toBeUndefined()
   const empty = present({ ...member.state, isEmpty: true })
-  expect([lost(controlPlane, empty), lost(host(), empty), lost(host(), member)]).toEqual(['etcd-left', undefined, 'cluster-keys-lost'])
+  expect([lost(controlPlane, empty), lost(host(), empty), lost(host(), member)]).toEqual([
+    'etcd-left',
+    undefined,
+    'cluster-keys-lost',
+  ])
 })
 
 test("someone else's etcd, or a node, is not taken over", () => {

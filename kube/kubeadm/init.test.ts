@@ -110,7 +110,7 @@ describe('judging the state', () => {
 describe('a reset is allowed only for an init of ours that never finished', () => {
   test.each([
     ['keys without data', { ...whole, etcdMember: false }, false],
-["started on the user's own CA", { ...whole, begun: true, foundKeys: true, finalized: false }, false],
+    ["started on the user's own CA", { ...whole, begun: true, foundKeys: true, finalized: false }, false],
     ['started by us and never finished', { ...whole, begun: true, finalized: false }, true],
     ['a stale marker on a finished control plane', { ...whole, begun: true }, false],
     ['a kubelet.conf that was created again by hand', { ...whole, finalized: false }, false],
@@ -153,7 +153,9 @@ describe('the difference', () => {
     expect(resource.refuse?.(foreign, never)).toMatchObject({ code: 'foreign-cluster' })
     expect(resource.refuse?.(present({ ...state, api: 'down' }), never)).toBeUndefined()
     expect(kubeadmInit({ ...wish, takeOver: true }).refuse?.(foreign, never)).toBeUndefined()
-    expect(resource.diff(foreign, never)).toMatchObject([{ attribute: 'cluster', before: 'kubernetes', after: 'lab', loses: [{ consent: 'take-over' }] }])
+    expect(resource.diff(foreign, never)).toMatchObject([
+      { attribute: 'cluster', before: 'kubernetes', after: 'lab', loses: [{ consent: 'take-over' }] },
+    ])
   })
 
   test('keys without data are refused, also without the survey', () => {
@@ -183,7 +185,9 @@ describe('applying', () => {
   test.each([false, true])('a repair that fails resets nothing (--take-over: %s)', async takeOver => {
     const { host } = strictHost([{ what: 'kubeadm init', gives: failed }])
     const is = present({ ...whole, finalized: false, api: 'down' as const, lacking: [] })
-    await expect(kubeadmInit({ ...wish, takeOver }).apply(host, is)).rejects.toMatchObject({ failure: { code: 'control-plane-down' } })
+    await expect(kubeadmInit({ ...wish, takeOver }).apply(host, is)).rejects.toMatchObject({
+      failure: { code: 'control-plane-down' },
+    })
   })
 
   test('the init of a killed run that has succeeded since the probe is kept', async () => {

@@ -9,16 +9,16 @@ import { cluster } from '../api/cluster.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { type ClusterParts, clusterParts, readParts } from './cluster-parts.ts'
 import {
+  findForeignAddress,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  findForeignAddress,
   type WantedSettings,
 } from './config.ts'
-import { lostCluster } from './wipe.ts'
 import { copyKeysScript, initScript, resetNode, restoreObjectsScript, snapshotScript } from './init-scripts.ts'
 import { reportProgress } from './progress.ts'
+import { lostCluster } from './wipe.ts'
 
 interface KubeadmInit extends WantedSettings {
   /** Addresses of the host. */
@@ -67,7 +67,8 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     },
     refuse(is) {
       if (is.is !== 'absent' && !takeOver && foreign(is.state)) return foreignControlPlane(host, is.state.cluster)
-      if (is.is !== 'absent' && !foreign(is.state) && !desired.etcdServers && hasLostData(is.state)) return lostData(host)
+      if (is.is !== 'absent' && !foreign(is.state) && !desired.etcdServers && hasLostData(is.state))
+        return lostData(host)
       return findForeignAddress(desired)
     },
     async apply(on, is) {

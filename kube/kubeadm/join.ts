@@ -16,13 +16,13 @@ import type { ClusterReader } from '../api/reader.ts'
 import { readiness, restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import {
+  findForeignAddress,
   ignoreKernelCheckScript,
   joinConfig,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   patchesScript,
-  findForeignAddress,
 } from './config.ts'
 import { resetNode } from './init-scripts.ts'
 import { drainNode } from './only-nodes.ts'
@@ -63,7 +63,8 @@ const mostAttempts = 3
  */
 export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
   const { host, takeOver } = desired
-  const isMember = (node: Worker): boolean => hasJoined(node) && node.controlPlane === (desired.controlPlane !== undefined)
+  const isMember = (node: Worker): boolean =>
+    hasJoined(node) && node.controlPlane === (desired.controlPlane !== undefined)
   const probe: JointProbe<Worker> = {
     of: 'both',
     host: joinEvidence(),
@@ -199,7 +200,12 @@ async function joinOnce(
       token: token.reveal(),
       caHash: caHash(api.ca),
     })
-    const joining = on.run(joinCommand(desired), { what, stdin: config, timeoutSeconds: joinLimitSeconds, onStderrLine })
+    const joining = on.run(joinCommand(desired), {
+      what,
+      stdin: config,
+      timeoutSeconds: joinLimitSeconds,
+      onStderrLine,
+    })
     const [tokenId = ''] = token.reveal().split('.')
     await watched(joining, {
       look: () => joinTrouble(api, tokenId),

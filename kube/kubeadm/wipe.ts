@@ -2,9 +2,9 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import type { Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
-import { type NodesWriter, nodes } from '../nodes/target.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { podNetworkGone } from '../nodes/pod-network.ts'
+import { type NodesWriter, nodes } from '../nodes/target.ts'
 import { criSocket, labLabel, nodePaths } from './config.ts'
 
 const { adminConf, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()

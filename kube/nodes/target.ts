@@ -12,6 +12,7 @@ export interface NodesReader {
   /** Output of a read-only script; absent while the host does not exist. */
   read(host: string, script: string, timeoutSeconds?: number): Promise<Answer<string>>
   api(): Promise<Answer<ClusterReader>>
+  readonly tunnelTo?: Reach['tunnelTo']
 }
 
 export interface NodesWriter extends NodesReader {
@@ -59,6 +60,7 @@ export const nodes: ApiTarget<NodesReader, NodesWriter> = {
 
 export const readerOf = (lab: Reach): NodesReader => ({
   read: lab.readOn,
+  tunnelTo: lab.tunnelTo,
   api: () => lab.api(cluster).then(session => (session.is === 'present' ? present(session.state.reader) : session)),
 })
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { parseInstalled, pinnedPackages } from './packages.ts'
-import { type Findings, planUpgrade, findUpgradeBlocker } from './plan.ts'
+import { type Findings, findUpgradeBlocker, planUpgrade } from './plan.ts'
 
 const node = (kubeadm: string, kubelet = kubeadm, kubectl = kubelet) => present({ kubeadm, kubelet, kubectl })
 const found = (hosts: object): Findings => new Map(Object.entries(hosts))

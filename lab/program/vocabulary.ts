@@ -44,6 +44,7 @@ export {
   removeControlPlanes,
   startExternalEtcd,
 } from '../steps/control-plane.ts'
+export { checkControlPlane } from '../steps/control-plane-health.ts'
 export { credentials, noClients, thisMachine } from '../steps/credentials.ts'
 export { remindOfDrill } from '../steps/drill-record.ts'
 export { imageBuilder } from '../steps/image-builder.ts'

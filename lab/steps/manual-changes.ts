@@ -30,9 +30,23 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
   const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
   if (run.options.check)
     run.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
-  if (run.options.check || run.options.yes) return true
-  if (process.stdin.isTTY && (await agrees(`${list}\nOverwrite them? (yes/no) `, run.signal))) return true
-  return keep(run, list, next)
+  // A question of its own, because the run goes on after a no.
+  const isAgreed =
+    run.options.check ||
+    run.options.yes ||
+    (process.stdin.isTTY && (await agrees(`${list}\nOverwrite them? (yes/no) `, run.signal)))
+  if (!isAgreed) return keep(run, list, next)
+  await run.consent(
+    found
+      .filter(({ changes }) => changes.length > 0)
+      .map(({ host, changes }) => ({
+        host,
+        what: "its manual edits of kubeadm's files",
+        detail: changes.map(({ attribute }) => attribute).join(', '),
+        consent: 'given',
+      })),
+  )
+  return true
 }
 
 function keep(run: Run, why: string, next: string): false {

@@ -7,6 +7,13 @@ import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import {
+  decide,
+  findUnlisted,
+  type Observed,
+  planEtcdQuery,
+  switchesEndpoint,
+} from '../../kube/control-plane/decision.ts'
+import {
   describeHealth,
   type EtcdMember,
   externalEtcdHostsOf,
@@ -23,7 +30,6 @@ import {
   type Survey,
   surveyFact,
 } from '../../kube/control-plane/survey.ts'
-import { decide, findUnlisted, type Observed, planEtcdQuery, switchesEndpoint } from '../../kube/control-plane/decision.ts'
 import { findForeignMember, staysStacked } from '../../kube/control-plane/topology.ts'
 import { readerOf } from '../../kube/nodes/target.ts'
 import { findMissingPin } from '../../kube/upgrade/plan.ts'
@@ -50,15 +56,17 @@ export const surveyControlPlane = (): Step => ({
     const { survey, blocker, repairBlocker } = decide(observed)
     throwIf(blocker)
     if (observed.etcdHosts.size > 0 && !survey.etcd) run.emit({ type: 'notice', level: 'warning', text: staysStacked })
-    const isDemoted = survey.leavers.some(({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name))
+    const isDemoted = survey.leavers.some(
+      ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
+    )
     if (run.limited && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
     if (survey.members.length === 0) throwIf(await controlPlaneLeft(run))
     throwIf(findMissingPin(run.view(sharedTarget), survey.version))
     run.tell(surveyFact, survey)
-    const isEarlier = membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
+    const isEarlier =
+      membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
     if (!isEarlier) throwIf(repairBlocker)
-    else if (!(await agreesToRepair(run, repairBlocker)))
-      run.tell(surveyFact, { ...survey, managesSettings: false })
+    else if (!(await agreesToRepair(run, repairBlocker))) run.tell(surveyFact, { ...survey, managesSettings: false })
     run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
   },
 })

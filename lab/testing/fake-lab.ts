@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { onTestFinished } from 'vitest'
+import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import type { Event } from '../../engine/report/events.ts'
@@ -17,6 +18,7 @@ import { write } from '../../kube/kubeadm/testing/node-root.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { ownerLabel } from '../../kube/manifest/ownership.ts'
 import { isMapping } from '../../kube/manifest/read/reading.ts'
+import { type AnySystem, systemsFact } from '../../roles/systems/system.ts'
 
 const ready = [{ type: 'Ready', status: 'True' }]
 
@@ -82,8 +84,13 @@ export class FakeLab {
   readonly requests: string[] = []
   readonly interrupt = new AbortController()
   etcd = recordedEtcd('healthy')
+  /** Output of `etcdctl alarm list`. */
+  alarms = ''
+  /** Output of `df`, by host. */
+  readonly disks = new Map<string, string>()
   /** A hanging API never answers. */
   isApiHanging = false
+  systems: readonly AnySystem[] = []
   openPorts = [8080]
   readonly #groups: Readonly<Record<string, readonly string[]>>
 
@@ -140,6 +147,8 @@ export class FakeLab {
   async #readOn(host: string, script: string) {
     if (this.found.get(host)?.is !== 'running') return unknown(`${host} is stopped`)
     if (script.includes('member list')) return present(this.etcd)
+    if (script.includes('alarm list')) return present(this.alarms)
+    if (script.startsWith('df ')) return present(this.disks.get(host) ?? '')
     if (!script.includes('/var/lib/etcd/member')) return absent
     const ROOT = this.path(host, '')
     const inRoot = script.replace(/(?<=[ '])\/(etc|var|proc)\//g, `${ROOT}$&`)
@@ -178,6 +187,8 @@ export class FakeLab {
       emit: (event: Event) => this.events.push(event),
       session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
       api: async () => present({ reader, writerFor: () => ({ ...reader, patch }) }),
+      view: (host: string) =>
+        inventoryView(labOf([...this.found.keys()], this.#groups), host, { [systemsFact]: this.systems }),
       apiWriter: async () => undefined,
       reach: () => ({ readOn: this.#readOn.bind(this), waiting: () => undefined }),
     } as unknown as Run

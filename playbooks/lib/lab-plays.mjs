@@ -82,5 +82,6 @@ export function clusterPlays(words, restore) {
     play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
     play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
     ...ownRoles.plays('Apply your roles', 'after-cluster'),
+    words.checkControlPlane(),
   ]
 }

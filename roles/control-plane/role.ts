@@ -1,5 +1,7 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { type AnyResource, absent, flatResources, type ResourceList } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { etcdClient, filesOf } from '../../kube/control-plane/certificates.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { secretsEncrypted } from '../../kube/control-plane/encryption.ts'
@@ -12,7 +14,6 @@ import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { kubeadmInit } from '../../kube/kubeadm/init.ts'
 import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
-import { type AnyResource, absent, flatResources, type ResourceList } from '../../engine/resource/resource.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { desiredVersion, kubernetesImage, ownAddressesOf } from '../../kube/source.ts'
 import { installedVersion, interimEtcd, oldestControlPlane } from '../../kube/upgrade/plan.ts'
@@ -33,40 +34,40 @@ export const controlPlane = defineRole({
 })
 
 function listResources(given: Vars, view: RoleView): ResourceList {
-    const { host } = view
-    const survey = surveyOf(view)
-    const { members, holders, managesSettings } = survey
-    const { etcd, coredns } = companionsOf(desiredVersion(view))
-    const interim = interimEtcd(view, installedVersion(view, host, 'kubeadm'))
-    // Images of kubeadm's static pods and CoreDNS.
-    const pulled = imagesPulled('of the control plane', [
-      ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
-      ...(survey.etcd ? [] : [...(interim ? [interim] : []), etcd].map(etcdImage)),
-      corednsImage(coredns),
-    ])
-    const first = [pulled, kubeletOf(view)]
-    if (!foundersOf(survey).includes(host)) return first
+  const { host } = view
+  const survey = surveyOf(view)
+  const { members, holders, managesSettings } = survey
+  const { etcd, coredns } = companionsOf(desiredVersion(view))
+  const interim = interimEtcd(view, installedVersion(view, host, 'kubeadm'))
+  // Images of kubeadm's static pods and CoreDNS.
+  const pulled = imagesPulled('of the control plane', [
+    ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
+    ...(survey.etcd ? [] : [...(interim ? [interim] : []), etcd].map(etcdImage)),
+    corednsImage(coredns),
+  ])
+  const first = [pulled, kubeletOf(view)]
+  if (!foundersOf(survey).includes(host)) return first
 
-    const isMember = members.includes(host)
-    const settings = settingsOf(given, view)
-    const init = kubeadmInit({
-      ...settings,
-      own: ownAddressesOf(view),
-      hasPeers: isMember && isHighlyAvailable(view.lab),
-      takeOver: view.asked.takeOver,
-      prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
-    })
-    const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'founder', holders })] : []
-    const isLead = managesSettings && host === foundersOf(survey)[0]
-    const later = [
-      nodeReported(host),
-      labelsOf(view, init),
-      ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlane(view)), view.varsOf(addons))] : []),
-    ]
-    // The API of a member may be down until its static pods are repaired.
-    if (isMember)
-      return [first, pods, { ...init, alters: later }, later]
-    return [first, { ...init, alters: [...pods, ...later] }, pods, later]
+  const isMember = members.includes(host)
+  const settings = settingsOf(given, view)
+  const init = kubeadmInit({
+    ...settings,
+    own: ownAddressesOf(view),
+    hasPeers: isMember && isHighlyAvailable(view.lab),
+    takeOver: view.asked.takeOver,
+    prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
+  })
+  const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'founder', holders })] : []
+  const isLead = managesSettings && host === foundersOf(survey)[0]
+  const later = [
+    nodeReported(host),
+    labelsOf(view, init),
+    ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlane(view)), view.varsOf(addons))] : []),
+  ]
+  const writable = host === members[0] && !survey.etcd ? [etcdWritable(members)] : []
+  // The API of a member may be down until its static pods are repaired.
+  if (isMember) return [first, pods, writable, { ...init, alters: later }, later]
+  return [first, { ...init, alters: [...pods, ...later] }, pods, later]
 }
 
 /** What the probes have found before the reset no longer counts. */

@@ -1,5 +1,6 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { foundEtcd, joinEtcd, standaloneKubelet } from '../../kube/control-plane/external-etcd.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
 import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
@@ -22,7 +23,12 @@ export const etcd = defineRole({
     const versions = new Set([settings.etcdVersion ?? [], companionsOf(desiredVersion(view)).etcd].flat())
     const pulled = imagesPulled('of the control plane', [images.pause, ...[...versions].map(etcdImage)])
     if (members.includes(host))
-      return [pulled, standaloneKubelet(host), staticPods({ settings, is: 'member', holders })]
+      return [
+        pulled,
+        standaloneKubelet(host),
+        staticPods({ settings, is: 'member', holders }),
+        host === members[0] && etcdWritable(members),
+      ]
     if (host !== founder) return [pulled]
     const pods = staticPods({ settings, is: 'founder', holders })
     return [pulled, { ...foundEtcd(settings), alters: [pods] }, pods]

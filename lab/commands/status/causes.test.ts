@@ -87,6 +87,68 @@ test('an etcd without data is not to be started by hand', async () => {
   expect(await causesIn(lab)).toEqual([70, 'etcd on cp > up'])
 })
 
+const single = { 'control-plane': ['cp'], workers: ['worker1'], cluster: ['cp', 'worker1'] }
+
+test.each<[string, (lab: FakeLab) => unknown]>([
+  ['missing', lab => lab.kill('cp', 'etcd', 'var/lib/etcd/member', `${manifests}/etcd.yaml`)],
+  ['empty', lab => write(lab.path('cp', 'var/lib/etcd/member/snap/db'), '/registry/namespaces/kube-system')],
+  ['gone with its host', lab => lab.found.set('cp', { is: 'absent' })],
+])("if the only member's data is %s, the only advice is a restore or a new start", async (_, lose) => {
+  const lab = new FakeLab(single)
+  lab.kill('cp', 'kube-apiserver', `${manifests}/kube-apiserver.yaml`)
+  lose(lab)
+  lab.isApiHanging = lab.found.get('cp')?.is === 'running'
+  expect(await causesIn(lab)).toEqual([
+    69,
+    expect.stringMatching(/^etcd on cp > Restore a backup: .*\n.*--take-over cp --take-over worker1$/),
+  ])
+})
+
+test('up replaces a control plane that is gone, but not two of three', async () => {
+  const [one, two] = [new FakeLab(), new FakeLab()]
+  for (const lab of [one, two]) lab.found.set('cp', { is: 'absent' })
+  two.found.set('cp2', { is: 'absent' })
+  one.etcd = recordedEtcd('one-down')
+  two.etcd = recordedEtcd('no-quorum')
+  expect(await causesIn(one)).toEqual([69, 'host cp > up'])
+  expect(await causesIn(two)).toEqual([
+    69,
+    ...['cp', 'cp2'].map(host => `etcd on ${host} > Restore a backup: restore FILE`),
+  ])
+})
+
+test.each([
+  ['NOSPACE', 'up'],
+  ['CORRUPT', 'Restore a backup: restore FILE'],
+])('the alarm %s of a single member makes the lab unhealthy', async (alarm, next) => {
+  const lab = new FakeLab(single)
+  // As in etcd's "Maintenance" guide.
+  lab.alarms = `memberID:13803658152347727308 alarm:${alarm}`
+  expect(await causesIn(lab)).toEqual([70, `etcd > ${next}`])
+})
+
+test.each([
+  ['0 100%', 70, 1],
+  ['500000 94%', 0, 1],
+  ['50000000 94%', 0, 0],
+])('a disk with "%s" in the POSIX format of df', async (columns, exit, count) => {
+  const lab = new FakeLab()
+  lab.disks.set('worker1', `/dev/root 8000000 7500000 ${columns} /\n`.repeat(2))
+  expect(await causesIn(lab)).toEqual([
+    exit,
+    ...Array(count).fill(expect.stringMatching(/^disk \/ on worker1 > .*du /)),
+  ])
+})
+
+test('an API server without anonymous access needs another inventory, not the same up', async () => {
+  const lab = new FakeLab(single)
+  write(lab.path('cp', `${manifests}/kube-apiserver.yaml`), '- --anonymous-auth=false\nhttpGet:')
+  expect(await causesIn(lab)).toEqual([
+    70,
+    'kube-apiserver on cp > Leave anonymous-auth out of apiServerFlags, then: up',
+  ])
+})
+
 test('a member that runs without its peers is named with its log', async () => {
   const lab = new FakeLab()
   lab.etcd = recordedEtcd('one-down')

@@ -2,9 +2,13 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
+import { sh } from '../../../engine/shell/sh.ts'
 import { conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { podReadiness, podStanding, readiness } from '../../../kube/api/readiness.ts'
+import { describeCrowding, findCrowdedPods } from '../../../kube/checks/spread.ts'
+import { alarmFailures } from '../../../kube/control-plane/alarms.ts'
 import { type EtcdMember, hasQuorum, nameOf } from '../../../kube/control-plane/etcd.ts'
+import { adviseChoice, adviseRestore, adviseRestoreOrRestart } from '../../../kube/control-plane/etcd-data.ts'
 import { asidePath, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { type AddonName, type AddonState, addons, addonTrouble } from '../../../kube/kubeadm/addons.ts'
 import { type Component, nodePaths } from '../../../kube/kubeadm/config.ts'
@@ -36,16 +40,75 @@ export const kubectl = (lab: Lab, words: string): string => `${commandFor(lab, '
 /** Causes that need no API. */
 export function hostCauses({ lab, found }: Pick<Run, 'lab' | 'found'>, evidence: Evidence): readonly Cause[] {
   const up = commandFor(lab, 'up')
-  const stopped = lab.hosts.map(({ name }) => name).filter(name => found.get(name)?.is === 'stopped')
-  // A lab that is stopped as a whole is not broken.
-  if (stopped.length === lab.hosts.length) return []
-  const expired = expiryFindings(evidence.hosts).flatMap(({ trouble }) => trouble ?? [])
-  const causes = [
+  const hostsThatAre = (state: string) =>
+    lab.hosts.map(({ name }) => name).filter(name => found.get(name)?.is === state)
+  const [stopped, gone] = [hostsThatAre('stopped'), hostsThatAre('absent')]
+  // A lab that is stopped as a whole, or not built, is not broken.
+  if ([stopped.length, gone.length].includes(lab.hosts.length)) return []
+  const { alarm } = evidence
+  const expired = expiryFindings(evidence).flatMap(({ trouble }) => trouble ?? [])
+  const ofData = dataCauses(lab, evidence, gone)
+  const others = [
+    ...gone.map(host => ({ part: `host ${host}`, text: `Host ${host} does not exist`, next: up })),
     ...stopped.map(host => ({ part: `host ${host}`, text: `Host ${host} is powered off`, next: up })),
     ...expired.map(trouble => ({ part: 'certificates', text: `The certificate ${trouble}`, next: up })),
+    ...(alarm
+      ? [{ part: 'etcd', text: alarmFailures[alarm].message, next: alarm === 'NOSPACE' ? up : adviseRestore(lab) }]
+      : []),
     ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
   ]
+  // Any other repair must wait until the user has decided about the data.
+  if (ofData.some(({ next, isWarning }) => next !== up && !isWarning)) return ofData
+  const causes = [
+    ...ofData,
+    ...others.filter(({ part }) => !ofData.some(cause => cause.part === part && !cause.isWarning)),
+  ]
   return [...causes, ...memberCauses(lab, evidence.members ?? [], causes)]
+}
+
+/** `up` replaces a member only while the others have a quorum. */
+function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: readonly string[]): readonly Cause[] {
+  const { etcdMember } = nodePaths()
+  const cause = (host: string, text: string, next: string): Cause => ({
+    part: `etcd on ${host}`,
+    text: `etcd on ${host} ${text}`,
+    next,
+  })
+  const moved = hosts.flatMap(({ host, etcd: { otherFolder } = {}, stopped }) => {
+    if (!otherFolder) return []
+    const found = cause(
+      host,
+      `has its data in ${otherFolder}, which up does not manage`,
+      adviseChoice(lab, host, otherFolder),
+    )
+    return [stopped.some(({ name }) => name === 'etcd') ? found : { ...found, isWarning: true as const }]
+  })
+  // An external etcd is empty until its control plane has been founded.
+  const hasCluster = hosts.some(
+    ({ host, files }) => lab.groups.get('cluster')?.includes(host) && !files.has('unfinished'),
+  )
+  if (moved.length > 0 || !hasCluster) return moved
+  const lost = hosts.filter(({ etcd }) => etcd && (!etcd.hasData || etcd.isEmpty))
+  const missing = etcdHosts.filter(host => gone.includes(host))
+  const left = etcdHosts.filter(host => !missing.includes(host) && !lost.some(seen => seen.host === host))
+  // Hosts that were only just added to the inventory are missing too, but etcd does not list them.
+  const isLost =
+    left.length === 0 ||
+    (members !== undefined &&
+      members.filter(({ name }) => left.includes(name)).length <= members.length / 2 &&
+      !hasQuorum(members))
+  const canRestart = left.length === 0 && etcdHosts.every(host => lab.groups.get('cluster')?.includes(host))
+  const next = isLost ? (canRestart ? adviseRestoreOrRestart : adviseRestore)(lab) : commandFor(lab, 'up')
+  return [
+    ...lost.map(({ host, etcd }) =>
+      cause(
+        host,
+        `has lost ${etcdMember}${etcd?.isEmpty ? ', and has started empty' : '. Do not start it by hand: it may found an empty cluster'}`,
+        next,
+      ),
+    ),
+    ...(isLost ? missing.map(host => cause(host, 'is gone with its host', next)) : []),
+  ]
 }
 
 const withoutUnit: Readonly<Record<string, string>> = {
@@ -55,7 +118,7 @@ const withoutUnit: Readonly<Record<string, string>> = {
 }
 
 function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonly Cause[] {
-  const { host, inactive, stopped, forwards } = seen
+  const { host, inactive, stopped, forwards, refusesProbes } = seen
   const hasRuntime = !inactive.some(({ unit }) => unit === 'containerd')
   const ofUnits = inactive
     // A kubelet that starts without its runtime exits.
@@ -81,29 +144,31 @@ function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonl
     text: `IP forwarding is off on ${host}: its pods are cut off from other nodes`,
     next: onHost(lab, host, 'sysctl -w net.ipv4.ip_forward=1'),
   }
+  const probes = {
+    part: `kube-apiserver on ${host}`,
+    text: `kube-apiserver on ${host} has --anonymous-auth=false: the kubelet's probes fail, and it keeps restarting the server`,
+    next: `Leave anonymous-auth out of apiServerFlags, then: ${commandFor(lab, 'up')}`,
+  }
   return [
     ...ofUnits,
-    ...stopped.filter(component => !isConsequence(component)).map(component => componentCause(lab, seen, component)),
+    ...(refusesProbes ? [probes] : []),
+    ...stopped.filter(component => !isConsequence(component)).map(component => componentCause(lab, host, component)),
     ...(forwards || !lab.groups.get('cluster')?.includes(host) ? [] : [forwarding]),
   ]
 }
 
-function componentCause(lab: Lab, seen: HostEvidence, { name, manifest, error }: StoppedComponent): Cause {
-  const { host, hasEtcdData } = seen
-  const { manifests, etcdMember } = nodePaths()
+function componentCause(lab: Lab, host: string, { name, manifest, error }: StoppedComponent): Cause {
+  const { manifests } = nodePaths()
   const part = `${name} on ${host}`
   const cause = (text: string, next: string): Cause => ({ part, text: `${part} ${text}`, next })
-  if (name === 'etcd' && !hasEtcdData)
-    return cause(
-      `has lost ${etcdMember}. Do not start it by hand: it may found an empty cluster`,
-      commandFor(lab, 'up'),
-    )
   if (manifest === 'missing') return cause(`has no manifest in ${manifests}`, commandFor(lab, 'up'))
   if (manifest === 'aside')
     return cause(
       `has no manifest in ${manifests}; one is beside that folder`,
       onHost(lab, host, `mv ${asidePath(name)} ${manifests}`),
     )
+  if (error?.includes('cannot assign requested address'))
+    return cause('has an address that its host no longer has', commandFor(lab, 'up'))
   if (error === undefined)
     return cause('has a manifest, but does not run', onHost(lab, host, 'journalctl -u kubelet -n 30'))
   return cause(
@@ -124,6 +189,31 @@ function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly 
       text: `etcd on ${name} takes no part in a quorum`,
       next: lab.hosts.some(host => host.name === name) ? tailLog(lab, name, 'etcd') : commandFor(lab, 'up'),
     }))
+}
+
+/** etcd allocates its log in files of this size. */
+const fullKibibytes = 64 * 1024
+const lowKibibytes = 2 * 1024 * 1024
+
+/** The file systems of the operating system, etcd, containers, local volumes and NFS exports. */
+const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
+
+export async function diskCauses(run: Run): Promise<readonly Cause[]> {
+  const causes = run.lab.hosts.map(async ({ name: host }) => {
+    const answer = await run
+      .reach()
+      .readOn(host, disksScript)
+      .catch(() => undefined)
+    const rows = answer?.is === 'present' ? [...answer.state.matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)] : []
+    return [...new Map(rows.map(row => [row[3], row])).values()].flatMap(([, free, percent, mount = '']): Cause[] => {
+      if (Number(percent) < 90 || Number(free) > lowKibibytes) return []
+      const part = `disk ${mount} on ${host}`
+      const text = `The ${part} is ${percent} % full: ${Math.floor(Number(free) / 1024)} MiB are free`
+      const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
+      return [{ part, text, next, ...(Number(free) >= fullKibibytes && { isWarning: true }) }]
+    })
+  })
+  return (await Promise.all(causes)).flat()
 }
 
 /** If the API does not answer and the hosts show no cause, its servers are asked what they lack. */
@@ -158,6 +248,11 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
     ...closed,
     ...objects.addons.flatMap(addon => addonCause(lab, addon) ?? []),
     ...(arePodsExplained ? [] : podCauses(lab, objects.pods)),
+    ...findCrowdedPods(objects.pods, objects.nodes).map((crowded): Cause => {
+      const { namespace, name } = crowded.pod.metadata
+      const next = kubectl(lab, `-n ${namespace} delete pod ${name}`)
+      return { part: workloadOf(crowded.pod), text: describeCrowding(crowded), next, isWarning: true }
+    }),
   ]
 }
 

@@ -51,6 +51,7 @@ async function statusOf(
       groups: new Map([['cluster', names]]),
     },
     found: new Map(Object.entries(hosts).map(([name, is]) => [name, { is, address: '192.0.2.1' }])),
+    stateFolder: '/nonexistent',
     failures: new Map(),
     signal: new AbortController().signal,
     session: async () => ({ facts: Promise.resolve({}) }),
@@ -66,7 +67,11 @@ async function statusOf(
     reach: () => ({ readOn: async (host: string) => (host === 'cp' ? present(rules) : absent) }),
     view: (host: string) => ({
       ...{ host, groups: ['control-plane'] },
-      lab: { hostsOf: () => [host], addressOf: () => new Late('address', () => '192.0.2.1') },
+      lab: {
+        fact: () => new Late('systems', () => []),
+        hostsOf: () => [host],
+        addressOf: () => new Late('address', () => '192.0.2.1'),
+      },
     }),
     emit: (event: Event) => events.push(event),
   }

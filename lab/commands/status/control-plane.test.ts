@@ -4,6 +4,7 @@ import { whyNotRead } from '../../../engine/shell/testing/read-only.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
 import { write } from '../../../kube/kubeadm/testing/node-root.ts'
+import { defineSystem } from '../../../roles/systems/system.ts'
 import { FakeLab, haGroups } from '../../testing/fake-lab.ts'
 import { controlPlaneFindings, evidenceScript, expiryFindings, readEvidence } from './control-plane.ts'
 
@@ -67,7 +68,17 @@ test('the hosts that answer report a lost member, and a lost quorum', async () =
 test('a certificate is a trouble from the moment when it expires', async () => {
   const lab = new FakeLab()
   await issue(lab, 'cp', 365)
-  const { hosts } = await readEvidence(lab.run())
-  const troubleIn = (days: number) => expiryFindings(hosts, new Date(Date.now() + days * 86_400_000))[0]?.trouble
+  const evidence = await readEvidence(lab.run())
+  const troubleIn = (days: number) => expiryFindings(evidence, new Date(Date.now() + days * 86_400_000))[0]?.trouble
   expect([364.9, 365.1].map(troubleIn)).toEqual([undefined, expect.stringMatching(/apiserver.crt on cp expired on /)])
+})
+
+test("the next expiry may be a system's, unless that was switched off", async () => {
+  const lab = new FakeLab()
+  await issue(lab, 'cp', 365)
+  write(`${lab.run().stateFolder}/pki/shop.crt`, (await makeServer(authority, ['shop'], 90)).certificate)
+  expect((await findings(lab)).texts.at(-1)).toContain('in 364 days')
+  const use = () => ({ credentials: { certificate: ['shop'], tokens: [] } })
+  lab.systems = [defineSystem({ name: 'shop', summary: 'A shop.', vars: {}, use })]
+  expect((await findings(lab)).texts.at(-1)).toMatch(/in 89 days: pki\/shop.crt on this machine$/)
 })

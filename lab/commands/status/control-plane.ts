@@ -1,9 +1,13 @@
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { parseCertificate } from '../../../engine/pki/standing.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { certificatesScript, nextExpiry } from '../../../kube/control-plane/certificates.ts'
+import { type Alarm, alarmFailures, readAlarm } from '../../../kube/control-plane/alarms.ts'
+import { certificatesScript, type Expiry, nextExpiry } from '../../../kube/control-plane/certificates.ts'
 import {
   describeHealth,
   type EtcdMember,
@@ -11,8 +15,10 @@ import {
   hasQuorum,
   readMembers,
 } from '../../../kube/control-plane/etcd.ts'
+import { type EtcdData, etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
 import { type Component, components, type NodePaths, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { type Files, parseFiles, readerOf } from '../../../kube/nodes/target.ts'
+import { systemsIn } from '../../inventory/lab-systems.ts'
 
 export interface Finding {
   readonly text: string
@@ -39,7 +45,10 @@ export interface HostEvidence {
   /** Units that are not active, with systemd's word for their state. */
   readonly inactive: readonly { readonly unit: string; readonly state: string }[]
   readonly forwards: boolean
-  readonly hasEtcdData: boolean
+  /** Undefined if etcd does not belong on it, and during its init or join. */
+  readonly etcd: EtcdData | undefined
+  /** Its API server has `--anonymous-auth=false`, and probes by HTTP. */
+  readonly refusesProbes: boolean
   readonly files: Files
 }
 
@@ -47,8 +56,12 @@ export interface HostEvidence {
 export interface Evidence {
   /** Those that answer and have been part of the cluster. */
   readonly hosts: readonly HostEvidence[]
+  readonly etcdHosts: readonly string[]
   /** Undefined for an etcd of one member, and if no member answers. */
   readonly members: readonly EtcdMember[] | undefined
+  readonly alarm: Alarm | null
+  /** Of the certificates that the lab's own CA has issued. */
+  readonly expiries: readonly Expiry[]
   /** Set if the above proves that no API server can answer. */
   readonly whyNoApi: string | undefined
 }
@@ -60,7 +73,10 @@ if [ -e ${paths.ca} ] || [ -e ${paths.kubernetes}/pki/etcd/ca.crt ]; then
   echo "units:kubelet $(systemctl is-active kubelet)"
   if [ -e ${paths.apiProxy}/haproxy.cfg ]; then echo "units:api-proxy $(systemctl is-active api-proxy)"; fi
   echo "forwarding:$(cat /proc/sys/net/ipv4/ip_forward)"
-  if [ -d ${paths.etcdMember} ]; then echo 'data:etcd'; fi
+  if [ -e ${paths.initBegun} ] || [ -e ${paths.joinBegun} ]; then echo 'unfinished:'; fi
+  if [ -e ${paths.kubernetes}/pki/etcd/ca.crt ]; then echo 'etcd CA:'; fi
+  if grep -qse --anonymous-auth=false ${paths.manifests}/kube-apiserver.yaml && grep -q httpGet ${paths.manifests}/kube-apiserver.yaml; then echo 'refuses probes:'; fi
+  ${raw(etcdDataScript(paths))}
   for name in ${names}; do
     if pidof -q "$name"; then continue; fi
     if [ -e ${paths.manifests}/"$name.yaml" ]; then echo "stopped $name:in place"
@@ -89,7 +105,19 @@ export function parseEvidence(host: string, names: readonly Component[], output:
     return state === 'active' ? [] : [{ unit, state }]
   })
   const forwards = files.get('forwarding')?.trim() !== '0'
-  return { host, components: names, stopped, inactive, forwards, hasEtcdData: files.has('data'), files }
+  // A worker that the inventory has promoted has no CA of etcd yet.
+  const isMember = names.includes('etcd') && files.has('etcd CA') && !files.has('unfinished')
+  const etcd = isMember ? parseEtcdData(files, nodePaths()) : undefined
+  return {
+    host,
+    components: names,
+    stopped,
+    inactive,
+    forwards,
+    etcd,
+    refusesProbes: files.has('refuses probes'),
+    files,
+  }
 }
 
 const runs = ({ components, stopped }: HostEvidence, name: Component): boolean =>
@@ -109,7 +137,11 @@ export async function readEvidence(run: Run): Promise<Evidence> {
   })
   const hosts = (await Promise.all(answers)).flat()
   const withEtcd = hosts.filter(host => runs(host, 'etcd')).map(({ host }) => host)
-  const etcd = etcdHosts.length > 1 ? await readMembers(readerOf(run.reach()), withEtcd) : undefined
+  const [etcd, alarm, expiries] = await Promise.all([
+    etcdHosts.length > 1 ? readMembers(readerOf(run.reach()), withEtcd) : undefined,
+    readAlarm(readerOf(run.reach()), withEtcd),
+    readExpiries(run),
+  ])
   const members = etcd?.is === 'present' ? etcd.state : undefined
   const isStoppedOnAll = (name: Component, all: readonly string[]): boolean =>
     all.length > 0 && all.every(wanted => hosts.some(seen => seen.host === wanted && !runs(seen, name)))
@@ -118,14 +150,30 @@ export async function readEvidence(run: Run): Promise<Evidence> {
     members && !hasQuorum(members) && 'etcd has no quorum',
     isStoppedOnAll('kube-apiserver', controlPlanes) && 'no API server is running',
   ]
-  return { hosts, members, whyNoApi: reasons.find(Boolean) || undefined }
+  const whyNoApi = reasons.find(Boolean) || undefined
+  return { hosts, etcdHosts, members, alarm: alarm.is === 'present' ? alarm.state : null, expiries, whyNoApi }
 }
 
-/** Processes, etcd's quorum, certificates. */
-export const controlPlaneFindings = ({ hosts, members }: Evidence): readonly Finding[] => [
+/** The state folder also has certificates of systems that were switched off, which nothing renews. */
+async function readExpiries(run: Run): Promise<readonly Expiry[]> {
+  const systems = systemsIn(run).flatMap(({ system, use }) =>
+    use.credentials?.certificate.length ? [system.name] : [],
+  )
+  const names = ['ca', ...(run.lab.groups.get('registry')?.length ? ['registry'] : []), ...systems]
+  const expiries = names.map(async name => {
+    const file = `pki/${name}.crt`
+    const certificate = parseCertificate(await readFile(join(run.stateFolder, file), 'utf8').catch(() => ''))
+    return certificate ? [{ file, at: new Date(certificate.validTo) }] : []
+  })
+  return (await Promise.all(expiries)).flat()
+}
+
+/** Processes, etcd's quorum and alarm, certificates. */
+export const controlPlaneFindings = ({ hosts, members, alarm, expiries }: Evidence): readonly Finding[] => [
   ...processFindings(hosts),
   ...(members ? [etcdFinding(members)] : []),
-  ...expiryFindings(hosts),
+  ...(alarm ? [{ text: `ETCD  alarm ${alarm}`, data: { alarm }, trouble: alarmFailures[alarm].message }] : []),
+  ...expiryFindings({ hosts, expiries }),
 ]
 
 const processFindings = (hosts: readonly HostEvidence[]): readonly Finding[] =>
@@ -145,11 +193,12 @@ function etcdFinding(members: readonly EtcdMember[]): Finding {
 }
 
 export function expiryFindings(
-  hosts: readonly Pick<HostEvidence, 'host' | 'files'>[],
+  { hosts, expiries }: Pick<Evidence, 'hosts' | 'expiries'>,
   now = new Date(),
 ): readonly Finding[] {
   const [next] = hosts
     .flatMap(({ host, files }) => [nextExpiry(files, nodePaths()) ?? []].flat().map(expiry => ({ host, ...expiry })))
+    .concat(expiries.map(expiry => ({ host: 'this machine', ...expiry })))
     .sort((a, b) => a.at.getTime() - b.at.getTime())
   if (!next) return []
   const days = Math.floor((next.at.getTime() - now.getTime()) / 86_400_000)

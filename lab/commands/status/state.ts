@@ -10,7 +10,7 @@ import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
 import { podStanding, readiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
-import { type Cause, type ClusterObjects, hostCauses, objectCauses, silentServers } from './causes.ts'
+import { type Cause, type ClusterObjects, diskCauses, hostCauses, objectCauses, silentServers } from './causes.ts'
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
 import { serviceCauses } from './services.ts'
 
@@ -35,13 +35,18 @@ export interface LabState {
 /** Asks hosts and API at once. Does not throw if they do not answer. */
 export async function readState(run: Run): Promise<LabState> {
   const reading = readEvidence(run)
-  const [seen, evidence, firewalls] = await Promise.all([seeCluster(run, reading), reading, closedFirewalls(run)])
+  const [seen, evidence, firewalls, disks] = await Promise.all([
+    seeCluster(run, reading),
+    reading,
+    closedFirewalls(run),
+    diskCauses(run),
+  ])
   const onHosts = hostCauses(run, evidence)
   const others =
     'nodes' in seen
       ? [...objectCauses(run.lab, seen, onHosts), ...seen.serviceCauses]
       : await silentServers(run, evidence, onHosts)
-  return { seen, findings: controlPlaneFindings(evidence), firewalls, causes: [...onHosts, ...others] }
+  return { seen, findings: controlPlaneFindings(evidence), firewalls, causes: [...disks, ...onHosts, ...others] }
 }
 
 /** What makes the lab unhealthy: what does not exist or answer, and all the rest. */

@@ -24,7 +24,7 @@ export function status(): Step {
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
-      const say = (line: Line) => run.emit({ type: 'notice', level: 'info', ...line })
+      const say = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
       if (!hasCluster(run.lab)) {
         await askHosts(run)
         for (const line of hostLines(run, undefined)) say(line)
@@ -38,7 +38,7 @@ export function status(): Step {
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
-      refuseUnready(run, state)
+      requireReady(run, state)
     },
   }
 }
@@ -52,7 +52,10 @@ const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): 
     text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
     data: { firewall: { ...failure } },
   })),
-  ...causes.map(cause => ({ text: `CAUSE  ${cause.text}\nNEXT   ${cause.next}`, data: { cause } })),
+  ...causes.map(cause => ({
+    text: `CAUSE  ${cause.text}\nNEXT   ${cause.next.replaceAll('\n', '\n       ')}`,
+    data: { cause },
+  })),
 ]
 
 interface Line {
@@ -157,7 +160,7 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
 }
 
 /** Throws `lab-not-ready` if the lab is not healthy. */
-function refuseUnready(run: Run, state: LabState): void {
+function requireReady(run: Run, state: LabState): void {
   if (run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent'))
     throw new AndamioError(
       {

@@ -15,10 +15,10 @@ import { findObstacles } from '../../../kube/upgrade/drain.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import {
   type Findings,
-  impossible,
-  planUpgrade,
   findUpgradeBlocker,
   findVersionBlocker,
+  impossible,
+  planUpgrade,
   type Upgrade,
   upgradeFact,
   upgradeOf,

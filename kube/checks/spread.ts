@@ -1,0 +1,35 @@
+import type { Node, Pod } from '../api/objects.ts'
+import { podStanding, readiness } from '../api/readiness.ts'
+import { stringsAt } from '../manifest/references.ts'
+
+/** A pod that shares its node with another of its ReplicaSet, although it prefers a node of its own and one is free. */
+export interface CrowdedPod {
+  readonly pod: Pod
+  readonly freeNode: string
+}
+
+/**
+ * Kubernetes does not move pods back to a node that has returned. One for each ReplicaSet; none whose pods are tied to
+ * some nodes, or would lose an emptyDir.
+ */
+export function findCrowdedPods(pods: readonly Pod[], nodes: readonly Node[]): readonly CrowdedPod[] {
+  const open = nodes.filter(node => readiness(node).ready && !node.spec.unschedulable && !node.spec.taints?.length)
+  const ownerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.uid
+  const spreading = pods.filter(pod => ownerOf(pod) && prefersOwnNode(pod) && !pod.metadata.deletionTimestamp)
+  return [...new Set(spreading.map(ownerOf))].flatMap(owner => {
+    const replicas = spreading.filter(pod => ownerOf(pod) === owner)
+    const used = replicas.map(({ spec }) => spec.nodeName)
+    const pod = replicas.find(({ spec }, index) => used.indexOf(spec.nodeName) < index)
+    const freeNode = open.find(({ metadata }) => !used.includes(metadata.name))?.metadata.name
+    return pod && freeNode && replicas.every(replica => podStanding(replica).ready) ? [{ pod, freeNode }] : []
+  })
+}
+
+function prefersOwnNode(pod: Pod): boolean {
+  const { nodeSelector, affinity } = pod.spec as { nodeSelector?: object; affinity?: { nodeAffinity?: object } }
+  if (nodeSelector || affinity?.nodeAffinity || pod.spec.volumes?.some(({ emptyDir }) => emptyDir)) return false
+  return stringsAt(pod, 'spec.topologySpreadConstraints.topologyKey').includes('kubernetes.io/hostname')
+}
+
+export const describeCrowding = ({ pod: { metadata, spec }, freeNode }: CrowdedPod): string =>
+  `Pod ${metadata.namespace}/${metadata.name} shares ${spec.nodeName} with another replica, while ${freeNode} has none`

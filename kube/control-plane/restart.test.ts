@@ -1,0 +1,109 @@
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { beforeEach, expect, test } from 'vitest'
+import { stringify } from 'yaml'
+import { AndamioError } from '../../engine/errors.ts'
+import type { RunOptions } from '../../engine/resource/host-shell.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { type Component, components } from '../kubeadm/config.ts'
+import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
+import { type NodesWriter, turns } from '../nodes/target.ts'
+import { restartComponents } from './restart.ts'
+import { recordedEtcd } from './testing/recorded.ts'
+
+suiteNeeds('linux')
+
+const root = useNodeRoot()
+
+/**
+ * A kubelet that acts while the script sleeps: a "process" is a copy of its manifest. The messages are those of kubectl and
+ * kube-apiserver 1.34; test/api/repair.e2e.ts runs the same script on the real programs.
+ */
+const node = `
+sync() { :; }
+pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
+sleep() (
+  for file in /etc/kubernetes/manifests/*; do
+    name=$(basename "$file" .yaml); cp "$file" "running/$name"
+    if grep -qe --bad "$file"; then
+      logs=/var/log/pods/kube-system_$name-cp_new/$name; rm "running/$name"; mkdir -p "$logs"
+      echo '2026Z stderr F Error: unknown flag: --bad' >"$logs/3.log"
+    fi
+  done
+)
+kubectl() {
+  case $* in (*/dev/null*https://10.0.0.10:6443*/readyz) grep -qe --anonymous-auth=false running/kube-apiserver || return 0 ;; (*) return 0 ;; esac
+  echo 'error: You must be logged in to the server (Unauthorized)' >&2; return 1
+}`
+
+async function run(script: string, { what }: RunOptions): Promise<string> {
+  const inRoot = `${node}\n${script}`.replace(/(?<=[ '=<])\/(etc|var)\//g, `${root()}$&`)
+  const { status, stdout, stderr } = spawnSync('sh', ['-euc', inRoot], {
+    cwd: root(),
+    encoding: 'utf8',
+    timeout: 20_000,
+  })
+  if (status !== 0) throw new AndamioError({ code: 'command-failed', message: what, stderr: stderr.trim().split('\n') })
+  return stdout.trim()
+}
+
+function manifestOf(name: Component, flag = '--old', image = 'v1'): string {
+  const readinessProbe = { httpGet: { scheme: 'HTTPS', host: '10.0.0.10', port: 'probe-port', path: '/readyz' } }
+  const ports = [{ name: 'probe-port', containerPort: name === 'kube-apiserver' ? 6443 : 1 }]
+  return stringify({ spec: { containers: [{ command: [name, flag], image, ports, readinessProbe }] } })
+}
+
+function restart(flags: Partial<Record<Component, string>>, image?: string): Promise<void> {
+  const nodes = {
+    shell: async (host: string) => ({ host, run, waiting: () => undefined }),
+    read: async () => present(recordedEtcd('healthy')),
+    ...{ hostsOf: () => [], inTurn: turns(), once: async () => undefined },
+  } as unknown as NodesWriter
+  const manifests = new Map(
+    components.flatMap(name => (flags[name] ? [[name, manifestOf(name, flags[name], image)]] : [])),
+  )
+  return restartComponents(nodes, { host: 'cp', manifests, prepare: '' })
+}
+
+const filesOf = (name: Component) => [`${root()}/etc/kubernetes/manifests/${name}.yaml`, `${root()}/running/${name}`]
+
+/** Of each component; two if its process and its manifest differ. */
+const flagsInEffect = (): string =>
+  components
+    .flatMap(name => [...new Set(filesOf(name).map(file => /--\S+/.exec(readFileSync(file, 'utf8'))?.[0]))])
+    .join(' ')
+
+beforeEach(() => {
+  for (const name of components) for (const file of filesOf(name)) write(file, manifestOf(name))
+})
+
+test('ends when the new processes run, and leaves no copies', async () => {
+  await restart({ etcd: '--new', 'kube-scheduler': '--new' })
+  expect(flagsInEffect()).toBe('--new --old --old --new')
+  expect(existsSync(`${root()}/etc/kubernetes/tmp/andamio`)).toBe(false)
+})
+
+test.each(components)('if %s keeps crashing, all components get their previous manifests back', async name => {
+  const all = Object.fromEntries(components.map(each => [each, '--new']))
+  await expect(restart({ ...all, [name]: '--bad' })).rejects.toMatchObject({
+    failure: {
+      code: 'setting-rolled-back',
+      message: expect.stringContaining(name),
+      stderr: ['Error: unknown flag: --bad'],
+    },
+  })
+  expect(flagsInEffect()).toBe('--old --old --old --old')
+})
+
+test("an API server that refuses the kubelet's probe is rolled back", async () => {
+  await expect(restart({ 'kube-apiserver': '--anonymous-auth=false' })).rejects.toMatchObject({
+    failure: { code: 'setting-rolled-back', stderr: [expect.stringContaining('anonymous probe')] },
+  })
+  expect(flagsInEffect()).toBe('--old --old --old --old')
+})
+
+test('an etcd that has started in a new version is not rolled back', async () => {
+  await expect(restart({ etcd: '--new', 'kube-apiserver': '--bad' }, 'v2')).rejects.toThrow('rolled back')
+  expect(flagsInEffect()).toBe('--new --old --old --old')
+})

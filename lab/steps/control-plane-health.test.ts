@@ -1,0 +1,63 @@
+import { expect, test } from 'vitest'
+import { inventoryView } from '../../engine/play/role.ts'
+import { cluster } from '../../kube/api/cluster.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import { surveyFact } from '../../kube/control-plane/survey.ts'
+import { expectPresent } from '../../kube/nodes/target.ts'
+import { FakeLab } from '../testing/fake-lab.ts'
+import { remindOfKeys } from './control-plane.ts'
+import { checkControlPlane } from './control-plane-health.ts'
+
+/** Returns the reminders. A wait ends at its first answer. */
+async function check(lab: FakeLab): Promise<readonly string[]> {
+  const run = lab.run()
+  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const until = (_: string, __: number, ask: () => Promise<true | string>) =>
+    ask().then(met => met === true || Promise.reject(new Error(met)))
+  await checkControlPlane().perform(
+    Object.assign(run, { hostsIn: () => ['cp'], apiWriter: async () => ({ ...reader, until }) }),
+  )
+  return run.reminders
+}
+
+test('a run does not succeed while etcd has an alarm', async () => {
+  const lab = new FakeLab()
+  expect(await check(lab)).toEqual([])
+  lab.alarms = 'memberID:13803658152347727308 alarm:NOSPACE'
+  await expect(check(lab)).rejects.toMatchObject({ failure: { code: 'etcd-alarm' } })
+})
+
+test("a run waits for the control plane's pods, and for no others", async () => {
+  const lab = new FakeLab()
+  lab.edit('Pod', 'kube-dns-1', { status: { conditions: [] } })
+  expect(await check(lab)).toEqual([])
+  lab.edit('Pod', 'kube-dns-1', { metadata: { labels: { tier: 'control-plane' } } })
+  await expect(check(lab)).rejects.toThrow('pod kube-dns-1')
+})
+
+test.each([
+  ['is named', {}, [expect.stringMatching(/web-1 shares worker1 .* -n default delete pod web-1$/)]],
+  ['stays if it has an emptyDir', { volumes: [{ emptyDir: {} }] }, []],
+  ['stays if it selects its nodes', { nodeSelector: { disk: 'ssd' } }, []],
+])('a replica that shares its node against its wish %s', async (_, spec, reminders) => {
+  const lab = new FakeLab()
+  lab.edit('Pod', 'web-1', {
+    metadata: { ownerReferences: [{ kind: 'ReplicaSet', uid: 'web' }] },
+    spec: { ...spec, topologySpreadConstraints: [{ topologyKey: 'kubernetes.io/hostname' }] },
+  })
+  expect(await check(lab)).toEqual([])
+  lab.objects.set('twin', lab.objects.get('/Pod/default/web-1') as AnyObject)
+  expect(await check(lab)).toEqual(reminders)
+})
+
+test.each([
+  ['old', true, [expect.stringMatching(/^old keeps the keys of the cluster's CAs.*kubeadm reset/)]],
+  ['old', false, []],
+  ['worker1', false, [expect.stringMatching(/^worker1 keeps any snapshots/)]],
+  ['cp2', true, []],
+])('the user is told what the former member %s keeps (hosts stay: %s)', async (name, hostsStay, reminders) => {
+  const run = new FakeLab().run()
+  const view = () => inventoryView(run.lab, 'cp', { [surveyFact]: { leavers: [{ name }] } })
+  await remindOfKeys().perform(Object.assign(run, { view, provider: { hostsStay } }))
+  expect(run.reminders).toEqual(reminders)
+})

@@ -1,0 +1,62 @@
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import type { Node, Pod } from '../../kube/api/objects.ts'
+import { describeCrowding, findCrowdedPods } from '../../kube/checks/spread.ts'
+import { alarmFailures, readAlarm } from '../../kube/control-plane/alarms.ts'
+import { etcdGroup } from '../../kube/control-plane/etcd.ts'
+import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { podTroubles } from '../../kube/nodes/pods-ready.ts'
+import { readerOf } from '../../kube/nodes/target.ts'
+
+const title = 'Check the control plane'
+const readyLimitSeconds = 300
+
+/**
+ * Lets a run succeed only if etcd accepts writes, and the kubelets report the control plane's pods as Ready. It comes last,
+ * because those reports lag behind a restart. Changes nothing.
+ */
+export const checkControlPlane = (): Step => ({
+  title,
+  roles: [],
+  groups: [],
+  plays: [title],
+  async perform(run: Run): Promise<void> {
+    const hosts = run.options.onlyRoles ? [] : run.hostsIn(controlPlaneGroup)
+    if (hosts.length === 0) return
+    const began = performance.now()
+    run.emit({ type: 'play.start', play: title, hosts: [cluster.name] })
+    if (!run.options.check) await Promise.all([requireNoAlarm(run), awaitPods(run, hosts)])
+    run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
+  },
+})
+
+async function requireNoAlarm(run: Run): Promise<void> {
+  const members = run.hostsIn(surveyOf(run.view(cluster.name)).etcd ? etcdGroup : controlPlaneGroup)
+  const alarm = await readAlarm(readerOf(run.reach()), members)
+  if (alarm.is === 'present' && alarm.state) throw new AndamioError(alarmFailures[alarm.state])
+}
+
+async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
+  const api = await run.apiWriter(cluster, cluster.name)
+  const isComponent = ({ metadata: { namespace, labels }, spec }: Pod): boolean =>
+    namespace === 'kube-system' && labels?.tier === 'control-plane' && hosts.includes(spec.nodeName ?? '')
+  await api.until('the pods of the control plane to be ready', readyLimitSeconds, async () => {
+    const [pods, nodes] = await Promise.all([
+      api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
+      api.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
+    ])
+    const troubles = await podTroubles(api, pods.filter(isComponent))
+    if (troubles.length > 0) return troubles.join('; ')
+    for (const crowded of findCrowdedPods(pods, nodes)) {
+      const { namespace = '', name } = crowded.pod.metadata
+      const lab = { asked: { inventory: run.lab.asked?.inventory } }
+      run.remind(
+        `${describeCrowding(crowded)}. To move it: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', name)}`,
+      )
+    }
+    return true
+  })
+}
