@@ -2,17 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
-import type { Event, ResourceEnd } from '../report/events.ts'
 import type { ResourceList } from '../resource/resource.ts'
 import { resources } from '../resources/catalogue.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { Secret } from '../shell/secret.ts'
-import { play } from './play.ts'
-import { perform } from './playbook.ts'
-import { defineRole, type RoleView } from './role.ts'
 import type { RunOptions } from './run-parts.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { type Declare, runRole } from './testing/run-role.ts'
 
 const { attempt, command, directory, file, fileAbsent, folder, read, symlink, text } = resources
 const root = usePrivateRoot()
@@ -27,34 +22,8 @@ afterAll(() => {
 })
 beforeEach(() => root().sh('rm -rf /etc/t /var/lib/andamio; mkdir -m 1777 /etc/t'))
 
-// biome-ignore lint/suspicious/noExplicitAny: roles in plain JavaScript can read any variable.
-type Declare = (vars: any, view: RoleView) => ResourceList
-
-async function run(declare: Declare, options: Partial<RunOptions> = {}, plays = ['Set up']) {
-  const events: Event[] = []
-  const role = defineRole({ name: 'own', summary: '', vars: { tls: { port: 443 } }, resources: declare })
-  const before = root().connection.roundTrips
-  const exit = await perform(
-    { name: 'site', steps: plays.map(title => play(title, { on: 'all', roles: [role] })), exclusive: false },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'site', check: false, forks: 1, yes: true, ...options },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      warnings: [],
-      command: '',
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async () => root().connection,
-    },
-  )
-  const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
-  return {
-    exit,
-    events,
-    outcomes: ends.map(({ outcome }) => outcome).join(' '),
-    failure: ends.find(({ failure }) => failure)?.failure,
-    roundTrips: root().connection.roundTrips - before,
-  }
-}
+const run = (declare: Declare, options?: Partial<RunOptions>, plays?: string[]) =>
+  runRole(root().connection, declare, options, plays)
 
 /** Outcomes of a check, a run and a second run. */
 const cycle = async (declare: Declare) => [
@@ -225,8 +194,8 @@ describe('attempt', () => {
     const declare = () => [attempt([fail(), write('skipped')], { rescue: [write('rescued')] }), write('', 'later')]
     expect(await cycle(declare)).toEqual([
       'would-change would-change unknown would-change',
-      'changed changed changed',
-      'changed ok ok',
+      'ok changed changed',
+      'ok ok ok',
     ])
     expect(await cat('f')).toBe('rescued')
     expect((await run(declare)).events).toContainEqual(expect.objectContaining({ level: 'warning' }))

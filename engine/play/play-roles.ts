@@ -96,16 +96,22 @@ export async function playList(
           current = { resource, since: performance.now() }
           run.emit({ type: 'resource.start', ...naming(resource, roleOf.get(resource) ?? '') })
         },
-        ends: (resource, { output, ignored, ...verdict }, seconds) => {
+        ends: (resource, { output, ignored, warnings = [], ...verdict }, seconds) => {
           current = undefined
           if (ignored) run.emit({ type: 'notice', level: 'warning', text: describeIgnored(target, resource, ignored) })
+          for (const warning of warnings) {
+            const text = `${[target, declaredAt(resource)].filter(Boolean).join(', ')}: ${warning}`
+            run.emit({ type: 'notice', level: 'warning', text })
+          }
           run.count(target, verdict.outcome)
+          if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
           const parent = parentOf.get(resource)
           run.emit({
             ...{ type: 'resource.end', ...naming(resource, roleOf.get(resource) ?? '') },
             ...{ seconds, ...verdict, ...printed },
+            ...(ignored && { ignored: locate(ignored, target, resource) }),
             ...(parent && { within: `${parent.kind} ${parent.id}` }),
             ...(failure && { failure: locate(failure, target, resource), goesOn: true }),
           })

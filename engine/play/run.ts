@@ -238,7 +238,7 @@ export class Run implements RunCore {
     this.#facts.set(name, value)
   }
 
-  count(target: string, outcome: Outcome | 'unreachable'): void {
+  count(target: string, outcome: Outcome | 'unreachable' | 'ignored'): void {
     const count = this.counts.get(target) ?? { ok: 0, changed: 0, unknown: 0, failed: 0, unreachable: 0 }
     const column = outcome === 'would-change' ? 'changed' : outcome
     count[column] = (count[column] ?? 0) + 1

@@ -63,7 +63,7 @@ function verdictWords({ exit }: RunEnd, total: HostCount, { check, checks }: Tal
   if (checks.passed === 1) return '1 check passed'
   if (checks.passed > 0) return `All ${counted(checks.passed, 'check')} passed`
   if (none) return check ? 'Nothing to do' : 'Done'
-  const open = total.changed + total.unknown + (total.assumed ?? 0)
+  const open = total.changed + total.unknown + (total.assumed ?? 0) + (total.ignored ?? 0)
   return open === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
 }
 
@@ -117,7 +117,7 @@ function recap(
   const wordOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
   const roomOf = (column: Column) => wordOf(column).length + 4
   const width = Math.max(...counts.map(([name]) => name.length), 8)
-  const full = [...standard, ...(used('assumed') ? ['assumed' as const] : [])]
+  const full = [...standard, ...(['assumed', 'ignored'] as const).filter(used)]
   const fits = full.reduce((sum, column) => sum + 1 + roomOf(column), width + 2) <= look.columns()
   const shown = fits ? full : full.filter(column => always.includes(column) || used(column))
 
@@ -132,7 +132,11 @@ function recap(
         left = look.columns() - width - 2
       }
       const paint = (part: string) =>
-        number === 0 ? style.dim(part) : column === 'unreachable' ? style.bad(part) : style.outcome(column, part)
+        number === 0
+          ? style.dim(part)
+          : column === 'unreachable' || column === 'ignored'
+            ? style.bad(part)
+            : style.outcome(column, part)
       lines.push(`${lines.pop()} ${paint(text.padEnd(roomOf(column)))}`)
       left -= roomOf(column) + 1
     }

@@ -72,6 +72,8 @@ export interface HostCount {
   unreachable: number
   /** Only for a host that does not exist yet. */
   assumed?: number
+  /** Failures within an `attempt`. As in Ansible, they also count as ok. */
+  ignored?: number
 }
 
 type Stamped<T extends string, Fields = unknown> = { readonly type: T; readonly at: string } & Readonly<Fields>
@@ -125,6 +127,8 @@ export type ResourceEnd = Stamped<
     /** Why the outcome is `unknown`, e.g. `until cp exists`. */
     why?: string
     failure?: Failure
+    /** Its failure within an `attempt`; the outcome is `ok`. */
+    ignored?: Failure
     /** Output of a user's command, with `--verbose`. */
     output?: string
     /** The host continues after this failure, and the run fails at its end. */

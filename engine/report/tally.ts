@@ -177,6 +177,7 @@ export function countWords(count: HostCount, check: boolean): string {
     [count.unreachable, 'unreachable'],
     [count.unknown, 'unknown'],
     [count.changed, check ? 'would change' : 'changed'],
+    [count.ignored ?? 0, 'failed and ignored'],
     [count.assumed ?? 0, 'assumed'],
     [count.ok, 'ok'],
   ] as const

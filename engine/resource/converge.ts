@@ -21,6 +21,7 @@ export interface Verdict {
   readonly output?: string
   /** The failure of a resource within an `attempt`, which does not fail the run. */
   readonly ignored?: Failure
+  readonly warnings?: readonly string[] | undefined
 }
 
 /** The list around a resource, as `converge` needs it, and ways to probe again. */
@@ -63,6 +64,7 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
     return {
       outcome: changes.length > 0 ? 'would-change' : around.assumed?.(resource) ? 'assumed' : 'ok',
       changes,
+      warnings: resource.warnings?.(start, changes),
       ...labelled(around.alteredBy(resource), changes),
     }
   }
@@ -76,7 +78,9 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
   const wanting = resource.diff(now, unseen)
   if (wanting.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.
-    return { outcome: changes.length > 0 ? 'changed' : 'ok', changes, ...labelled(around.alteredBy(resource), changes) }
+    const warnings = resource.warnings?.(isPredictable ? start : now, changes)
+    const outcome = changes.length > 0 ? 'changed' : 'ok'
+    return { outcome, changes, warnings, ...labelled(around.alteredBy(resource), changes) }
   }
 
   const refused = refusal(resource, now, wanting, nothing)
@@ -87,7 +91,8 @@ export async function converge(resource: AnyResource, around: Surroundings): Pro
   if (after.is === 'unknown') throw notKnown(resource, after.why)
   const left = resource.diff(after, nothing)
   if (left.length > 0) throw notConverged(resource, left, output)
-  return { outcome: 'changed', changes: changes.length > 0 ? changes : wanting, ...(output && { output }) }
+  const warnings = resource.warnings?.(now, wanting)
+  return { outcome: 'changed', changes: changes.length > 0 ? changes : wanting, warnings, ...(output && { output }) }
 }
 
 /** Throws if later resources of the host must not be applied. */
@@ -313,8 +318,7 @@ class ListRun {
       if (!isRescuable(error)) throw error
       this.#attempts.set(attempt.block, 'failed')
       if (!check) await this.#refresh(this.#list.slice(index + 1))
-      const changes = [{ attribute: 'attempt', before: null, after: 'failed' }]
-      return { outcome: check ? 'would-change' : 'changed', changes, ignored: error.failure }
+      return { outcome: 'ok', changes: [], ignored: error.failure }
     }
   }
 

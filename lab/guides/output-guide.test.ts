@@ -19,6 +19,7 @@ const cells = (table: string) => [...table.matchAll(/^\| ([^|]*\S) \|/gm)].map((
 const counted = {
   ok: true,
   assumed: true,
+  ignored: true,
   changed: true,
   'would-change': true,
   unknown: true,
@@ -38,9 +39,9 @@ it('explains each word that can begin a line of a resource, and each column of t
     seconds: 0,
     changes: [],
   }
-  for (const outcome of Object.keys(counted) as (Outcome | 'unreachable')[]) {
+  for (const outcome of Object.keys(counted) as (keyof typeof counted)[]) {
     const word =
-      outcome === 'unreachable'
+      outcome === 'unreachable' || outcome === 'ignored'
         ? outcome
         : toldOf({ type: 'resource.end', ...at, outcome }, style, { verbose: true })?.word
     expect(cells(words).flatMap(cell => cell.split(', '))).toContain(`\`${word}\``)

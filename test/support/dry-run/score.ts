@@ -29,7 +29,10 @@ export function accountOf(events: readonly Event[]): Account {
   const notKnown = ends.filter(({ outcome }) => outcome === 'unknown')
   const failed = events.find(event => 'failure' in event && event.failure !== undefined)
   return {
-    changes: changed.flatMap(linesOf).sort(),
+    changes: [
+      ...changed.flatMap(linesOf),
+      ...ends.flatMap(end => (end.ignored ? `${named(end)}: ignored` : [])),
+    ].sort(),
     within: new Map(
       changed.flatMap(end =>
         end.within ? linesOf(end).map(line => [line, `${end.host} ${end.within}`] as const) : [],
@@ -50,7 +53,7 @@ const whyOf = (failure: Failure | undefined): string =>
 
 /** Check cannot know that a command will fail: an attempt that failed counts as the changes that were listed for it. */
 function asAttempted(change: string, predicted: Account): readonly string[] {
-  const [, resource] = /^(.*: )attempt null -> "failed"$/.exec(change) ?? []
+  const [, resource] = /^(.*: )ignored$/.exec(change) ?? []
   const listed = predicted.changes.filter(other => resource !== undefined && other.startsWith(resource))
   return listed.length > 0 ? listed : [change]
 }
