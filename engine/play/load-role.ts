@@ -1,7 +1,7 @@
 /** Finds and imports a role that an inventory or a command line names. Its code runs with the rights of the user. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { createRequire, register as registerHooks } from 'node:module'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -75,6 +75,12 @@ function resolveImport(name: string, folder: string): string | undefined {
   return stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
 }
 
+/** `npm init` makes a CommonJS project, in which a `.ts` file could not import andamio. */
+const asModuleHook = `export async function resolve(specifier, context, next) {
+  const found = await next(specifier, context)
+  return found.url.endsWith('.ts') && !found.url.includes('/node_modules/') ? { ...found, format: 'module' } : found
+}`
+
 let hasTypeScript = false
 
 async function enableTypeScript(): Promise<void> {
@@ -83,6 +89,7 @@ async function enableTypeScript(): Promise<void> {
   const api = resolveImport('tsx/esm/api', dirname(fileURLToPath(import.meta.url)))
   const { register } = await import(pathToFileURL(api ?? 'tsx').href)
   register()
+  registerHooks(`data:text/javascript,${encodeURIComponent(asModuleHook)}`)
   hasTypeScript = true
 }
 

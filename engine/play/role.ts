@@ -51,14 +51,15 @@ export interface RoleView {
 export { AddressesOf, addressesOf }
 
 export type Var = Json | AddressesOf
-type Vars = Readonly<Record<string, Var>>
+// biome-ignore lint/suspicious/noExplicitAny: an interface has no index signature, and fits no other record.
+type Vars = Readonly<Record<string, any>>
 type Widened<V> = V extends string ? string : V extends number ? number : V extends boolean ? boolean : V
 /** The variables that a role receives: the shape of its defaults, with generated values resolved as late ones. */
 export type Resolved<V> = {
   readonly [K in keyof V]: V[K] extends AddressesOf ? Late<readonly string[]> : Widened<V[K]>
 }
 
-export interface Role<V extends Readonly<Record<string, Var>> = Readonly<Record<string, Var>>> {
+export interface Role<V extends Vars = Readonly<Record<string, Var>>> {
   readonly name: string
   /** One sentence for `--help` and the docs. */
   readonly summary: string
@@ -106,7 +107,7 @@ export function defineRole<const V extends Vars>(role: RoleDefinition<V>): Role<
 }
 
 /** Merges the inventory's values over the defaults, with generated defaults resolved. */
-export function resolveVars<V extends Readonly<Record<string, Var>>>(
+export function resolveVars<V extends Vars>(
   role: Pick<Role<V>, 'vars'>,
   given: Readonly<Record<string, Json>>,
   view: RoleView,
