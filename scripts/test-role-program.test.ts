@@ -19,3 +19,8 @@ it('takes an unknown read for the resources within it', () => {
   const run = file('changed').map(end => ({ ...end, within: 'read version' }))
   expect(compareRuns('web', check, run, file('ok'))).toContain('1 change; --check listed 0, and 1 as unknown')
 })
+
+it('passes a role whose attempt fails, and says so', () => {
+  const run = file('ok').map(end => ({ ...end, ignored: { code: 'command-failed', message: '' } }))
+  expect(compareRuns('web', file('would-change'), run, run)).toContain('an attempt failed and was ignored')
+})

@@ -1,13 +1,13 @@
 /** `andamio test ROLE`: runs `up` and `down` as a user would, on an inventory of one scratch host. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Command, Option } from 'commander'
-import { parseDocument, stringify } from 'yaml'
+import { parse, parseDocument, stringify } from 'yaml'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
@@ -15,6 +15,7 @@ import { parseInventory } from '../engine/inventory/parse.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { loadRole } from '../engine/play/load-role.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
+import { usableEngine } from '../engine/provider/docker/provider.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
 import { asProgram } from './program.ts'
@@ -53,13 +54,11 @@ export function testRoleProgram(args: readonly string[]): Promise<number> {
   return asProgram(program, about, args, () => testRole(program.args[0] ?? '', program.opts<Flags>()))
 }
 
-async function testRole(
-  given: string,
-  { provider = defaultProvider(), var: variables = [], keep }: Flags,
-): Promise<number> {
+async function testRole(given: string, { provider: asked, var: variables = [], keep }: Flags): Promise<number> {
   const name = existsSync(join('roles', given)) ? join('roles', given) : given
   const { role, file } = await loadRole(name, process.cwd(), given)
   const lab = `test-${createHash('sha256').update(file).digest('hex').slice(0, 8)}`
+  const provider = asked ?? (await defaultProvider())
   const blank = { lab, provider, hosts: { scratch: { memory: '1G', cpus: 1 } }, roles: [] }
   const withRole = stringify({
     ...blank,
@@ -73,9 +72,14 @@ async function testRole(
     throw error instanceof AndamioError ? usageError({ ...error.failure, place: '--var' }) : error
   }
 
+  // Without an engine, `down` would fail too, and leave an inventory that stops every later test.
+  if (provider === 'docker') await usableEngine()
+
   const inventory = join(cacheFolder(), 'role-tests', `${lab}.yaml`)
   const up = (title: string, ...flags: string[]) => runPlaybook(title, 'up', inventory, flags)
   const down = async (title: string) => {
+    // The role may have lost a variable since, or no longer load.
+    writeFileSync(inventory, stringify({ ...blank, provider: parse(readFileSync(inventory, 'utf8')).provider }))
     await runPlaybook(title, 'down', inventory, ['--yes'])
     rmSync(inventory)
   }
@@ -102,12 +106,9 @@ async function testRole(
 }
 
 /** Local hosts need Linux and root. Elsewhere, the error of the provider docker says what to install. */
-function defaultProvider(): string {
+async function defaultProvider(): Promise<string> {
   const canBeLocal = process.platform === 'linux' && process.getuid?.() === 0
-  return canBeLocal &&
-    ['docker', 'podman'].every(engine => spawnSync(engine, ['info'], { timeout: 10_000 }).status !== 0)
-    ? 'local'
-    : 'docker'
+  return canBeLocal && !(await usableEngine().catch(() => undefined)) ? 'local' : 'docker'
 }
 
 function parseVariable(text: string): readonly [string, unknown] {
@@ -161,7 +162,7 @@ async function runPlaybook(
   )
 }
 
-type Outcomes = readonly Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within'>[]
+type Outcomes = readonly Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within' | 'ignored'>[]
 
 /** Returns a summary. Throws `role-test-failed` if the check was wrong, or the second run changed something. */
 export function compareRuns(role: string, check: Outcomes, run: Outcomes, again: Outcomes): string {
@@ -172,11 +173,16 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
   // An unknown `read` stands for the resources within it.
   for (const end of run) if (unknown.has(end.within ?? '')) unknown.add(nameOf(end))
   const changed = new Set(having(run, 'changed').map(nameOf))
+  // The check cannot know that an attempt will fail, nor which of its steps are then skipped.
+  const hasIgnored = run.some(({ ignored }) => ignored)
+  const reached = new Set(run.filter(({ ignored }) => !ignored).map(nameOf))
   const problems = [
     ...[...changed]
       .filter(name => !predicted.has(name) && !unknown.has(name))
       .map(name => `changed, but --check did not list it: ${name}`),
-    ...[...predicted].filter(name => !changed.has(name)).map(name => `listed by --check, but did not change: ${name}`),
+    ...[...predicted]
+      .filter(name => !changed.has(name) && (!hasIgnored || reached.has(name)))
+      .map(name => `listed by --check, but did not change: ${name}`),
     ...having(again, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
   ]
   if (problems.length > 0)
@@ -186,5 +192,5 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
       cause: problems.join('\n'),
       next: 'List what a command modifies in its option alters, and keep times and random values out of content.',
     })
-  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${having(check, 'unknown').length} as unknown; the second run changed nothing.`
+  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${having(check, 'unknown').length} as unknown; the second run changed nothing${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
 }
