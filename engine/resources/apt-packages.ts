@@ -12,7 +12,9 @@ import {
   dpkgProbe,
   type PackageState,
   type PackagesState,
+  remainsProbe,
   replacingProbe,
+  wantedProbe,
 } from './dpkg-probe.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
 import { checkName } from './names.ts'
@@ -48,7 +50,8 @@ export interface AptPackagesOptions {
 
 /**
  * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. `aptUpgrade` keeps packages at their latest versions.
+ * others. One that came as a dependency is marked as manually installed, so that autoremove leaves it.
+ * `aptUpgrade` keeps packages at their latest versions.
  */
 export function aptPackages(
   packages: readonly (string | AptPackage)[],
@@ -68,20 +71,32 @@ export function aptPackages(
   ]
   const names = wanted.map(({ name }) => name)
   const replacing = wanted.flatMap(({ name, replaces }) => (replaces ? [{ name, replaces }] : []))
-  return {
+  const unversioned = wanted.flatMap(({ name, version }) => (version === undefined ? name : []))
+  // The lab's own roles leave the marks, so that a lab of an earlier release needs no change.
+  const automatic = (is: Present<PackagesState> | Absent) =>
+    names.filter(name => resource.site && is.is === 'present' && is.state[name]?.automatic)
+  const resource: Resource<PackagesState> = {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     alters: [...starts.map(unitRef), ...alters],
-    probe: replacing.length > 0 ? replacingProbe(names, replacing) : dpkgProbe(names),
+    probe: replacing.length > 0 ? replacingProbe(names, replacing) : wantedProbe(names, unversioned),
     ...(flags.length > 0 && { wish: { flags } }),
-    diff: is => wanted.flatMap(one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined)),
+    diff: is => [
+      ...wanted.flatMap(one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined)),
+      ...automatic(is).map(name => ({ attribute: `${name} mark`, before: 'auto', after: 'manual' })),
+    ],
     refuse: is =>
       is.is === 'present'
         ? (conflict(replacing.map(({ name }) => name).join(', '), is.state) ??
           wanted.map(one => refusal(one, is.state[one.name], downgrade)).find(Boolean))
         : undefined,
-    apply: (on, is) => install(on, wanted, is, flags),
+    apply: async (on, is) => {
+      await install(on, wanted, is, flags)
+      if (automatic(is).length > 0)
+        await on.run(sh`apt-mark manual ${automatic(is)}`, { what: 'mark packages as manually installed' })
+    },
   }
+  return resource
 }
 
 const checkVersion = (version: string): string => checkName('package version', version, /^[A-Za-z0-9.+:~-]+\*?$/)
@@ -231,14 +246,15 @@ export function aptPackagesAbsent(
   return {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
-    probe: dpkgProbe(names),
+    probe: remainsProbe(names),
     diff: is =>
       is.is === 'absent'
         ? []
         : Object.entries(is.state).map(([name, { version }]) => ({ attribute: name, before: version, after: null })),
     apply: async (on, is) => {
-      await repairDpkg(on)
+      // In this order, because a package whose configuration fails can only be removed.
       if (is.is === 'present') await purge(on, Object.keys(is.state))
+      await repairDpkg(on)
     },
   }
 }

@@ -13,7 +13,7 @@ import {
 import { raw, sh } from '../shell/sh.ts'
 import { aptGet, aptUpdate, failIfBad, repairDpkg } from './apt-get.ts'
 import { compare } from './content.ts'
-import { checkPackage } from './dpkg-probe.ts'
+import { checkPackage, uncached } from './dpkg-probe.ts'
 import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
 
 export interface AptUpgradeOptions {
@@ -106,9 +106,7 @@ const changesOf = (is: Present<SimulationState> | Absent): readonly Change[] =>
 
 const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies Partial<HostProbe<SimulationState>>
 
-/** Even a simulation would write apt's caches. The run does without them too, so that both see the same packages. */
-const uncached = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
-
+/** The run does without apt's caches too, so that both see the same packages. */
 const simulate = (...args: readonly string[]): string =>
   sh`apt-get --simulate --no-install-recommends ${uncached} -o Dir::Log::Planner= ${args}`
 

@@ -12,6 +12,8 @@ export type PackageState = {
    * installation of a desired package would remove this one.
    */
   readonly status: string
+  /** It was installed as a dependency, so autoremove may take it. */
+  readonly automatic?: true
 }
 /** By name; without packages that are not installed or have only configuration left. */
 export type PackagesState = { readonly [name: string]: PackageState }
@@ -36,14 +38,61 @@ export const dpkgProbe = (names: readonly string[]): HostProbe<PackagesState> =>
   parse: output => answerOf(readStates(output, names)),
 })
 
-const statesScript = (names: readonly string[]): string =>
-  sh`dpkg-query -W -f='\${Package} \${db:Status-Abbrev} \${Version}\n' -- ${names} 2>/dev/null; [ $? -le 1 ]`
+/**
+ * For packages that must be installed. Also reads apt's marks, and counts a virtual package as installed if a provider
+ * is.
+ */
+export const wantedProbe = (names: readonly string[], mayBeVirtual: readonly string[]): HostProbe<PackagesState> => ({
+  ...dpkgProbe(names),
+  keys: [...names, ...names.map(name => `wanted ${name}`)],
+  parse: output => {
+    const lines = output.split('\n')
+    const provided = mayBeVirtual.filter(name => lines.includes(`Provided: ${name}`))
+    const isAutomatic = (name: string) =>
+      lines.some((line, at) => line === `Package: ${name}` && lines[at + 2] === 'Auto-Installed: 1')
+    return answerOf(
+      Object.fromEntries([
+        ...provided.map(name => [name, { version: 'provided', held: false, status: 'installed' }]),
+        ...Object.entries(readStates(output, names)).map(([name, state]) => [
+          name,
+          { ...state, ...(isAutomatic(name) && { automatic: true }) },
+        ]),
+      ]),
+    )
+  },
+})
 
-function readStates(output: string, names: readonly string[]): PackagesState {
+/** For packages that must be purged. Also finds those that have only their configuration left. */
+export const remainsProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
+  ...dpkgProbe(names),
+  parse: output => answerOf(readStates(output, names, { ...statuses, c: 'config-files' })),
+})
+
+/** Even a query would write apt's caches. */
+export const uncached: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
+
+/** apt-cache is slow, so it runs only for a name that is provided, to see that no real package has it. */
+function statesScript(keys: readonly string[]): string {
+  const names = keys.filter(key => !key.includes(' '))
+  const query = sh`dpkg-query -W -f='\${Package} \${db:Status-Abbrev} \${Version}\n' -- ${names} 2>/dev/null; [ $? -le 1 ]`
+  const wanted = names.filter(name => keys.includes(`wanted ${name}`))
+  if (wanted.length === 0) return query
+  return sh`states=$(${raw(query)}) || exit
+printf '%s\n' "$states"
+for name in ${wanted}; do
+  case $states in (*"$name "?[nc]" "*)
+    if dpkg-query -W -f='\${db:Status-Abbrev}, \${Provides},\n' | grep -q "^.i.*, $name[ ,]" &&
+      [ -z "$(apt-cache ${uncached} show "$name" 2>/dev/null)" ]; then echo "Provided: $name"; fi ;;
+  esac
+done
+grep -sxF -A 2 ${wanted.flatMap(name => ['-e', `Package: ${name}`])} /var/lib/apt/extended_states || :`
+}
+
+function readStates(output: string, names: readonly string[], counted = statuses): PackagesState {
   const found: Record<string, PackageState> = {}
   for (const line of output.split('\n')) {
     const [name = '', flags = '', version = ''] = line.split(/ +/)
-    const status = statuses[flags.charAt(1)]
+    const status = counted[flags.charAt(1)]
     // If there is a package for two architectures, the installed one counts.
     if (!names.includes(name) || status === undefined || found[name]?.status === 'installed') continue
     found[name] = { version, held: flags.startsWith('h'), status }
