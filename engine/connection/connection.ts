@@ -92,6 +92,10 @@ export interface UploadDirectory {
 /** A file with its whole content. Its directory must exist. */
 export interface UploadFile extends UploadDirectory {
   readonly content: string | Uint8Array
+  /** The path that it will be renamed to after a check. Default: `path`. */
+  readonly destination?: string
+  /** Adds it to the host's list of `secretFiles`. */
+  readonly isSecret?: true
 }
 
 export type UploadEntry = UploadFile | UploadDirectory

@@ -31,6 +31,31 @@ export async function upload(connection: Connection, file: UploadFile): Promise<
   if (result.code !== 0) throw uploadFailed(result, connection.host, file.path)
 }
 
+/**
+ * Defines `keep_attributes OLD NEW`, which gives a new version of a file the ACL and the extended attributes of the old
+ * one, if there is one. It uses cp, because few hosts have getfacl and getfattr. Call it after chown, which clears
+ * capabilities, and before chmod, because the old mode comes with the ACL. Until then NEW must be in a private folder.
+ * A container may be unable to set the SELinux label that all its files have.
+ */
+export const keepAttributes: string = sh`copy_attributes() {
+  error=$(LC_ALL=C cp --attributes-only --preserve=mode,xattr "$@" 2>&1) || case $error in
+    (*security.selinux*|*'not supported'*) ;;
+    (*) echo "$error" >&2; return 1 ;;
+  esac
+}
+keep_attributes() { [ ! -f "$1" ] || [ -L "$1" ] || copy_attributes -- "$1" "$2"; }`
+
+/** Lists the files to which a secret was written, one a line, so that later runs do not show their text. */
+export const secretFiles: string = '/var/lib/andamio/secret-files'
+
+export const listAsSecret = (path: string): string => sh`grep -qsxF -- ${path} ${secretFiles} ||
+  (umask 077; mkdir -p -m 0755 ${dirname(secretFiles)}; printf '%s\n' ${path} >>${secretFiles})`
+
+const destinationOf = ({ path, destination = path }: UploadFile): string => destination
+
+const listSecrets = (files: readonly UploadFile[]): string =>
+  files.flatMap(file => (file.isSecret ? listAsSecret(destinationOf(file)) : [])).join('\n')
+
 /** Shell text that runs before a file is written; if it exits, nothing is written. */
 interface UploadGuard {
   readonly script: string
@@ -104,8 +129,9 @@ const asArchive = (entries: readonly UploadEntry[], files: readonly UploadFile[]
 function asStream([file, ...others]: readonly [UploadEntry, ...UploadEntry[]], guard: UploadGuard) {
   if (others.length > 0 || !isFile(file)) throw new RangeError(`${others.length + 1} entries do not fit in one archive`)
   const content = bytesOf(file.content)
-  const args = [file.path, file.mode, file.owner, String(content.length)]
-  return { words: ['sh', '-c', receive(guard.script), 'sh', ...args], stdin: stream(content) }
+  const args = [file.path, file.mode, file.owner, String(content.length), destinationOf(file)]
+  const script = receive(`${guard.script}\n${listSecrets([file])}`)
+  return { words: ['sh', '-c', script, 'sh', ...args], stdin: stream(content) }
 }
 
 export function uploadFailed(result: ExecResult, host: string, path: string): AndamioError {
@@ -134,8 +160,8 @@ const sendBytes = 256 * 1024
  * three times as fast as many versions of sha256sum. Only root can read the file before its mode is set.
  */
 const receive = (guard: string): string => `set -eu; umask 077; path=$1; mode=$2; owner=$3; length=$4; left=$4
-temporary=$(mktemp "$(dirname -- "$path")/.andamio-XXXXXXXX")
-trap 'rm -f -- "$temporary"' EXIT; trap 'exit 1' HUP INT TERM PIPE
+stage=$(mktemp -d "$(dirname -- "$path")/.andamio-XXXXXXXX"); cd "$stage"; temporary=new; : >"$temporary"
+trap 'rm -rf -- "$stage"' EXIT; trap 'exit 1' HUP INT TERM PIPE
 arrived() { stat -c %s -- "$temporary"; }
 # Linux reports a disk error only once, so the last sync would not see it: then the length differs, and the file is not moved into place.
 to_disk() { sync -d -- "$temporary" || truncate -cs +1 -- "$temporary"; }
@@ -163,11 +189,11 @@ found=$(write | read_back | sum)
 [ "$(arrived)" = "$length" ] || exit 1
 read -r sum
 [ "\${found%% *}" = "$sum" ] || { echo 'the content did not arrive completely' >&2; exit 1; }
-chmod 0 "$temporary"; chown -- "$owner" "$temporary"; chmod -- "$mode" "$temporary"
+${keepAttributes}
+chown -- "$owner" "$temporary"; keep_attributes "$5" "$temporary"; chmod -- "$mode" "$temporary"
 sync -d -- "$temporary"
 ${guard}
-mv -fT -- "$temporary" "$path"
-trap - EXIT`
+mv -fT -- "$temporary" "$path"`
 
 /** The input of `receive`. The checksum comes last, because it is computed during the transfer. */
 function stream(content: Uint8Array): Readable {
@@ -217,6 +243,7 @@ function unpack(entries: readonly UploadEntry[], guard: string): string {
   return sh`set -eu; trap 'exit 1' HUP INT TERM PIPE
 ${raw(files.length > 0 ? receiveArchive(files, directories.length > 0) : '')}
 ${raw(guard)}
+${raw(listSecrets(files))}
 ${raw(directories.length > 0 ? makeDirectories(directories) : '')}
 ${raw(files.map(({ path }, number) => sh`mv -fT ${String(number)} ${path}`).join('\n'))}`
 }
@@ -238,6 +265,8 @@ stage=$beside/.andamio-${raw(randomBytes(8).toString('hex'))}; mkdir -m 0700 "$s
 tar -xmof -
 sha256sum -c --status sums || { echo 'the content did not arrive completely' >&2; exit 1; }
 ${raw(grouped(files, ({ owner }) => owner, 'chown', numbered))}
+${raw(keepAttributes)}
+${raw(files.map((file, number) => sh`keep_attributes ${destinationOf(file)} ${number}`).join('\n'))}
 ${raw(grouped(files, ({ mode }) => mode, 'chmod', numbered))}
 sync -d ${numbers}`
 }
@@ -258,7 +287,8 @@ function archive(files: readonly UploadFile[]): Buffer {
 /**
  * Shell text that creates directories, for `set -eu`. Missing parents are created as well, with the current owner and
  * readable for all. No directory is ever more open than it will be: it is created private, then its owner and mode are
- * set. An existing one keeps its content; if the path is something else, the command fails.
+ * set. An existing one keeps its content; if the path is something else, the command fails. Only with five digits
+ * does chmod clear the setgid bit of a directory.
  */
 export const makeDirectories = (directories: readonly UploadDirectory[]): string => sh`
 for path in ${directories.map(({ path }) => path)}; do
@@ -266,7 +296,7 @@ for path in ${directories.map(({ path }) => path)}; do
   [ -d "$path" ] && [ ! -L "$path" ] || mkdir -m 0700 -- "$path"
 done
 ${raw(grouped(directories, ({ owner }) => owner, 'chown -h', pathOf))}
-${raw(grouped(directories, ({ mode }) => mode, 'chmod', pathOf))}`
+${raw(grouped(directories, ({ mode }) => mode.padStart(5, '0'), 'chmod', pathOf))}`
 
 const pathOf = ({ path }: UploadDirectory): string => path
 

@@ -5,6 +5,7 @@ import type { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import { compare, removal, type Wish } from './content.ts'
 import { checkName, checkPath } from './names.ts'
+import type { Lack } from './obstacles.ts'
 import { hashedPassword, type Password, plainPassword } from './password.ts'
 import { heading, section } from './path-state.ts'
 import { lackedBy, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
@@ -23,7 +24,7 @@ export type UserState = {
 }
 export type GroupState = { readonly gid: number }
 
-export const checkAccount = (name: string): string => checkName('account name', name, /^[a-z_][a-z0-9_-]{0,31}$/)
+export const checkAccount = (name: string): string => checkName('account name', name, /^[a-z_][a-z0-9_.-]{0,31}$/)
 
 /**
  * Reads the host's own accounts from its files: directory services are slow, and these resources must not change them.
@@ -45,7 +46,7 @@ const accounts = <S extends UserState | GroupState>(
 })
 
 const storedHashScript = (key: string): string =>
-  `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length)}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
+  `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length).replaceAll('.', '[.]')}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
 
 interface Entry {
   readonly name: string
@@ -58,14 +59,29 @@ function entries(output: string, name: 'passwd' | 'group'): readonly Entry[] {
   return lines.map(line => line.split(':')).map(([first = '', ...fields]) => ({ name: first, fields }))
 }
 
-const groupProbe = (name: string): HostProbe<GroupState> =>
+/** The obstacle of a declared number that only another account has. */
+function takenId(accounts: readonly Entry[], name: string, label: string, id: number | undefined): readonly Lack[] {
+  const holders = accounts.filter(({ fields }) => fields[1] === String(id)).map(entry => entry.name)
+  return holders.includes(name) ? [] : holders.map(detail => ({ kind: 'free-id', id: `${label} ${id}`, detail }))
+}
+
+const groupProbe = (
+  name: string,
+  findObstacles: (output: string, gid?: string) => readonly Lack[],
+): HostProbe<GroupState> =>
   accounts(output => {
-    const found = entries(output, 'group').find(entry => entry.name === name)
-    return found ? present({ gid: Number(found.fields[1]) }) : absent
+    const gid = entries(output, 'group').find(entry => entry.name === name)?.fields[1]
+    const lacks = findObstacles(output, gid)
+    return { ...(gid === undefined ? absent : present({ gid: Number(gid) })), ...(lacks.length > 0 && { lacks }) }
   })
 
-/** Also reports which of the groups in `needed` the host does not have. */
-const userProbe = (name: string, needed: readonly string[] = [], password?: Password): HostProbe<UserState> => {
+/** Also reports which of the groups in `needed` the host does not have, and whether a missing user `hasGroup` of its name. */
+const userProbe = (
+  name: string,
+  needed: readonly string[] = [],
+  password?: Password,
+  declaredUid?: number,
+): HostProbe<UserState> => {
   const keys = needed.map(group => `group ${group}`)
   const parse: HostProbe<UserState>['parse'] = output => {
     const found = entries(output, 'passwd').find(entry => entry.name === name)
@@ -73,9 +89,9 @@ const userProbe = (name: string, needed: readonly string[] = [], password?: Pass
     const lacks = lackedBy(
       section(output, 'missing'),
       keys.map(key => `? ${key}`),
-    )
+    ).concat(takenId(entries(output, 'passwd'), name, 'uid', declaredUid))
     const missing = lacks.length > 0 && { lacks }
-    if (!found) return { ...absent, ...missing }
+    if (!found) return { ...absent, ...missing, ...(groups.some(entry => entry.name === name) && { hasGroup: true }) }
     const [, uid, gid = '', comment, home = '', shell = ''] = found.fields
     const group = groups.find(entry => entry.fields[1] === gid)?.name ?? gid
     const further = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
@@ -101,7 +117,8 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
   return {
     kind: 'group',
     id: name,
-    probe: groupProbe(name),
+    probe: groupProbe(name, output => takenId(entries(output, 'group'), name, 'gid', gid)),
+    refuse: (is, will) => prerequisiteMissing(`group ${name}`, is.lacks, will),
     diff: is => {
       if (is.is === 'absent') return compare({ gid: gid ?? 'chosen by the host' }, {})
       return gid === undefined ? [] : compare({ gid }, is.state)
@@ -121,7 +138,12 @@ export function groupAbsent(name: string): Resource<GroupState> {
   return {
     kind: 'group',
     id: checkAccount(name),
-    probe: groupProbe(name),
+    probe: groupProbe(name, (output, gid) =>
+      entries(output, 'passwd')
+        .filter(({ fields }) => fields[2] === gid)
+        .map(user => ({ kind: 'unused-group', id: name, detail: user.name })),
+    ),
+    refuse: (is, will) => prerequisiteMissing(`group ${name}`, is.lacks, will),
     diff: is => (is.is === 'present' ? removal() : []),
     apply: async on => {
       await on.run(sh`groupdel -- ${name}`, { what: `remove group ${name}` })
@@ -132,7 +154,7 @@ export function groupAbsent(name: string): Resource<GroupState> {
 export interface UserOptions {
   readonly name: string
   readonly uid?: number
-  /** Name of the primary group, which must exist; default: a new one with the user's name. */
+  /** Name of the primary group, which must exist; default: the one with the user's name, created if it is missing. */
   readonly group?: string
   /** Created with the user, unless it is a system user. Default `/home/NAME`. */
   readonly home?: string
@@ -162,7 +184,15 @@ export function user(options: UserOptions): Resource<UserState> {
     if (value !== undefined) fixed[attribute] = value
   const changes = (is: Present<UserState> | Absent) => {
     if (is.is === 'absent')
-      return compare({ uid: 'chosen by the host', ...fixed, ...(groups.length > 0 && { groups }) } as Wish, {})
+      return compare(
+        {
+          uid: 'chosen by the host',
+          ...('hasGroup' in is && { group: name }),
+          ...fixed,
+          ...(groups.length > 0 && { groups }),
+        } as Wish,
+        {},
+      )
     const missing = groups.filter(group => !is.state.groups.includes(group))
     const wanted = missing.length > 0 ? { groups: [...is.state.groups, ...missing].sort() } : {}
     return compare({ ...fixed, ...wanted }, is.state)
@@ -172,7 +202,7 @@ export function user(options: UserOptions): Resource<UserState> {
   return {
     kind: 'user',
     id: name,
-    probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups], password),
+    probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups], password, uid),
     diff: is => {
       const after = newPassword(is)?.digest()
       const before = is.is === 'present' ? 'different' : null
@@ -184,7 +214,7 @@ export function user(options: UserOptions): Resource<UserState> {
       const add = () => [
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
-        ...(group === undefined ? ['--user-group'] : []),
+        ...(group !== undefined ? [] : 'hasGroup' in is ? ['--gid', name] : ['--user-group']),
         ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
       ]
       const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
@@ -223,7 +253,11 @@ export function userAbsent(name: string, { removeHome = false }: UserAbsentOptio
     id: checkAccount(name),
     probe: userProbe(name),
     wish: { removeHome },
-    diff: is => (is.is === 'present' ? [...removal(), ...compare(removeHome ? { home: null } : {}, is.state)] : []),
+    diff: is => {
+      if (is.is === 'absent') return []
+      const loses = [{ what: `the home of ${name}`, consent: 'given' }] as const
+      return [...removal(), ...(removeHome ? [{ attribute: 'home', before: is.state.home, after: null, loses }] : [])]
+    },
     apply: async on => {
       await on.run(sh`userdel ${removeHome ? ['--remove'] : []} -- ${name}`, { what: `remove user ${name}` })
     },

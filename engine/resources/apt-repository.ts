@@ -7,10 +7,20 @@ import { present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { aptUpdate } from './apt-get.ts'
 import { compare, removal } from './content.ts'
-import { occupied, partChanges, partText, putFile, rootFile } from './file-part.ts'
+import {
+  obstaclesAt,
+  partBlocker,
+  partChanges,
+  partText,
+  partWarnings,
+  putFile,
+  rootFile,
+  stateOf,
+} from './file-part.ts'
 import { checkName } from './names.ts'
 import { fingerprints, lastExpiry } from './openpgp.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
+import { prerequisiteMissing } from './prerequisites.ts'
 
 export interface AptRepositoryOptions {
   /** Name of its files: `kubernetes`. */
@@ -73,10 +83,15 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
       const fetched = state?.lists.find(found => found === known(list))
       return [...files(state).flatMap(({ changes }) => changes), ...compare(wish, { lists: fetched ?? null })]
     },
-    refuse: is => {
+    refuse: (is, will) => {
       const all = files(is.is === 'present' ? is.state : undefined)
-      return all.map(({ file, found }) => occupied(file.path, 'file', found)).find(Boolean) ?? expired(name, known(key))
+      return (
+        all.map(({ file, found }) => partBlocker(file)(present({ file: found }), will)).find(Boolean) ??
+        expired(name, known(key))
+      )
     },
+    warnings: is =>
+      files(stateOf(is) ?? undefined).flatMap(({ file, found }) => partWarnings(file)(present({ file: found }))),
     texts: is => files(is.is === 'present' ? is.state : undefined).map(({ text }) => text),
     apply: async (on, is) => {
       const changed = files(is.is === 'present' ? is.state : undefined).filter(({ changes }) => changes.length > 0)
@@ -143,6 +158,11 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
     id: name,
     probe: repositoryProbe(name),
     diff: is => (is.is === 'present' && (is.state.source || is.state.key || is.state.pin) ? removal() : []),
+    refuse: (is, will) => {
+      const { source, pin, key } = stateOf(is) ?? {}
+      const lacks = files.flatMap((path, index) => obstaclesAt(path, [source, pin, key][index] ?? null))
+      return prerequisiteMissing(`apt-repository ${name}`, lacks, will)
+    },
     apply: async on => {
       const text = await on.run(sh`cat -- ${sourcesFile(name)} 2>/dev/null || :`, {
         what: `read apt repository ${name}`,

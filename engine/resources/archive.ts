@@ -1,11 +1,14 @@
+import { keepAttributes } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import { known } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
+import { adaptToHost } from './existing.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
 import { checkName, checkPath, ownerPair } from './names.ts'
+import { untrustedLinkScript } from './obstacles.ts'
 import { accountsOf, prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
 
 export interface ArchiveOptions extends Download {
@@ -35,7 +38,9 @@ export type ArchiveState = {
  * differs in size, time, mode or owner; files that a new version no longer has are removed. An archive with a path or a
  * link that leaves the folder is refused.
  */
-export function archive(options: ArchiveOptions): Resource<ArchiveState> {
+export const archive = (options: ArchiveOptions): Resource<ArchiveState> => adaptToHost(options, archiveOf)
+
+function archiveOf(options: ArchiveOptions): Resource<ArchiveState> {
   const { path, url, name, strip = 0, only = [], exclude = [] } = options
   checkName('number of folders', String(strip), /^\d+$/)
   const owner = ownerPair(options.owner ?? 'root')
@@ -50,12 +55,19 @@ export function archive(options: ArchiveOptions): Resource<ArchiveState> {
   return {
     kind: 'archive',
     id,
-    probe: withPrerequisites(archiveProbe(path, record), [...accountsOf(owner), ...programs]),
+    probe: withPrerequisites(archiveProbe(path, record), [
+      ...accountsOf(owner),
+      ...programs,
+      `trusted-path ${path}`,
+      `writable ${path}`,
+    ]),
     diff: is => (is.is === 'absent' ? compare(desired, {}) : compare({ ...desired, files: 'as unpacked' }, is.state)),
     refuse: (is, will) => prerequisiteMissing(`archive ${id}`, is.lacks, will),
     apply: async on => {
       const script = sh`export LC_ALL=C; umask 022; folder=${path}; record=${record}
 ${raw(unpackScript(selection))}
+name=$(cat "$stage/folders" "$record/folders" 2>/dev/null | ${raw(findUntrustedLinks)})
+[ -z "$name" ] || refuse "$name"
 chown -hR -- ${owner} .
 [ -d "$folder" ] || { mkdir -p -- "$folder"; chown -- ${owner} "$folder"; }
 ${raw(installScript)}
@@ -78,10 +90,13 @@ export function archiveAbsent(path: string, { name }: Pick<ArchiveOptions, 'name
   return {
     kind: 'archive',
     id,
-    probe: archiveProbe(path, record),
+    probe: withPrerequisites(archiveProbe(path, record), [`trusted-path ${path}`, `writable ${path}`]),
+    refuse: (is, will) => prerequisiteMissing(`archive ${id}`, is.lacks, will),
     diff: is => (is.is === 'present' ? removal() : []),
     apply: async on => {
-      const script = sh`if cd ${path} 2>/dev/null; then xargs -0r rm -f -- <${`${record}/files`}; fi; rm -r ${record}`
+      const script = sh`folder=${path}; name=$(cat ${`${record}/folders`} | ${raw(findUntrustedLinks)})
+[ -z "$name" ] || { echo "$name" >&2; exit 1; }
+if cd ${path} 2>/dev/null; then xargs -0r rm -f -- <${`${record}/files`}; fi; rm -r ${record}`
       await on.run(script, { what: `remove the files of the archive in ${path}` })
     },
   }
@@ -151,6 +166,16 @@ selected -type d -print0 >"$stage/folders"
 selected ! -type d -print0 | sort -zu >"$stage/files"`
 }
 
+/** Reads names of folders within `$folder`, and describes those that a user has replaced by a link to elsewhere. */
+const findUntrustedLinks = sh`xargs -0r sh -c ${`for name; do path=$0/$name; [ -L "$path" ] || continue\n${untrustedLinkScript}\ndone`} "$folder" |
+  sed 's/.*\t//; s/$/, who does not own its target/'`
+
+/** `keep_attributes` for many files of one mode, with one cp. Arguments: the folder, the mode, names. */
+const keepAttributesOfAll = sh`${raw(keepAttributes)}
+folder=$0 mode=$1 tree=$PWD; shift
+for name; do shift; [ ! -f "$folder/$name" ] || [ -L "$folder/$name" ] || set -- "$@" "$name"; done
+[ $# = 0 ] || { cd "$folder"; copy_attributes --parents -t "$tree" -- "$@"; cd "$tree"; chmod -- "$mode" "$@"; }`
+
 /**
  * Links the files into `$folder`, which takes no time and no space; existing folders keep their owners and modes. The
  * lists are saved first and the state last, so the next run repairs an interrupted one.
@@ -159,4 +184,8 @@ const installScript = sh`mkdir -p "$record"; rm -f "$record/state"; touch "$reco
 comm -z23 "$record/files" "$stage/files" | (cd "$folder"; xargs -0r rm -f --)
 cp "$stage/files" "$stage/folders" "$record"
 tar -c --null --no-recursion -T "$stage/folders" | tar -x --skip-old-files --keep-directory-symlink -C "$folder"
+for mode in $(selected -type f -printf '%m\n' | sort -u); do
+  selected -type f -perm "$mode" -print0 >"$stage/batch"
+  xargs -0r -n 200 sh -euc ${keepAttributesOfAll} "$folder" "$mode" <"$stage/batch"
+done
 xargs -0r cp --link --no-dereference --parents --remove-destination -t "$folder" <"$stage/files"`

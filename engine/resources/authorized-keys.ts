@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { keepAttributes } from '../connection/upload.ts'
 import type { Change } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Absent, absent, type Present, present, type Resource } from '../resource/resource.ts'
@@ -6,6 +7,8 @@ import { asUser } from '../shell/as-user.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { checkAccount } from './accounts.ts'
 import { sha256 } from './content.ts'
+import { obstaclesAt, replacementWarnings } from './file-part.ts'
+import { batchScript, type PathState, readPath } from './path-state.ts'
 import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
 import { changedMeanwhile } from './replace-file.ts'
 
@@ -17,7 +20,13 @@ export interface AuthorizedKeysOptions {
   readonly exclusive?: boolean
 }
 
-export type AuthorizedKeysState = { readonly text: string }
+export type AuthorizedKeysState = {
+  /** One character for each byte, because comments may have any encoding. */
+  readonly text: string
+  /** Without links. */
+  readonly path: string
+  readonly file: PathState
+}
 
 /** Lines by the fingerprints of their keys. */
 type Keys = ReadonlyMap<string, string>
@@ -44,7 +53,7 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
     const changes = new Map<string, Change>()
     const kept = lines.flatMap(line => {
       const key = fingerprintOf(line)
-      if (key === undefined || (desired.has(key) && !named.has(key)) || desired.get(key) === line.trim()) return line
+      if (key === undefined || (desired.has(key) && !named.has(key)) || desired.get(key) === trim(line)) return line
       changes.set(key, { attribute: key, before: describe(line), after: describe(desired.get(key)) })
       return desired.get(key) ?? []
     })
@@ -61,34 +70,58 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
     id: [checkAccount(user), ...[...named.keys()].map(key => key.slice(0, 15))].join(' '),
     probe: withPrerequisites(keysProbe(user), [`user ${user}`]),
     diff: is => edit(is).changes,
-    refuse: (is, will) => prerequisiteMissing(`The keys of ${user}`, is.lacks, will),
+    refuse: (is, will) =>
+      prerequisiteMissing(
+        `The keys of ${user}`,
+        is.is === 'present' ? obstaclesAt(is.state.path, is.state.file) : is.lacks,
+        will,
+      ),
+    warnings: (is, changes) => (is.is === 'present' && changes.length > 0 ? rewriteWarnings(user, is.state) : []),
     apply: async (on, is) => {
       const { before, text } = edit(is)
-      const stdin = `${sha256(before)}\n${text}`
+      const stdin = Buffer.from(`${sha256(Buffer.from(before, 'latin1'))}\n${text}`, 'latin1')
       const output = await on.run(asUser(user, writeScript), { what: `write the authorized keys of ${user}`, stdin })
       if (output === 'changed') throw changedMeanwhile(on, `~${user}/.ssh/authorized_keys`)
     },
   }
 }
 
+function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): readonly string[] {
+  return [
+    ...replacementWarnings(path, file),
+    ...(file.names.startsWith(`${user}:`) ? [] : [`${path} gets the owner ${user}, in place of ${file.names}.`]),
+    ...(Number.parseInt(file.mode, 8) & 0o022 ? [`Only ${user} keeps write access to ${path}, as sshd requires.`] : []),
+  ]
+}
+
 // The file is read and written as its user, who could otherwise lead root to any file by a link.
-const readScript = 'file=$HOME/.ssh/authorized_keys; if [ -e "$file" ]; then cat "$file"; fi'
+const locateScript = 'file=$(realpath -m "$HOME/.ssh/authorized_keys")'
 
-const writeScript = `umask 077; mkdir -p "$HOME/.ssh"; cd "$HOME/.ssh"
+const writeScript = sh`umask 077; mkdir -p "$HOME/.ssh"; ${raw(locateScript)}
 read -r expected
-new=$(mktemp .andamio-XXXXXXXX); trap 'rm -f "$new"' EXIT
-cat >"$new"; sync -d "$new"
-[ "sha256:$({ ${readScript}; } | sha256sum)" = "$expected  -" ] || { echo changed; exit 0; }
-mv -fT "$new" authorized_keys`
+${raw(keepAttributes)}
+new=$(mktemp "\${file%/*}/.andamio-XXXXXXXX"); trap 'rm -f "$new"' EXIT
+cat >"$new"; chgrp --reference="$file" "$new" 2>/dev/null || :
+keep_attributes "$file" "$new"; chmod go-w "$new"; sync -d "$new"
+[ "sha256:$({ [ ! -e "$file" ] || cat "$file"; } | sha256sum)" = "$expected  -" ] || { echo changed; exit 0; }
+mv -fT "$new" "$file"`
 
-/** The text stands between two dots, because the shell would drop its final newlines. */
 const keysProbe = (user: string): HostProbe<AuthorizedKeysState> => ({
   of: 'host',
   keys: [],
   script: () => sh`getent passwd ${user} >/dev/null || exit 0
-printf .; ${raw(asUser(user, readScript))} && printf .`,
-  parse: output => (output.length > 2 ? present({ text: output.slice(1, -1) }) : absent),
+found=$( ${raw(asUser(user, `${locateScript}; [ ! -e "$file" ] || { base64 -w 0 "$file"; printf ' %s' "$file"; }`))} ) || exit
+[ -n "$found" ] || exit 0
+printf '%s\n' "$found"; real=\${found#* }${raw(batchScript('"$real"'))}`,
+  parse: output => {
+    const [, content, path = '', rest = ''] = /^(\S+) (.*)\n([\s\S]*)/.exec(output) ?? []
+    const file = content && readPath(rest, path)
+    return file ? present({ text: Buffer.from(content, 'base64').toString('latin1'), path, file }) : absent
+  },
 })
+
+/** `String.trim` would take the byte A0, with which a character of UTF-8 may end, for a space. */
+const trim = (line: string): string => line.replace(/^[ \t]+|[ \t\r]+$/g, '')
 
 /** sshd(8): options, in which quoted text may have spaces; then the key's type and the key. */
 const keyLine =
@@ -100,13 +133,18 @@ function fingerprintOf(line: string): string | undefined {
   return key && `SHA256:${createHash('sha256').update(key, 'base64').digest('base64').replace(/=+$/, '')}`
 }
 
-const describe = (line: string | undefined): string | null => line?.trim().replace(/\s+AAAA\S+/, '') ?? null
+const describe = (line: string | undefined): string | null =>
+  line === undefined
+    ? null
+    : Buffer.from(trim(line), 'latin1')
+        .toString()
+        .replace(/\s+AAAA\S+/, '')
 
 function keysIn(lines: readonly string[]): Keys {
   return new Map(
     lines.flatMap(line => {
       const key = fingerprintOf(line)
-      return key === undefined ? [] : [[key, line.trim()]]
+      return key === undefined ? [] : [[key, trim(line)]]
     }),
   )
 }
@@ -117,5 +155,5 @@ function parseKeys(texts: readonly string[]): Keys {
   // The line is not shown: it may be from a private key.
   if (invalid >= 0)
     throw new TypeError(`key ${invalid + 1} is not a public SSH key, such as "ssh-ed25519 AAAA... name"`)
-  return keysIn(lines)
+  return keysIn(lines.map(line => Buffer.from(line.trim()).toString('latin1')))
 }

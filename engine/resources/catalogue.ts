@@ -38,6 +38,7 @@ const taken = <N extends Name, At extends number>(
 ): Taken => ({ at, options, required })
 
 const refs = 'list'
+const writing = { follow: 'boolean', inPlace: 'boolean', showDiff: 'boolean' } as const
 const checks: { readonly [N in Name]?: Taken } = {
   aptPackages: taken('aptPackages', 1, {
     starts: 'list',
@@ -94,6 +95,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     timeoutSeconds: 'number',
   }),
   copy: taken('copy', 0, {
+    preserve: 'boolean',
     from: 'string',
     path: 'string',
     mode: 'string',
@@ -102,9 +104,20 @@ const checks: { readonly [N in Name]?: Taken } = {
     backup: 'boolean',
     after: refs,
   }),
-  directory: taken('directory', 0, { path: 'string', owner: 'string|number', mode: 'string' }),
+  cronJob: taken('cronJob', 0, { name: 'string', schedule: 'string', run: 'any', user: 'string', env: 'any' }, [
+    'schedule',
+    'run',
+  ]),
+  directory: taken('directory', 0, {
+    path: 'string',
+    owner: 'string|number',
+    mode: 'string',
+    preserve: 'boolean',
+    follow: 'boolean',
+  }),
   directoryAbsent: taken('directoryAbsent', 1, { recursive: 'boolean' }),
   download: taken('download', 0, {
+    preserve: 'boolean',
     url: 'any',
     sha256: 'string',
     path: 'string',
@@ -119,6 +132,8 @@ const checks: { readonly [N in Name]?: Taken } = {
       path: 'string',
       edits: refuseBadEdit,
       create: 'boolean',
+      encoding: 'string',
+      ...writing,
       mode: 'string',
       owner: 'string|number',
       validate: 'string',
@@ -130,6 +145,8 @@ const checks: { readonly [N in Name]?: Taken } = {
   file: taken('file', 0, {
     path: 'string',
     content: 'any',
+    preserve: 'boolean',
+    ...writing,
     mode: 'string',
     owner: 'string|number',
     validate: 'string',
@@ -139,6 +156,7 @@ const checks: { readonly [N in Name]?: Taken } = {
   }),
   firewall: taken('firewall', 0, { allow: refuseBadRule, deny: refuseBadRule }, ['allow']),
   folder: taken('folder', 0, {
+    preserve: 'boolean',
     path: 'string',
     from: 'any',
     owner: 'string|number',
@@ -246,13 +264,17 @@ function refuseSlips(name: string, given: unknown, options: Taken['options'], re
 const editOptions = {
   line: { line: 'any', match: 'RegExp', unique: 'boolean', after: 'RegExp', before: 'RegExp' },
   block: { block: 'any', name: 'string', comment: 'string', after: 'RegExp', before: 'RegExp' },
+  key: { section: 'string', key: 'string', value: 'any', syntax: 'string' },
   replace: { replace: 'RegExp', with: 'any' },
   remove: { remove: 'string|RegExp' },
 } as const
 
 function refuseBadEdit(edit: unknown): void {
   const [form, options] = Object.entries(editOptions).find(([name]) => Object.hasOwn(Object(edit), name)) ?? []
-  if (!form || !options) throw new TypeError('an edit is one of { line }, { block }, { replace, with } and { remove }')
+  if (!form || !options)
+    throw new TypeError(
+      'an edit is one of { line }, { block }, { section, key, value }, { replace, with } and { remove }',
+    )
   refuseSlips(`a ${form} edit`, edit, options, form === 'replace' ? [form, 'with'] : [form])
 }
 

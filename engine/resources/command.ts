@@ -77,7 +77,11 @@ export function command(options: CommandOptions): Command {
 }
 
 function guardOf(options: CommandOptions): Command['probe'] {
-  if ('creates' in options && options.creates !== undefined) return pathProbe(checkPath(options.creates))
+  if ('creates' in options && options.creates !== undefined) {
+    const probe = pathProbe(checkPath(options.creates))
+    // Only its presence is read.
+    return probe as Command['probe'] & typeof probe
+  }
   if ('done' in options && options.done !== undefined) return doneProbe(options, options.done)
   throw new TypeError(
     `the command ${options.id} needs creates, done or freshAfter, to show whether it must run (freshAfter: [] runs it once)`,

@@ -21,8 +21,12 @@ export function digest(content: Content): Eventual<string> {
 }
 
 /** Returns the changes for reports: without a plain hash of a secret, or of the content that it replaces. */
-export function withoutSecrets(changes: readonly Change[], content: Content): readonly Change[] {
-  if (!(known(content) instanceof Secret)) return changes
+export const withoutSecrets = (changes: readonly Change[], content: Content): readonly Change[] =>
+  isSecret(content) ? withoutHashes(changes) : changes
+
+export const isSecret = (content: Content): boolean => known(content) instanceof Secret
+
+export function withoutHashes(changes: readonly Change[]): readonly Change[] {
   const shown = <T extends Json | Change['after']>(value: T): T | string =>
     typeof value === 'string' && value.startsWith('sha256:') ? secretDigest(value) : value
   return changes.map(change => ({ ...change, before: shown(change.before), after: shown(change.after) }))

@@ -1,3 +1,4 @@
+import { dirname } from 'node:path/posix'
 import type { Failure } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Resource, type WillChange } from '../resource/resource.ts'
@@ -5,8 +6,8 @@ import { raw, sh } from '../shell/sh.ts'
 import { removal } from './content.ts'
 import { occupied } from './file-part.ts'
 import { checkPath } from './names.ts'
-import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
-import { isWithin, writesAt } from './prerequisites.ts'
+import { heading, type PathState, pathScript, readPath, section, unescapeMount } from './path-state.ts'
+import { isWithin, prerequisiteMissing, withPrerequisites, writesAt } from './prerequisites.ts'
 
 export interface DirectoryAbsentOptions {
   /** Removes its content too. Links are not followed, and a directory with a mount in it is refused. */
@@ -31,15 +32,24 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
   return {
     kind: 'directory',
     id: checkPath(path),
-    probe: treeProbe(path, recursive),
+    probe: withPrerequisites(treeProbe(path, recursive), [
+      `trusted-path ${dirname(path)}`,
+      `writable ${dirname(path)}`,
+      `writable ${path}`,
+    ]),
     diff: is => {
       if (is.is === 'absent') return []
       const { type, entries } = is.state
-      return removal(recursive && entries ? `${type} with ${entries} ${entries === 1 ? 'entry' : 'entries'}` : type)
+      if (!recursive || !entries) return removal(type)
+      const detail = `with ${entries} ${entries === 1 ? 'entry' : 'entries'}`
+      const loses = [{ what: `the directory ${path}`, detail, consent: 'given' }] as const
+      return removal(`${type} ${detail}`).map(change => ({ ...change, loses }))
     },
     refuse: (is, will) =>
       is.is === 'present'
-        ? (occupied(path, 'directory', is.state) ?? notEmpty(path, is.state, recursive, will))
+        ? (occupied(path, 'directory', is.state) ??
+          notEmpty(path, is.state, recursive, will) ??
+          prerequisiteMissing(path, is.lacks, will))
         : undefined,
     apply: async on => {
       const script = recursive ? sh`rm -rf --one-file-system -- ${path}` : sh`rmdir -- ${path}`
@@ -79,9 +89,7 @@ ${raw(heading('children'))}; ls -A | head -n 100`,
     const state = readPath(section(output, 'path'), path)
     if (state?.type !== 'directory') return state ? present(state) : absent
     const [real = path, ...escaped] = section(output, 'mounts').split('\n')
-    const mounts = escaped
-      .map(mount => mount.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))))
-      .filter(mount => isWithin(mount, real))
+    const mounts = escaped.map(unescapeMount).filter(mount => isWithin(mount, real))
     const children = section(output, 'children').split('\n').filter(Boolean)
     return present({ ...state, entries: Number(section(output, 'entries')), children, mounts })
   },

@@ -1,43 +1,51 @@
 import type { Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { pathProbe } from './file.ts'
-import { occupied, ownerAs } from './file-part.ts'
+import { adaptToHost, type FollowOption, type PreserveOption, widenedAccess } from './existing.ts'
+import { findDanglingLink, followKeys, hasObstacle, pathProbe } from './file.ts'
+import { findFileBlocker, obstaclesAt, occupied, ownerAs, stateOf } from './file-part.ts'
 import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
 
-export interface DirectoryOptions {
+export interface DirectoryOptions extends PreserveOption, FollowOption {
   readonly path: string
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number
-  /** Default `0755`. */
+  /** Default `0755`, with a warning if that opens an existing directory to more users. */
   readonly mode?: string
 }
 
 /** A directory; its content is ignored. Missing parents are created, owned by root and readable for all. */
-export function directory({ path, owner = 'root', mode = '0755' }: DirectoryOptions): Resource<PathState> {
+export const directory = (options: DirectoryOptions): Resource<PathState> => adaptToHost(options, directoryOf)
+
+function directoryOf(options: DirectoryOptions): Resource<PathState> {
+  const { path, owner = 'root', mode = '0755', follow } = options
   checkPath(path)
   const entry = { path, mode: checkMode(mode), owner: ownerPair(owner) }
   const wish = { type: 'directory', mode: entry.mode, owner: entry.owner }
   return {
     kind: 'directory',
     id: path,
-    probe: pathProbe(path, entry.owner),
+    probe: pathProbe(path, entry.owner, followKeys(path, follow)),
     diff: is => {
       if (is.is === 'absent') return compare(wish, {})
       const { type, mode } = is.state
       return compare(wish, type === 'directory' ? { type, mode, owner: ownerAs(wish.owner, is.state) } : { type })
     },
-    refuse: (is, will) =>
-      occupied(path, 'directory', is.is === 'present' ? is.state : null) ??
-      // Its parents are created with it.
-      prerequisiteMissing(
-        path,
-        is.lacks?.filter(({ kind }) => kind !== 'directory'),
-        will,
-      ),
-    puts: is => (is.is === 'present' && is.state.type !== 'directory' ? undefined : entry),
+    refuse: (is, will) => {
+      const found = stateOf(is)
+      // Its parents are created with it, and stay as they are if it exists.
+      const lacks = (is.lacks ?? []).filter(({ kind }) => kind !== 'directory' && !(found && kind === 'writable'))
+      return (
+        (follow && found?.target ? findDanglingLink(path, is, will) : occupied(path, 'directory', found)) ??
+        prerequisiteMissing(path, [...lacks, ...obstaclesAt(path, found)], will)
+      )
+    },
+    warnings(is) {
+      return this.site && options.mode === undefined ? widenedAccess(path, is, mode) : []
+    },
+    puts: is => ((is.is === 'present' && is.state.type !== 'directory') || hasObstacle(path, is) ? undefined : entry),
     apply: on => on.makeDirectory(entry),
   }
 }
@@ -56,8 +64,7 @@ export function symlink({ path, target }: { path: string; target: string }): Res
         { type: 'symlink', target },
         is.is === 'present' ? { type: is.state.type, target: is.state.target ?? null } : {},
       ),
-    refuse: (is, will) =>
-      occupied(path, 'link', is.is === 'present' ? is.state : null) ?? prerequisiteMissing(path, is.lacks, will),
+    refuse: (is, will) => occupied(path, 'link', stateOf(is)) ?? findFileBlocker(path, is, will),
     apply: async on => {
       const script = sh`
 parent=${path}; parent=\${parent%/*}; new=$(mktemp -u "$parent/.tmp-XXXXXXXX")

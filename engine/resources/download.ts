@@ -1,18 +1,20 @@
 /** Files whose content does not come from the operator's machine. */
 import { dirname } from 'node:path/posix'
+import { listAsSecret, secretFiles } from '../connection/upload.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import type { Ref, Resource } from '../resource/resource.ts'
+import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { compare } from './content.ts'
+import { compare, withoutHashes } from './content.ts'
+import { adaptToHost, type PreserveOption, widenedAccess } from './existing.ts'
 import { checkDownload, type Download, fetchAndRun, stageScript } from './fetch.ts'
 import { pathProbe } from './file.ts'
-import { attributesOf, occupied, permissionsScript } from './file-part.ts'
+import { attributesOf, findFileBlocker, replacementWarnings, stateOf } from './file-part.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
-import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
-import { renameScript } from './replace-file.ts'
+import { whyUnpredictable, writesAt } from './prerequisites.ts'
+import { installScript } from './replace-file.ts'
 
-export interface DownloadOptions extends Download {
+export interface DownloadOptions extends Download, PreserveOption {
   readonly path: string
   /** Default `0644`. */
   readonly mode?: string
@@ -25,31 +27,43 @@ export interface DownloadOptions extends Download {
 /** These files may have gigabytes, and the probe hashes them. */
 const timeoutSeconds = 300
 
+const typeChange = (is: Present<PathState> | Absent) => compare({ type: 'file' }, { type: stateOf(is)?.type ?? 'file' })
+
 /**
  * A file that the host downloads. It replaces the old one only if it has the checksum. Its directory must exist.
  * `--check` cannot promise that the server will answer.
  */
-export function download(options: DownloadOptions): Resource<PathState> {
+export const download = (options: DownloadOptions): Resource<PathState> => adaptToHost(options, downloadOf)
+
+function downloadOf(options: DownloadOptions): Resource<PathState> {
   const { path, mode = '0644', backup } = options
   const owner = ownerPair(options.owner ?? 'root')
   const desired = { content: checkDownload(options), mode: checkMode(mode), owner }
+  const hasContent = (is: Present<PathState> | Absent) => stateOf(is)?.sha256 === desired.content
   return {
     kind: 'file',
     id: checkPath(path),
     probe: { ...pathProbe(path, owner, ['program curl']), timeoutSeconds },
-    diff: is => compare(desired, is.is === 'present' ? attributesOf(is.state, owner) : {}),
-    refuse: (is, will) =>
-      occupied(path, 'file', is.is === 'present' ? is.state : null) ?? prerequisiteMissing(path, is.lacks, will),
+    diff: is => {
+      const changes = [...typeChange(is), ...compare(desired, is.is === 'present' ? attributesOf(is.state, owner) : {})]
+      return stateOf(is)?.secret ? withoutHashes(changes) : changes
+    },
+    refuse: (is, will) => findFileBlocker(path, is, will, hasContent(is)),
+    warnings: is => [
+      ...(options.mode === undefined ? widenedAccess(path, is, mode) : []),
+      ...(hasContent(is) ? [] : replacementWarnings(path, stateOf(is))),
+    ],
     apply: async (on, is) => {
-      const permit = permissionsScript(owner, mode)
-      if (is.is === 'present' && is.state.sha256 === desired.content)
-        await on.run(sh`file=${path}; ${raw(permit)}`, { what: `set owner and mode of ${path}` })
-      else await fetchAndRun(on, options, dirname(path), `${permit}; sync -d "$file"\n${renameScript(path, backup)}`)
+      if (hasContent(is))
+        await on.run(sh`chown -h -- ${owner} ${path}; chmod -- ${mode} ${path}`, {
+          what: `set owner and mode of ${path}`,
+        })
+      else await fetchAndRun(on, options, dirname(path), installScript(path, owner, mode, backup))
     },
   }
 }
 
-export interface CopyOptions {
+export interface CopyOptions extends PreserveOption {
   /** A file on the same host, or a link to one. */
   readonly from: string
   readonly path: string
@@ -64,10 +78,12 @@ export interface CopyOptions {
   readonly after?: readonly Ref[]
 }
 
-export type CopyState = PathState & { readonly isCopy: boolean }
+export type CopyState = PathState & { readonly isCopy: boolean; readonly sourceMode?: string }
 
 /** A copy of another file on the host. Reports show no checksum, because the file may be secret. */
-export function copy(options: CopyOptions): Resource<CopyState> {
+export const copy = (options: CopyOptions): Resource<CopyState> => adaptToHost(options, copyOf)
+
+function copyOf(options: CopyOptions): Resource<CopyState> {
   const { from, path, mode, once, backup, after = [] } = options
   if (checkPath(from) === checkPath(path)) throw new TypeError(`${path} cannot be a copy of itself`)
   const owner = ownerPair(options.owner ?? 'root')
@@ -81,17 +97,28 @@ export function copy(options: CopyOptions): Resource<CopyState> {
     diff: is => {
       if (is.is === 'absent') return compare(desired, {})
       const content = is.state.isCopy ? desired.content : 'different'
-      return once ? [] : compare(desired, { ...attributesOf(is.state, owner), content })
+      const changes = once
+        ? []
+        : [...typeChange(is), ...compare(desired, { ...attributesOf(is.state, owner), content })]
+      const { sourceMode } = is.state
+      const copiesMode = changes.length > 0 && mode === undefined && sourceMode !== undefined
+      return copiesMode ? [...changes, ...compare({ mode: sourceMode }, is.state)] : changes
     },
     unsure: (is, will) =>
       is.is === 'present' && !once ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
-    refuse: (is, will) =>
-      occupied(path, 'file', is.is === 'present' ? is.state : null) ?? prerequisiteMissing(path, is.lacks, will),
+    refuse: (is, will) => findFileBlocker(path, is, will),
+    warnings: (is, changes) =>
+      changes.length === 0
+        ? []
+        : [
+            ...(mode === undefined ? widenedAccess(path, is, stateOf(is)?.sourceMode) : []),
+            ...replacementWarnings(path, stateOf(is)),
+          ],
     apply: async on => {
       const script = sh`${raw(stageScript(dirname(path)))}
 file=$stage/copy; cp --preserve=mode -- ${from} "$file"
-${raw(permissionsScript(owner, mode))}; sync -d "$file"
-${raw(renameScript(path, backup))}`
+if grep -qsxF -e ${from} -e "$(realpath -- ${from})" ${secretFiles}; then ${raw(listAsSecret(path))}; fi
+${raw(installScript(path, owner, mode, backup))}`
       await on.run(script, { what: `copy ${from} to ${path}`, timeoutSeconds })
     },
   }
@@ -105,12 +132,22 @@ function copyProbe(from: string, path: string, owner: string): HostProbe<CopySta
     timeoutSeconds,
     script: keys => sh`${raw(heading('path'))}
 ${raw(destination.script(keys))}
+${raw(heading('mode'))}
+if [ -f ${from} ]; then stat -Lc %a -- ${from}; fi
 ${raw(heading('content'))}
 if [ -f ${from} ] && [ -f ${path} ] && [ ! -L ${path} ] && cmp -s -- ${from} ${path}; then echo same; fi`,
     parse: output => {
       const answer = destination.parse(section(output, 'path'))
       if (answer.is !== 'present') return answer
-      return { ...answer, state: { ...answer.state, isCopy: section(output, 'content') === 'same' } }
+      const mode = section(output, 'mode')
+      return {
+        ...answer,
+        state: {
+          ...answer.state,
+          ...(mode && { sourceMode: mode.padStart(4, '0') }),
+          isCopy: section(output, 'content') === 'same',
+        },
+      }
     },
   }
 }

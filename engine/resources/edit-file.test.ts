@@ -48,7 +48,7 @@ test.each([
   ['echo x >conf', [{ replace: /x/, with: 'xx' }]],
   ['echo a 2 >conf', ['a 1', 'a 2'].map(line => ({ line, match: /^a/ }))],
   ['echo x >conf', [{ line: 'a\nb' }]],
-  ["printf '\\377' >conf", edits],
+  ["printf '\\0' >conf", edits],
   ['seq 300000 >conf', edits],
   ['ln -s other conf', edits],
   ['mkfifo conf', edits],

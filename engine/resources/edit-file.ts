@@ -4,19 +4,23 @@ import { known } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { compare, sha256 } from './content.ts'
-import { pathProbe } from './file.ts'
-import { ownerAs } from './file-part.ts'
-import { checkMode, checkPath, ownerPair } from './names.ts'
+import { bytes, compare, isSecret, sha256 } from './content.ts'
+import { adaptToHost, type FollowOption } from './existing.ts'
+import { followedPaths, followKeys, pathProbe } from './file.ts'
+import { obstaclesAt, ownerAs, partText, replacementWarnings, stateOf } from './file-part.ts'
+import { completeIniEdit, EditError } from './ini-edits.ts'
+import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
 import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
-import { replaceFile } from './replace-file.ts'
-import { applyEdit, changeOf, type Edit, EditError, isInsertion, textOf } from './text-edits.ts'
+import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
+import { applyEdit, changeOf, type Edit, isInsertion, textOf } from './text-edits.ts'
 
-export interface EditFileOptions {
+export interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string
-  /** Applied in order: `{ line }`, `{ block }`, `{ replace, with }` or `{ remove }`. */
+  /** Applied in order: `{ line }`, `{ block }`, `{ section, key, value }`, `{ replace, with }` or `{ remove }`. */
   readonly edits: readonly Edit[]
+  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Other bytes stay in any case. */
+  readonly encoding?: 'latin1'
   /** Starts with an empty file if there is none. By default a missing file is an error. */
   readonly create?: boolean
   /** Default: unchanged; `0644` for a new file. */
@@ -39,28 +43,35 @@ const largestFile = 1024 * 1024
 const contents = new WeakMap<PathState, Buffer>()
 
 /**
- * Changes lines of a file that a package or a person owns: UTF-8 text of at most 1 MiB. All edits of one path in a play
+ * Changes lines of a file that a package or a person owns: text of at most 1 MiB. All edits of one path in a play
  * are written together, at the position of the first, and only if the file is still as it was read. Edits that would
  * change the file again on every run are refused.
  */
 export function editFile(options: EditFileOptions): Resource<PathState> {
-  const { path, edits, create, mode, after } = options
+  if (options.encoding !== undefined) checkName('supported encoding (latin1)', options.encoding, /^latin1$/)
+  const edits = options.edits.map(edit => ('key' in edit ? completeIniEdit(edit, checkPath(options.path)) : edit))
+  return adaptToHost({ ...options, edits }, editedFile)
+}
+
+function editedFile(options: EditFileOptions): Resource<PathState> {
+  const { path, edits, create, mode, inPlace, after } = options
   const owner = options.owner === undefined ? undefined : ownerPair(options.owner)
   const attributes = { ...(mode !== undefined && { mode: checkMode(mode) }), ...(owner && { owner }) }
   // A file that does not exist has no lines to remove.
   const needsFile = create || edits.some(edit => isInsertion(edit) || 'replace' in edit)
+  const hasSecret = () => edits.map(textOf).some(isSecret)
   const resource: EditedFile = {
     kind: 'file',
     id: checkPath(path),
     ...(after && { after }),
     editing: options,
-    probe: contentProbe(path, owner),
+    probe: contentProbe(path, owner, options.follow),
     wish: { edits: edits.map((edit, index) => changeOf(edit, index).attribute) },
     join: later => ('editing' in later ? joinEdits(options, (later as EditedFile).editing) : undefined),
     diff: is => {
       if (is.is === 'absent') return needsFile ? [...edits.map(changeOf), ...compare(attributes, {})] : []
       const found = { mode: is.state.mode, owner: owner ? ownerAs(owner, is.state) : null }
-      return [...planEdits(edits, is).changes, ...compare(attributes, found)]
+      return [...planEdits(options, is).changes, ...compare(attributes, found)]
     },
     unsure: (is, will) => {
       if (is.is === 'absent')
@@ -69,21 +80,36 @@ export function editFile(options: EditFileOptions): Resource<PathState> {
       return isRecorded ? 'its text can be read once the host exists' : undefined
     },
     refuse: (is, will) => {
-      const lacks = is.is === 'absent' && !create ? [{ kind: 'file', id: path }] : is.lacks
-      const { problem } = planEdits(edits, is)
-      return problem ? notEditable(path, problem) : prerequisiteMissing(`Editing ${path}`, lacks, will)
+      const lacks =
+        is.is === 'absent' && !create
+          ? [{ kind: 'file', id: path }]
+          : [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is), inPlace)]
+      const { problem } = planEdits(options, is)
+      return problem
+        ? notEditable(path, problem)
+        : prerequisiteMissing(is.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
+    warnings: (is, changes) => (changes.length > 0 && !inPlace ? replacementWarnings(path, stateOf(is)) : []),
     texts: is => {
-      const { before, text, changes } = planEdits(edits, is)
+      const { text, changes } = planEdits(options, is)
       const hidden = edits.map(textOf).find(value => typeof known(value) !== 'string')
-      return changes.slice(0, 1).map(({ attribute }) => ({ attribute, name: path, before, after: hidden ?? text }))
+      return changes
+        .slice(0, 1)
+        .map(({ attribute }) => partText(attribute, { path, content: hidden ?? text }, stateOf(is), options.showDiff))
     },
     apply: async (on, is) => {
       const found = is.is === 'present' ? is.state : undefined
-      const content = edits.reduce(applyEdit, readText(is))
-      const part = { path, content, mode: mode ?? found?.mode ?? '0644', owner: owner ?? found?.ids ?? 'root:root' }
+      const content = Buffer.from(edits.reduce(applyEdit, readText(options, is)), encodingOf(options, is))
+      const part = {
+        path,
+        content,
+        hasSecret: hasSecret(),
+        mode: mode ?? found?.mode ?? '0644',
+        owner: owner ?? found?.ids ?? 'root:root',
+      }
       await replaceFile(on, part, { ...options, expected: found?.sha256 ?? null })
     },
+    adopt: async (writer, is) => (hasSecret() ? adoptSecret(path, writer, is) : undefined),
   }
   return resource
 }
@@ -105,7 +131,6 @@ function joinEdits(first: EditFileOptions, second: EditFileOptions): Resource<Pa
 }
 
 interface EditPlan {
-  readonly before: string
   readonly text: string
   readonly changes: readonly Change[]
   readonly problem?: string
@@ -113,34 +138,56 @@ interface EditPlan {
 
 const isLate = (edit: Edit): boolean => known(textOf(edit)) === undefined
 
-function planEdits(edits: readonly Edit[], is: Found): EditPlan {
+function planEdits(options: EditFileOptions, is: Found): EditPlan {
+  const { edits } = options
   try {
-    const before = readText(is)
-    let text = before
+    let text = readText(options, is)
     const changes = edits.flatMap((edit, index) => {
       const previous = text
       if (!isLate(edit)) text = applyEdit(text, edit)
       return isLate(edit) || text !== previous ? changeOf(edit, index) : []
     })
-    if (changes.length === 0) return { before, text, changes }
+    if (changes.length === 0) return { text, changes }
     // Also finds two edits that undo each other.
     const unstable = edits.findIndex(edit => !isLate(edit) && applyEdit(text, edit) !== text)
     if (unstable >= 0) throw new EditError(`edit ${unstable + 1} would change the result again on every run`)
-    return { before, text, changes }
+    return { text, changes }
   } catch (error) {
     if (!(error instanceof EditError)) throw error
-    return { before: '', text: '', changes: edits.map(changeOf), problem: error.message }
+    return { text: '', changes: edits.map(changeOf), problem: error.message }
   }
 }
 
-function readText(is: Found): string {
-  if (is.is === 'absent') return ''
-  if (is.state.type === 'symlink') throw new EditError(`it is a link: edit its target, ${is.state.target}`)
-  const content = contents.get(is.state)
+/** Latin-1 has a character for every byte, so it keeps the text of any encoding that extends ASCII. */
+function encodingOf({ encoding }: EditFileOptions, is: Found): 'latin1' | 'utf8' {
+  const content = is.is === 'present' && contents.get(is.state)
+  return encoding ?? (content && !isUtf8(content) ? 'latin1' : 'utf8')
+}
+
+function readText(options: EditFileOptions, is: Found): string {
+  const target = stateOf(is)?.target
+  if (target !== undefined)
+    throw new EditError(
+      `it is a link to ${target}, ${options.follow ? 'which does not exist' : 'and follow is not set'}`,
+    )
+  const content = is.is === 'present' ? contents.get(is.state) : Buffer.alloc(0)
   if (!content) throw new EditError('it is not a regular file')
   if (content.length > largestFile) throw new EditError('it is larger than 1 MiB')
-  if (!isUtf8(content) || content.includes(0)) throw new EditError('it is not UTF-8 text')
-  return content.toString()
+  if (content.includes(0)) throw new EditError('it is binary, or text in UTF-16')
+  const encoding = encodingOf(options, is)
+  if (encoding === 'latin1') checkCharacters(options)
+  return content.toString(encoding)
+}
+
+function checkCharacters({ edits, encoding }: EditFileOptions): void {
+  const texts = edits
+    .filter(edit => !isLate(edit))
+    .flatMap(edit => [bytes(textOf(edit)), ...Object.values(edit).filter(value => typeof value === 'string')])
+  if (encoding && /[^\0-\xff]/.test(texts.join())) throw new EditError('an edit has a character that Latin-1 lacks')
+  if (!encoding && /[^\0-\x7f]/.test(texts.join()))
+    throw new EditError(
+      "it is not UTF-8, and an edit has characters beyond ASCII; if it is Latin-1, set encoding: 'latin1'",
+    )
 }
 
 const notEditable = (path: string, cause: string): Failure => ({
@@ -150,8 +197,8 @@ const notEditable = (path: string, cause: string): Failure => ({
   next: 'The file is unchanged. Correct the edits or the file, or declare its whole content with file().',
 })
 
-function contentProbe(path: string, owner: string | undefined): HostProbe<PathState> {
-  const state = pathProbe(path, owner)
+function contentProbe(path: string, owner: string | undefined, follow = false): HostProbe<PathState> {
+  const state = pathProbe(path, owner, followKeys(path, follow))
   return {
     ...state,
     merge: 'file-content',
@@ -159,7 +206,9 @@ function contentProbe(path: string, owner: string | undefined): HostProbe<PathSt
 ${raw(state.script(keys))}
 for path in ${keys.filter(key => key.startsWith('/'))}; do
   printf '%s\n' "%% $path"
-  if [ -f "$path" ] && [ ! -L "$path" ]; then head -c ${largestFile + 1} -- "$path" | base64 -w 0; echo; fi
+  skip=; [ ! -L "$path" ] || skip=yes
+  for link in ${followedPaths(keys)}; do [ "$link" != "$path" ] || skip=; done
+  if [ -f "$path" ] && [ -z "$skip" ]; then head -c ${largestFile + 1} -- "$path" | base64 -w 0; echo; fi
 done`,
     parse: output => {
       const answer = state.parse(section(output, 'paths'))

@@ -8,14 +8,18 @@ import {
   longestText,
   type Present,
   present,
+  type Ref,
   type Resource,
   shownText,
   type TextPart,
   type TextState,
+  type WillChange,
 } from '../resource/resource.ts'
+import { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
-import { bytes, type Content, compare, digest, removal, withoutSecrets } from './content.ts'
+import { bytes, type Content, compare, digest, isSecret, removal, withoutHashes } from './content.ts'
 import { type PathState, readPath, section } from './path-state.ts'
+import { prerequisiteMissing } from './prerequisites.ts'
 
 /** A file as part of a resource: all of it, or the part that makes a live setting persistent. */
 export interface FilePart {
@@ -26,7 +30,11 @@ export interface FilePart {
   readonly mode: string
   /** `user:group`. */
   readonly owner: string
+  /** Content that is no `Secret` contains one. */
+  readonly hasSecret?: boolean
 }
+
+export const holdsSecret = (part: FilePart): boolean => part.hasSecret || (!part.sha256 && isSecret(part.content))
 
 export const rootFile = (path: string, content: Content, mode = '0644'): FilePart => ({
   path,
@@ -51,10 +59,6 @@ export const attributesOf = (found: PathState, owner: string) => ({
   owner: ownerAs(owner, found),
 })
 
-/** Sets owner and mode of `$file`, in this order, because chown clears mode bits. */
-export const permissionsScript = (owner: string, mode: string | undefined): string =>
-  sh`chown -h -- ${owner} "$file"` + (mode === undefined ? '' : sh`; chmod -- ${mode} "$file"`)
-
 /** Returns changes of content, mode and owner, and of the type if the path is not a file. */
 export function fileChanges(part: FilePart, found: PathState | null): readonly Change[] {
   const desired = { content: part.sha256 ?? digest(part.content), mode: part.mode, owner: part.owner }
@@ -62,7 +66,7 @@ export function fileChanges(part: FilePart, found: PathState | null): readonly C
     found && found.type !== 'file'
       ? compare({ type: 'file', ...desired }, { type: found.type })
       : compare(desired, found ? attributesOf(found, part.owner) : {})
-  return part.sha256 ? changes : withoutSecrets(changes, part.content)
+  return found?.secret || holdsSecret(part) ? withoutHashes(changes) : changes
 }
 
 /**
@@ -86,6 +90,7 @@ export const uploadOf = (part: FilePart): UploadFile => ({
   },
   mode: part.mode,
   owner: part.owner,
+  ...(holdsSecret(part) && { isSecret: true }),
 })
 
 /** Writes the file. A symbolic link at its path is replaced; a directory must have been refused before. */
@@ -96,21 +101,33 @@ export const withFile = (part: FilePart | undefined, found: PathState | null): {
   part && fileChanges(part, found).length > 0 ? { file: uploadOf(part) } : {}
 
 /** Describes a file's text as one attribute of its resource. */
-export function partText(attribute: string, part: FilePart, found: PathState | null): TextPart {
-  const before = found?.type === 'file' ? fileTextProbe(part.path) : null
-  return { attribute, name: part.path, before, after: part.content }
+export function partText(
+  attribute: string,
+  part: Pick<FilePart, 'path' | 'content'>,
+  found: PathState | null,
+  showPrivate = false,
+): TextPart {
+  const before = found?.type === 'file' ? fileTextProbe(part.path, showPrivate) : null
+  return { attribute, name: part.path, before, after: found?.secret ? earlierSecret : part.content }
 }
 
-/** Reads the content of a regular file in base64, because the shell keeps neither NUL bytes nor trailing newlines. */
-export const fileTextProbe = (path: string): HostProbe<TextState> => ({
+const earlierSecret = new Secret('')
+
+/**
+ * Reads the content of a regular file in base64, because the shell keeps neither NUL bytes nor trailing newlines. It is
+ * hidden if the mode of the file, or of a folder above it, keeps other users out.
+ */
+export const fileTextProbe = (path: string, showPrivate = false): HostProbe<TextState> => ({
   of: 'host',
   merge: 'file-text',
   keys: [path],
   script: paths => sh`
 for path in ${paths}; do
   [ -f "$path" ] || { printf '%s\n' "- $path"; continue; }
-  size=$(stat -c %s -- "$path") || exit
+  size=$(stat -Lc %s -- "$path") && real=$(realpath -- "$path") || exit
   printf '%s\n' "= $path" "$size"
+  set --; while [ -n "$real" ]; do set -- "$@" "$real"; real=\${real%/*}; done
+  stat --printf '%a ' -- "$@" && echo || exit
   if [ "$size" -le ${longestText} ]; then base64 -w 0 -- "$path" || exit; fi
   echo
 done`,
@@ -119,7 +136,10 @@ done`,
     if (lines.includes(`- ${path}`)) return absent
     const at = lines.indexOf(`= ${path}`)
     if (at < 0) throw new Error(`the answer has nothing about ${path}`)
-    return present(shownText(Buffer.from(lines[at + 2] ?? '', 'base64'), Number(lines[at + 1])))
+    const [size, modes = '', content = ''] = lines.slice(at + 1, at + 4)
+    const isPublic = /^\d*[4-7]( \d*[1357])* $/.test(modes)
+    if (!isPublic && !showPrivate) return present({ hidden: 'a private file' })
+    return present(shownText(Buffer.from(content, 'base64'), Number(size)))
   },
 })
 
@@ -139,15 +159,67 @@ export function occupied(
   return {
     code: 'path-occupied',
     message: `${path} must be a ${wished}, but is a ${is}`,
-    next: 'Check its content; if it is not needed, remove it and run again.',
+    next:
+      found.type === 'symlink'
+        ? `It leads to ${found.target}. Declare that path, or give directory() the option follow.`
+        : 'Check its content; if it is not needed, remove it and run again.',
   }
 }
 
+export const stateOf = <S>(is: Present<S> | Absent): S | null => (is.is === 'present' ? is.state : null)
+
+/** What keeps root from replacing or removing a path, as missing prerequisites. */
+export const obstaclesAt = (path: string, found: PathState | null, inPlace = false): readonly Ref[] => [
+  ...(found?.readOnly ? [{ kind: 'writable', id: path }] : []),
+  ...(found?.mountPoint && !inPlace ? [{ kind: 'unmounted', id: path }] : []),
+]
+
+/** Returns why the file at `path` cannot be written or removed. */
+export const findFileBlocker = (
+  path: string,
+  is: Present<PathState> | Absent,
+  will: WillChange,
+  inPlace = false,
+): Failure | undefined =>
+  occupied(path, 'file', stateOf(is)) ??
+  prerequisiteMissing(path, [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is), inPlace)], will)
+
+/** Says what a file loses when a new one takes its name. */
+export function replacementWarnings(path: string, found: PathState | null): readonly string[] {
+  return [
+    found?.links && `${path} has ${found.links} hard links; the others keep the old version.`,
+    found?.mountedAt && `${path} is bind-mounted at ${found.mountedAt}, which keeps the old version.`,
+    found?.flags && `${path} loses its chattr flags (${found.flags}).`,
+  ].flatMap(loss => (loss ? `${loss} file and editFile avoid that with inPlace: true.` : []))
+}
+
+type WithFile = Present<{ readonly file: PathState | null }> | Absent
+
+/** The state of a part that exists and will be replaced. */
+function replacedBy(part: FilePart, is: WithFile): PathState | null {
+  const found = stateOf(is)?.file
+  return found && fileChanges(part, found).length > 0 ? found : null
+}
+
 /** `refuse` for a resource that has a file as one of its parts. */
-export const fileOccupied =
-  ({ path }: FilePart) =>
-  (is: Present<{ readonly file: PathState | null }> | Absent): Failure | undefined =>
-    occupied(path, 'file', is.is === 'present' ? is.state.file : null)
+export const partBlocker =
+  (part: FilePart) =>
+  (is: WithFile, will: WillChange): Failure | undefined => {
+    const found = replacedBy(part, is)
+    return found ? findFileBlocker(part.path, present(found), will) : undefined
+  }
+
+/** `warnings` for such a resource. */
+export const partWarnings =
+  (part: FilePart) =>
+  (is: WithFile): readonly string[] =>
+    replacementWarnings(part.path, replacedBy(part, is))
+
+/** `refuse` for a resource that removes its file. */
+export const removalBlocker =
+  (path: string) =>
+  (is: WithFile, will: WillChange): Failure | undefined =>
+    prerequisiteMissing(path, obstaclesAt(path, stateOf(is)?.file ?? null), will)
 
 interface BootFile<S> {
   readonly kind: string
@@ -180,6 +252,7 @@ export function bootFileAbsent<S extends { readonly file: PathState | null }>({
       parse: output => present(state(readPath(section(output, 'files'), path))),
     },
     diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    refuse: removalBlocker(path),
     apply: async on => {
       await on.run(sh`rm -f -- ${[path, ...(alsoRemoves ? [alsoRemoves] : [])]}`, { what: `remove ${path}` })
     },

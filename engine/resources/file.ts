@@ -1,20 +1,43 @@
-import { dirname } from 'node:path/posix'
+import { dirname, resolve } from 'node:path/posix'
+import type { Failure } from '../report/events.ts'
 import { known } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
-import { sh } from '../shell/sh.ts'
+import {
+  type Absent,
+  absent,
+  type Present,
+  present,
+  type Ref,
+  type Resource,
+  type WillChange,
+} from '../resource/resource.ts'
+import { raw, sh } from '../shell/sh.ts'
 import { type Content, removal } from './content.ts'
-import { type FilePart, fileChanges, occupied, partText, putFile, uploadOf } from './file-part.ts'
+import { cronWarnings } from './cron-syntax.ts'
+import { adaptToHost, type FollowOption, type PreserveOption, widenedAccess } from './existing.ts'
+import {
+  type FilePart,
+  fileChanges,
+  findFileBlocker,
+  holdsSecret,
+  obstaclesAt,
+  partText,
+  putFile,
+  replacementWarnings,
+  stateOf,
+  uploadOf,
+} from './file-part.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
-import { type PathState, pathScript, readPath } from './path-state.ts'
+import { obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
+import { batchScript, type PathState, pathScript, readMark, readPath } from './path-state.ts'
 import { accountsOf, lackedBy, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
-import { replaceFile } from './replace-file.ts'
+import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
 
-export interface FileOptions {
+export interface FileOptions extends PreserveOption, FollowOption, WriteOptions {
   readonly path: string
   /** The complete content: text, bytes or a `Secret`. `editFile` changes single lines. */
   readonly content: Content
-  /** Default `0644`. */
+  /** Default `0644`, with a warning if that opens an existing file to more users. */
   readonly mode?: string
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number
@@ -32,7 +55,7 @@ export interface FileOptions {
 
 /**
  * All paths of a play are read by one fragment. For `owner`, a pair, it also checks whether the host has these
- * accounts, and likewise the `others` of `prerequisitesScript`.
+ * accounts, and likewise the `others` of `prerequisitesScript` and `followKeys`.
  */
 export function pathProbe(path: string, owner = 'root:root', others: readonly string[] = []): HostProbe<PathState> {
   const keys = [path].concat(accountsOf(owner), others)
@@ -42,45 +65,99 @@ export function pathProbe(path: string, owner = 'root:root', others: readonly st
     keys,
     script: pathsScript,
     parse: output => {
-      const found = readPath(output, path)
-      const lacks = lackedBy(output, [`! ${dirname(path)}`, ...keys.slice(1).map(key => `? ${key}`)])
-      const answer = found ? present(found) : absent
+      const resolved = others.includes(`follow ${path}`) ? readMark(output, `~ ${path}`) : undefined
+      const found = readPath(output, resolved ?? path)
+      const folder = dirname(resolved ?? path)
+      const asked = [`trusted-path ${folder}`, `writable ${folder}`, ...keys.slice(1)]
+      const lacks = lackedBy(output, [`! ${folder}`, ...asked.map(key => `? ${key}`)])
+      const answer = found ? present(resolved ? { ...found, resolved } : found) : absent
       return lacks.length > 0 ? { lacks, ...answer } : answer
     },
   }
 }
 
+/** Keys that make `pathProbe` describe the target of a link. */
+export const followKeys = (path: string, follow = false): readonly string[] =>
+  follow ? [`follow ${path}`, `trusted-path ${path}`] : []
+
+export const followedPaths = (keys: readonly string[]): readonly string[] =>
+  keys.flatMap(key => (key.startsWith('follow ') ? key.slice('follow '.length) : []))
+
 function pathsScript(keys: readonly string[]): string {
-  const isPath = (key: string) => key.startsWith('/')
-  return `${pathScript(keys.filter(isPath))}\n${prerequisitesScript(keys.filter(key => !isPath(key)))}`
+  const paths = keys.filter(key => key.startsWith('/'))
+  return sh`${raw(pathScript(paths))}
+for path in ${[...new Set(paths.map(path => dirname(path)))]}; do
+${raw(readOnlyScript)}
+${raw(untrustedLinkScript)}
+done
+${raw(followedPaths(keys).map(targetScript).join('\n'))}
+${raw(prerequisitesScript(keys.filter(key => !/^(\/|follow )/.test(key))))}`
 }
 
-/** A regular file, replaced atomically if it differs. Its directory must exist. */
-export function file({ path, content, mode = '0644', owner = 'root', ...options }: FileOptions): Resource<PathState> {
-  return fileOf({ path: checkPath(path), content, mode: checkMode(mode), owner: ownerPair(owner) }, options)
+const targetScript = (link: string): string => sh`if [ -L ${link} ] && real=$(realpath -e -- ${link} 2>/dev/null); then
+  printf '~ %s\t%s\n' ${link} "$real"
+  path=\${real%/*}; ${raw(readOnlyScript)}${raw(batchScript('"$real"'))}
+fi`
+
+/**
+ * A regular file, replaced atomically if it differs. It keeps its ACL and extended attributes. Its directory must
+ * exist.
+ */
+export function file(declared: FileOptions): Resource<PathState> {
+  return adaptToHost(declared, options => {
+    const { path, content, mode = '0644', owner = 'root' } = options
+    return fileOf({ path: checkPath(path), content, mode: checkMode(mode), owner: ownerPair(owner) }, options)
+  })
 }
 
-/** `file` for a part whose attributes have been checked. */
-export function fileOf(part: FilePart, options: Omit<FileOptions, keyof FilePart> = {}): Resource<PathState> {
-  const { validate, once = false, backup = false, after } = options
+/** `file` for a part whose attributes have been checked. `options.mode` is undefined if the part has a default mode. */
+export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<PathState> {
+  const { validate, once = false, backup = false, inPlace = false, follow, after } = options
   const { path } = part
-  const isPlain = validate === undefined && !once && !backup
+  const isPlain = validate === undefined && !once && !backup && !inPlace && !follow
   return {
     kind: 'file',
     id: path,
-    probe: pathProbe(path, part.owner),
-    diff: is => (once && is.is === 'present' ? [] : fileChanges(part, is.is === 'present' ? is.state : null)),
+    probe: pathProbe(path, part.owner, followKeys(path, follow)),
+    diff: is => (once && is.is === 'present' ? [] : fileChanges(part, stateOf(is))),
     refuse: (is, will) =>
-      occupied(path, 'file', is.is === 'present' ? is.state : null) ?? prerequisiteMissing(path, is.lacks, will),
-    texts: is => [partText('content', part, is.is === 'present' ? is.state : null)],
+      findFileBlocker(path, is, will, inPlace) ?? (follow ? findDanglingLink(path, is, will) : undefined),
+    warnings(is, changes) {
+      if (changes.length === 0) return cronWarnings(part)
+      return [
+        ...cronWarnings(part),
+        // The lab's own roles mean their default modes.
+        ...(this.site && options.mode === undefined ? widenedAccess(path, is, part.mode) : []),
+        ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),
+      ]
+    },
+    texts: is => [partText('content', part, stateOf(is), options.showDiff)],
     puts: is => {
       const isKnown = part.sha256 !== undefined || known(part.content) !== undefined
-      return isPlain && isKnown && (is.is === 'absent' || is.state.type !== 'directory') ? uploadOf(part) : undefined
+      return isPlain && isKnown && stateOf(is)?.type !== 'directory' && !hasObstacle(path, is)
+        ? uploadOf(part)
+        : undefined
     },
     apply: on => (isPlain ? putFile(on, part) : replaceFile(on, part, options)),
+    async adopt(writer, is) {
+      // The lab's own secrets are in private files.
+      if (this.site && holdsSecret(part)) await adoptSecret(path, writer, is)
+    },
     ...(after && { after }),
-    ...(!isPlain && { wish: { validate: validate ?? null, once, backup } }),
+    ...(!isPlain && { wish: { validate: validate ?? null, once, backup, inPlace, follow: follow ?? false } }),
   }
+}
+
+/** Such a path must not be written together with an earlier one, because that would skip its refusal. */
+export const hasObstacle = (path: string, is: Present<PathState> | Absent): boolean =>
+  [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is))].some(({ kind }) => kind in obstacles)
+
+/** A link that was to be followed is still a link only if it leads nowhere. */
+export function findDanglingLink(path: string, is: Present<PathState> | Absent, will: WillChange): Failure | undefined {
+  const target = stateOf(is)?.target
+  return target === undefined
+    ? undefined
+    : prerequisiteMissing(`The link ${path}`, [{ kind: 'path', id: resolve(dirname(path), target) }], will)
 }
 
 /** Removes a file or symbolic link. A directory is refused. */
@@ -90,7 +167,7 @@ export function fileAbsent(path: string): Resource<PathState> {
     id: checkPath(path),
     probe: pathProbe(path),
     diff: is => (is.is === 'present' ? removal(is.state.type) : []),
-    refuse: is => occupied(path, 'file', is.is === 'present' ? is.state : null),
+    refuse: (is, will) => findFileBlocker(path, is, will),
     apply: async on => {
       await on.run(sh`rm -f -- ${path}`, { what: `remove ${path}` })
     },

@@ -4,7 +4,7 @@ import type { HostProbe } from '../resource/probe.ts'
 import { present, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
-import { fileOccupied, partChanges, partText, putFile, rootFile } from './file-part.ts'
+import { partBlocker, partChanges, partText, partWarnings, putFile, removalBlocker, rootFile } from './file-part.ts'
 import { admits, type FirewallRule, type Inbound, type Rules, renderRules, table } from './firewall-rules.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
@@ -81,8 +81,9 @@ export function firewall({ allow, deny = [] }: FirewallOptions): Resource<Firewa
     refuse: (is, will) => {
       const connection = is.is === 'present' && is.state.connection
       if (connection && renderRules(rules) && !admits(rules, connection)) return lockout(connection)
-      return fileOccupied(file)(is) ?? prerequisiteMissing('The firewall', is.lacks, will)
+      return partBlocker(file)(is, will) ?? prerequisiteMissing('The firewall', is.lacks, will)
     },
+    warnings: partWarnings(file),
     texts: is => [partText('rules', file, is.is === 'present' ? is.state.file : null)],
     apply: async on => {
       await replaceFile(on, file, { validate: 'nft --check -f "$file"' })
@@ -101,6 +102,7 @@ export function firewallAbsent(): Resource<FirewallState> {
     id: 'input',
     probe: firewallProbe,
     diff: is => (is.is === 'present' && (is.state.file || is.state.live || is.state.atBoot) ? removal() : []),
+    refuse: removalBlocker(rulesPath),
     apply: async (on, is) => {
       const script = sh`${raw(is.is === 'present' && is.state.live ? `nft delete table ${table}` : '')}
 if [ -e ${unitPath} ]; then systemctl stop ${unit}; fi

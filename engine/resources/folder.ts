@@ -5,12 +5,13 @@ import { fileURLToPath } from 'node:url'
 import { keepHeapSmall } from '../process/heap.mjs'
 import type { Resource } from '../resource/resource.ts'
 import { directory, symlink } from './directory.ts'
+import { adaptToHost, type PreserveOption } from './existing.ts'
 import { fileOf, pathProbe } from './file.ts'
 import type { FilePart } from './file-part.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
 
-export interface FolderOptions {
+export interface FolderOptions extends PreserveOption {
   /** Path on the host. */
   readonly path: string
   /** The local folder: `new URL('./site/', import.meta.url)` or a path. */
@@ -30,7 +31,9 @@ const timeoutSeconds = 300
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
  * host's directory stay. Each file is in memory while it is sent: use `download` for large ones.
  */
-export function folder({ path, from, owner = 'root', mode = '0755', fileMode }: FolderOptions): Resource<PathState>[] {
+export function folder(options: FolderOptions): Resource<PathState>[] {
+  const { from, fileMode, mode, ...shared } = options
+  const { path, owner = 'root' } = shared
   const source = from instanceof URL ? fileURLToPath(from) : from
   const entries = readdirSync(source, { withFileTypes: true })
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -40,15 +43,20 @@ export function folder({ path, from, owner = 'root', mode = '0755', fileMode }: 
     if (entry.isSymbolicLink()) return [symlink({ path: there, target: readlinkSync(here) })]
     if (!entry.isFile()) throw new TypeError(`${here} is neither a file, a folder nor a link, so it cannot be copied`)
     const isExecutable = (statSync(here).mode & 0o100) !== 0
-    const modeThere = fileMode ?? (isExecutable ? '0755' : '0644')
-    return [fileOf(new LocalFile(here, checkPath(there), checkMode(modeThere), ownerPair(owner)))]
+    const checksum = hashFile(here)
+    if (++filesRead === manyFiles) keepHeapSmall()
+    return adaptToHost(
+      { ...shared, path: checkPath(there), ...(fileMode !== undefined && { mode: fileMode }) },
+      adapted => {
+        const { mode = isExecutable ? '0755' : '0644', owner = 'root' } = adapted
+        return fileOf(new LocalFile(here, checksum, there, checkMode(mode), ownerPair(owner)), adapted)
+      },
+    )
   })
   const folders = entries.flatMap(({ entry, here, there }) =>
-    entry.isDirectory()
-      ? folder({ path: there, from: here, owner, mode, ...(fileMode !== undefined && { fileMode }) })
-      : [],
+    entry.isDirectory() ? folder({ ...options, path: there, from: here }) : [],
   )
-  const top = directory({ path, owner, mode })
+  const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
   // Files of one directory follow each other, so that they are sent together.
   return [{ ...top, probe: { ...pathProbe(path, ownerPair(owner)), timeoutSeconds } }, ...files, ...folders]
 }
@@ -65,13 +73,12 @@ class LocalFile implements FilePart {
   readonly sha256: string
   readonly #source: string
 
-  constructor(source: string, path: string, mode: string, owner: string) {
+  constructor(source: string, sha256: string, path: string, mode: string, owner: string) {
     this.path = path
     this.mode = mode
     this.owner = owner
-    this.sha256 = hashFile(source)
+    this.sha256 = sha256
     this.#source = source
-    if (++filesRead === manyFiles) keepHeapSmall()
   }
 
   get content(): Buffer {

@@ -72,7 +72,7 @@ ${raw(asUser(user, [environment, resolved ? '' : resolve, stateScript(path)].joi
     kind: 'git',
     id: checkPath(path),
     ...(after && { after }),
-    probe: withPrerequisites(probe, ['program git', `user ${checkAccount(user)}`]),
+    probe: withPrerequisites(probe, ['program git', `user ${checkAccount(user)}`, `trusted-path ${path}`]),
     diff: is => compare({ commit, origin: repository, local: null }, is.is === 'present' ? is.state : {}),
     refuse: (is, will) => {
       if (is.is === 'present' && is.state.local) return localChanges(path, is.state.local)

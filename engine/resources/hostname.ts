@@ -4,7 +4,7 @@ import { type Absent, absent, type Present, present, type Resource } from '../re
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
 import { file } from './file.ts'
-import { fileOccupied, partChanges, partText, rootFile, withFile } from './file-part.ts'
+import { partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -36,7 +36,8 @@ export function hostname(name: string): Resource<HostnameState> {
       ...compare({ live: name }, is.is === 'present' ? { live: is.state.live } : {}),
       ...partChanges('at boot', file, is.is === 'present' ? is.state.file : null),
     ],
-    refuse: fileOccupied(file),
+    refuse: partBlocker(file),
+    warnings: partWarnings(file),
     texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
     apply: async (on, is) => {
       const found = is.is === 'present' ? is.state.file : null

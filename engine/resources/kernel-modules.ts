@@ -1,7 +1,7 @@
 import { present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { bootFileAbsent, fileOccupied, partChanges, partText, rootFile, withFile } from './file-part.ts'
+import { bootFileAbsent, partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
@@ -48,7 +48,8 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
         ...partChanges('at boot', file, is.is === 'present' ? is.state.file : null),
       ]
     },
-    refuse: (is, will) => fileOccupied(file)(is) ?? prerequisiteMissing(`kernel-modules ${name}`, is.lacks, will),
+    refuse: (is, will) => partBlocker(file)(is, will) ?? prerequisiteMissing(`kernel-modules ${name}`, is.lacks, will),
+    warnings: partWarnings(file),
     texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
     apply: async (on, is) => {
       const found = is.is === 'present' ? is.state.file : null

@@ -1,7 +1,7 @@
 import { type Eventual, Late } from '../resource/late.ts'
 import type { Absent, Present, Resource } from '../resource/resource.ts'
 import { compare, removal } from './content.ts'
-import { fileOccupied, partText, rootFile } from './file-part.ts'
+import { partBlocker, partText, partWarnings, removalBlocker, rootFile } from './file-part.ts'
 import { checkName, checkPath } from './names.ts'
 import { type Mounted, type UnitState, unitProbe } from './systemd-probe.ts'
 import { applyUnit, type UnitWish, unitChanges, unitRemoval } from './unit.ts'
@@ -53,7 +53,8 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
       ...unitChanges(wish, is, will),
       ...(is.is === 'present' && is.state.mounted ? wrong(is.state.mounted) : []),
     ],
-    refuse: fileOccupied(file),
+    refuse: partBlocker(file),
+    warnings: partWarnings(file),
     texts: is => [partText('file', file, is.is === 'present' ? is.state.file : null)],
     apply: (on, is) => applyUnit(on, wish, mountedBySomeoneElse(is, wrong) ? restarted(is) : is),
   }
@@ -77,6 +78,7 @@ export function mountAbsent(where: string): Resource<UnitState> {
     id: where,
     probe: unitProbe({ unit, inputs: [], file: path, where }),
     diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    refuse: removalBlocker(path),
     apply: async on => {
       await on.run(unitRemoval(unit, path), { what: `unmount ${where}`, timeoutSeconds: 180 })
     },

@@ -7,7 +7,8 @@ export function checkPath(path: string): string {
 
 /** Throws unless `name` matches `pattern`; `what` describes it in the error. */
 export function checkName(what: string, name: string, pattern: RegExp): string {
-  if (name === undefined || !pattern.test(name)) throw new TypeError(`not a ${what}: ${JSON.stringify(name)}`)
+  if (name === undefined || !pattern.test(name))
+    throw new TypeError(`not ${/^[aeio]/.test(what) ? 'an' : 'a'} ${what}: ${JSON.stringify(name)}`)
   return name
 }
 

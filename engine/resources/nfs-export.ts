@@ -2,7 +2,7 @@ import { type Eventual, known, Late } from '../resource/late.ts'
 import { type Absent, type Present, present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
-import { fileOccupied, partChanges, partText, rootFile, withFile } from './file-part.ts'
+import { partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
 import { checkName, checkPath } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -89,7 +89,8 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
         wanting === undefined ? [] : [{ attribute: 'options', before: exported[wanting] ?? null, after: options }]
       return [...changes, ...left, ...partChanges('file', fileFor(wished(is)), file)]
     },
-    refuse: fileOccupied(file),
+    refuse: partBlocker(file),
+    warnings: is => partWarnings(fileFor(wished(is)))(is),
     texts: is => [partText('file', fileFor(wished(is)), found(is).file)],
     apply: async (on, is) => {
       await on.run('(umask 022; mkdir -p /etc/exports.d)', { what: 'make /etc/exports.d' })

@@ -1,4 +1,6 @@
+import { secretFiles } from '../connection/upload.ts'
 import { raw, sh } from '../shell/sh.ts'
+import { readOnlyScript } from './obstacles.ts'
 
 /** State of a path; symbolic links are not followed. */
 export type PathState = {
@@ -12,6 +14,20 @@ export type PathState = {
   readonly sha256?: string
   /** Target of a symbolic link. */
   readonly target?: string
+  /** Where the link at the declared path leads, if it was followed. The rest describes that path. */
+  readonly resolved?: string
+  /** Not even root can change it: it is immutable or append-only, or its file system is read-only. */
+  readonly readOnly?: true
+  /** The number of a file's hard links, if it has several. */
+  readonly links?: number
+  /** Another file is bind-mounted here. */
+  readonly mountPoint?: true
+  /** Where this file is bind-mounted. */
+  readonly mountedAt?: string
+  /** Flags of chattr(1) that a new file would not have. */
+  readonly flags?: string
+  /** A secret was written to it. */
+  readonly secret?: true
 }
 
 const types: Readonly<Record<number, PathState['type']>> = { 32768: 'file', 16384: 'directory', 40960: 'symlink' }
@@ -37,16 +53,27 @@ function manyPathsScript(paths: readonly string[]): string {
   return `(set -f; IFS='\n'\nread_paths() { paths=$1${batchScript('$paths')}\n}\n${calls.join('\n')}\n)`
 }
 
-function batchScript(words: string): string {
+/** `pathScript` for shell words, such as a variable. */
+export function batchScript(words: string): string {
   const paths = raw(words)
   return sh`
 set --; for path in ${paths}; do { [ -e "$path" ] || [ -L "$path" ]; } && set -- "$@" "$path"; done
-[ $# = 0 ] || stat -c '= %f %u:%g %U:%G %n' -- "$@"
+[ $# = 0 ] || stat -c '= %f %h %u:%g %U:%G %n' -- "$@"
 set --; for path in ${paths}; do
   [ -L "$path" ] && printf '@ %s\n> %s\n' "$path" "$(readlink -- "$path")"
+  [ -L "$path" ] || ${raw(readOnlyScript)}
   [ -f "$path" ] && [ ! -L "$path" ] && set -- "$@" "$path"
 done
-[ $# = 0 ] || sha256sum -- "$@"
+[ $# = 0 ] || {
+  sha256sum -- "$@"
+  lsattr -- "$@" 2>/dev/null || :
+  grep -E '^([^ ]+ ){3}/[^ ]' /proc/self/mountinfo || :
+  [ ! -f ${secretFiles} ] || while IFS= read -r secret; do for path in "$@"; do
+    case \${path##*/} in ("\${secret##*/}"|"\${secret##*/}~")
+      if [ "$path" -ef "$secret" ] || [ "$path" -ef "$secret~" ]; then printf '* %s\n' "$path"; fi ;;
+    esac
+  done; done <${secretFiles}
+}
 set --; for path in ${paths}; do
   [ -e "$path" ] || [ -L "$path" ] || {
     printf -- '- %s\n' "$path"; set -- "$@" "$path"
@@ -79,8 +106,11 @@ interface Index {
   readonly stats: Map<string, string>
   readonly hashes: Map<string, string>
   readonly targets: Map<string, string>
-  /** Lines about what is missing. */
-  readonly marks: Set<string>
+  readonly flags: Map<string, string>
+  /** Bind mounts. The source is a path within its file system. */
+  readonly mounts: { readonly source: string; readonly point: string }[]
+  /** Lines with one fact, and the detail that follows it after a tab. */
+  readonly marks: Map<string, string>
   readonly errors: { missing: number; other?: string }
 }
 
@@ -89,14 +119,25 @@ let latest: Index | undefined
 
 function indexOf(output: string): Index {
   if (latest?.output === output) return latest
-  latest = { output, stats: new Map(), hashes: new Map(), targets: new Map(), marks: new Set(), errors: { missing: 0 } }
-  const { stats, hashes, targets, marks, errors } = latest
+  latest = {
+    output,
+    stats: new Map(),
+    hashes: new Map(),
+    targets: new Map(),
+    flags: new Map(),
+    mounts: [],
+    marks: new Map(),
+    errors: { missing: 0 },
+  }
+  const { stats, hashes, targets, flags, mounts, marks, errors } = latest
   let link = ''
   for (const line of output.split('\n').filter(Boolean)) {
     if (line.startsWith('= ')) stats.set(statOf(line).path, line)
     else if (line.startsWith('@ ')) link = line.slice(2)
     else if (line.startsWith('> ')) targets.set(link, line.slice(2))
-    else if (/^[!?-] /.test(line)) marks.add(line)
+    else if (/^[!?*~-] /.test(line)) marks.set(...splitOnce(line, '\t'))
+    else if (/^[A-Za-z-]{13,30} \//.test(line)) flags.set(splitOnce(line, ' ')[1], splitOnce(line, ' ')[0])
+    else if (/^\d+ \d+ \d+:\d+ /.test(line)) mounts.push(mountOf(line))
     else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
     else if (isMissing.test(line)) errors.missing++
     else errors.other ??= line
@@ -104,33 +145,64 @@ function indexOf(output: string): Index {
   return latest
 }
 
-/** Whether the output has this line about a missing thing. */
-export const hasMark = (output: string, line: string): boolean => indexOf(output).marks.has(line)
+/** Returns the detail of a line such as `? user web`, which may be empty; undefined if there is no such line. */
+export const readMark = (output: string, line: string): string | undefined => indexOf(output).marks.get(line)
+
+function splitOnce(line: string, separator: string): [string, string] {
+  const [first = '', ...rest] = line.split(separator)
+  return [first, rest.join(separator)]
+}
+
+/** Decodes a path of /proc/self/mountinfo. */
+export const unescapeMount = (path: string): string =>
+  path.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)))
+
+function mountOf(line: string): Index['mounts'][number] {
+  const [source = '', point = ''] = line.split(' ').slice(3, 5).map(unescapeMount)
+  return { source, point }
+}
 
 interface Stat {
   readonly bits: number
+  readonly links: number
   readonly ids: string
   readonly names: string
   readonly path: string
 }
 
 function statOf(line: string): Stat {
-  const [, bits = '', ids = '', names = '', ...path] = line.split(' ')
-  return { bits: Number.parseInt(bits, 16), ids, names, path: path.join(' ') }
+  const [, bits = '', links, ids = '', names = '', ...path] = line.split(' ')
+  return { bits: Number.parseInt(bits, 16), links: Number(links), ids, names, path: path.join(' ') }
 }
 
-function describe({ bits, ids, names, path }: Stat, { hashes, targets }: Index): PathState {
+function describe(
+  { bits, links, ids, names, path }: Stat,
+  { hashes, targets, flags, mounts, marks }: Index,
+): PathState {
   const type = types[bits & 0xf000] ?? 'other'
   const mode = (bits & 0o7777).toString(8).padStart(4, '0')
+  const isReadOnly = marks.has(`? writable ${path}`) || flags.get(path)?.includes('a')
+  const common: PathState = { type, mode, ids, names, ...(isReadOnly && type !== 'symlink' && { readOnly: true }) }
   if (type === 'file') {
     const hash = hashes.get(path)
     if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
-    return { type, mode, ids, names, sha256: `sha256:${hash}` }
+    const mountedAt = mounts.find(({ source, point }) => point !== path && path.endsWith(source))?.point
+    // The others are set by the file system, or inherited from the folder.
+    const ownFlags = flags.get(path)?.replace(/[^AdSsu]/g, '')
+    return {
+      ...common,
+      sha256: `sha256:${hash}`,
+      ...(links > 1 && { links }),
+      ...(mounts.some(({ point }) => point === path) && { mountPoint: true }),
+      ...(mountedAt && { mountedAt }),
+      ...(ownFlags && { flags: ownFlags }),
+      ...(marks.has(`* ${path}`) && { secret: true }),
+    }
   }
-  if (type !== 'symlink') return { type, mode, ids, names }
+  if (type !== 'symlink') return common
   const target = targets.get(path)
   if (target === undefined) throw new Error(`the link ${path} could not be read`)
-  return { type, mode, ids, names, target }
+  return { ...common, target }
 }
 
 /** For a name with a backslash, sha256sum puts one in front of the line and doubles those in the name. */

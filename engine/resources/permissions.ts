@@ -1,7 +1,9 @@
+import { dirname } from 'node:path/posix'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
+import { adaptToHost, loneUser } from './existing.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { accountsOf, prerequisiteMissing, whyUnpredictable, withPrerequisites, writesAt } from './prerequisites.ts'
 
@@ -26,14 +28,17 @@ export type PermissionsState = { readonly [attribute: string]: { readonly value:
 interface Rule {
   readonly attribute: string
   readonly desired: string
-  /** Selects the entries that differ. */
-  readonly test: readonly string[]
+  /** Selects the entries that differ; shell words. */
+  readonly test: string
   readonly format: string
   readonly command: readonly string[]
 }
 
 /** The owner or mode of something whose content is not managed. Symbolic links are never followed. */
-export function permissions(options: PermissionsOptions): Resource<PermissionsState> {
+export const permissions = (options: PermissionsOptions): Resource<PermissionsState> =>
+  adaptToHost(options, permissionsOf)
+
+function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> {
   const { path, owner, recursive, after = [] } = options
   const rules = rulesOf(options)
   const desired = Object.fromEntries(rules.map(rule => [rule.attribute, rule.desired]))
@@ -43,7 +48,11 @@ export function permissions(options: PermissionsOptions): Resource<PermissionsSt
     kind: 'permissions',
     id: path,
     after: [{ kind: 'file', id: path }, ...after],
-    probe: withPrerequisites(permissionsProbe(path, find, rules), accounts),
+    probe: withPrerequisites(permissionsProbe(path, find, rules), [
+      ...accounts,
+      `trusted-path ${dirname(path)}`,
+      ...(recursive ? [] : [`writable ${path}`]),
+    ]),
     diff: is => {
       if (is.is === 'absent') return compare(desired, {})
       return rules.flatMap(({ attribute, desired: after }) => {
@@ -62,7 +71,7 @@ export function permissions(options: PermissionsOptions): Resource<PermissionsSt
     },
     apply: async on => {
       // With -execdir, a directory that its owner swaps for a link meanwhile leads nowhere else.
-      const commands = rules.map(({ test, command }) => sh`${raw(find)} ${test} -execdir ${command} {} +`)
+      const commands = rules.map(({ test, command }) => sh`${raw(find)} ${raw(test)} -execdir ${command} {} +`)
       await on.run(['PATH=/usr/bin:/bin', ...commands].join('\n'), {
         what: `set permissions of ${path}`,
         timeoutSeconds: 1800,
@@ -75,7 +84,7 @@ export function permissions(options: PermissionsOptions): Resource<PermissionsSt
 function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): readonly Rule[] {
   if (fileMode !== undefined && !recursive) throw new TypeError('permissions: fileMode needs recursive: true')
   const rules = [
-    ...(owner === undefined ? [] : [ownerRule(ownerPair(owner))]),
+    ...(owner === undefined ? [] : [ownerRule(ownerPair(owner), loneUser({ owner }) !== undefined)]),
     ...(mode === undefined ? [] : [modeRule('mode', mode, recursive ? ['-type', 'd'] : ['!', '-type', 'l'])]),
     ...(fileMode === undefined ? [] : [modeRule('fileMode', fileMode, ['-type', 'f'])]),
   ]
@@ -83,9 +92,10 @@ function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): read
   return rules
 }
 
-function ownerRule(owner: string): Rule {
+function ownerRule(owner: string, isGroupImplied: boolean): Rule {
   const [user = '', group = ''] = owner.split(':')
-  const test = ['!', '(', '-user', user, '-group', group, ')']
+  const implied = sh`"$(getent group ${group} >/dev/null && echo ${group} || id -g -- ${user} 2>/dev/null)"`
+  const test = sh`'!' '(' -user ${user} -group ${isGroupImplied ? raw(implied) : group} ')'`
   return { attribute: 'owner', desired: owner, test, format: '%u:%g', command: ['chown', '-h', owner] }
 }
 
@@ -93,13 +103,13 @@ function ownerRule(owner: string): Rule {
 const modeRule = (attribute: string, mode: string, type: readonly string[]): Rule => ({
   attribute,
   desired: checkMode(mode),
-  test: [...type, '!', '-perm', mode],
+  test: sh`${type} '!' -perm ${mode}`,
   format: '%04m',
   command: ['chmod', `0${mode}`],
 })
 
 /** find rejects the test for an account that does not exist yet; then every entry differs. */
-const listScript = (find: string, { attribute, test, format }: Rule): string => sh`set -- ${test}
+const listScript = (find: string, { attribute, test, format }: Rule): string => sh`set -- ${raw(test)}
 find / -maxdepth 0 "$@" >/dev/null 2>&1 || set --
 values=$(${raw(find)} -ignore_readdir_race "$@" -printf ${`${format}\\n`}) || exit
 set -- $values; [ $# = 0 ] || echo ${attribute} $# "$1"`

@@ -60,6 +60,7 @@ export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOpt
   return {
     ...identify(names.map(parseRequirement), options),
     diff: is => Object.entries(versionsOf(is)).map(([attribute, before]) => ({ attribute, before, after: null })),
+    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, is.lacks, will),
     apply: async on => {
       await on.run(asUser(user, sh`${pip(venv)} uninstall --yes -- ${names}`), {
         what: `pip uninstall ${names.join(' ')}`,
@@ -74,7 +75,11 @@ const versionsOf = (is: Present<PipState> | Absent): PipState => (is.is === 'pre
 
 function identify(requirements: readonly Requirement[], { venv, user = 'root' }: PipOptions) {
   const names = requirements.map(({ name }) => name)
-  const probe = withPrerequisites(pipProbe(checkPath(venv), names), ['program python3', `user ${checkAccount(user)}`])
+  const probe = withPrerequisites(pipProbe(checkPath(venv), names), [
+    'program python3',
+    `user ${checkAccount(user)}`,
+    `trusted-path ${venv}`,
+  ])
   return { kind: 'pip', id: `${venv} (${names.join(' ')})`, probe }
 }
 

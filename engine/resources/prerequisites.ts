@@ -1,8 +1,9 @@
 import type { Failure, Json } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import type { Ref, WillChange } from '../resource/resource.ts'
-import { sh } from '../shell/sh.ts'
-import { hasMark } from './path-state.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { type Lack, obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
+import { readMark } from './path-state.ts'
 
 /** Kinds whose changes provide nothing that another resource may need. */
 const bringNothing = new Set([
@@ -33,6 +34,7 @@ function overlap(id: string, path: string): boolean {
 
 /** Packages, commands and services may provide anything; it is not known beforehand. */
 export function mayBring(earlier: Ref, thing: Ref): boolean {
+  if (thing.kind in obstacles) return mayClear(earlier, thing)
   if (thing.kind === 'path') return ['file', 'directory'].some(kind => mayBring(earlier, { kind, id: thing.id }))
   const isPath = thing.kind === 'file' || thing.kind === 'directory'
   switch (earlier.kind) {
@@ -55,6 +57,12 @@ export function mayBring(earlier: Ref, thing: Ref): boolean {
     default:
       return !bringNothing.has(earlier.kind)
   }
+}
+
+function mayClear(earlier: Ref, { kind, id, detail }: Lack): boolean {
+  if (earlier.kind === 'user' || earlier.kind === 'group') return earlier.id === detail
+  const kinds = kind === 'trusted-path' ? ['file', 'directory', 'permissions'] : ['mount']
+  return earlier.kind === 'command' || (kinds.includes(earlier.kind) && isWithin(id, earlier.id))
 }
 
 /** Whether an earlier change may create, alter or remove something at or below `path`. */
@@ -104,6 +112,8 @@ export function prerequisiteMissing(
   // Asks for the thing itself first: that is the usual case, and quick among thousands of files.
   const isComing = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayBring(other, one))
   const thing = lacks?.find(one => !isComing(one))
+  const describe = obstacles[thing?.kind ?? '']
+  if (thing && describe) return describe(subject, thing)
   const { name, next } = words[thing?.kind ?? ''] ?? {}
   if (!thing || !name || !next) return undefined
   return {
@@ -114,10 +124,13 @@ export function prerequisiteMissing(
 }
 
 /** Converts a probe's lines about missing things: `! /srv/site` is a folder, `? user web` an account. */
-export function lackedBy(output: string, lines: readonly string[]): readonly Ref[] {
-  return lines
-    .filter(line => hasMark(output, line))
-    .map(line => (line.startsWith('!') ? { kind: 'directory', id: line.slice(2) } : refOf(line.slice(2))))
+export function lackedBy(output: string, lines: readonly string[]): readonly Lack[] {
+  return lines.flatMap(line => {
+    const detail = readMark(output, line)
+    if (detail === undefined) return []
+    const ref = line.startsWith('!') ? { kind: 'directory', id: line.slice(2) } : refOf(line.slice(2))
+    return detail === '' ? ref : { ...ref, detail }
+  })
 }
 
 const refOf = (key: string): Ref => ({ kind: key.slice(0, key.indexOf(' ')), id: key.slice(key.indexOf(' ') + 1) })
@@ -130,10 +143,17 @@ export function accountsOf(owner: string): readonly string[] {
 
 /**
  * Prints `? KEY` for each of `user NAME`, `group NAME`, `program NAME` and `file PATH` that the host does not have.
- * Accounts of directory services count, too.
+ * Accounts of directory services count, too. `writable PATH` and `trusted-path PATH` ask for obstacles.
  */
-export const prerequisitesScript = (keys: readonly string[]): string =>
-  keys.map(key => `${existenceTest(refOf(key))} || ${sh`echo ${`? ${key}`}`}`).join('\n')
+export const prerequisitesScript = (keys: readonly string[]): string => keys.map(lackScript).join('\n')
+
+function lackScript(key: string): string {
+  const { kind, id } = refOf(key)
+  if (kind in obstacles) return sh`path=${id}; ${raw(kind === 'writable' ? readOnlyScript : untrustedLinkScript)}`
+  // In place of a group, the primary group of the user with that name.
+  const detail = kind === 'group' ? sh`"$(id -gn -- ${id} 2>/dev/null)"` : "''"
+  return sh`${raw(existenceTest({ kind, id }))} || printf '? %s\t%s\n' ${key} ${raw(detail)}`
+}
 
 function existenceTest({ kind, id }: Ref): string {
   if (kind === 'program') return sh`command -v ${id} >/dev/null`

@@ -1,11 +1,25 @@
 /** Puts a new version of a file in place, after the checks that `file`, `editFile`, `download` and `copy` share. */
 import { basename, dirname, join } from 'node:path/posix'
+import { keepAttributes, listAsSecret } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import type { HostWriter } from '../resource/host.ts'
+import type { Absent, Present } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
+import { stageScript } from './fetch.ts'
 import { type FilePart, uploadOf } from './file-part.ts'
+import type { PathState } from './path-state.ts'
 
-interface Replacement {
+export interface WriteOptions {
+  /**
+   * Overwrites an existing file instead of replacing it, so that its hard links and bind mounts get the new content.
+   * This is not atomic: a reader may see a mixture, and a crash may leave one.
+   */
+  readonly inPlace?: boolean
+  /** Lets `--diff` show the text of a file that not everyone may read. It never shows one with a `Secret`. */
+  readonly showDiff?: boolean
+}
+
+interface Replacement extends WriteOptions {
   readonly validate?: string
   readonly backup?: boolean
   /** The checksum that the old file must still have; null if there must still be none. */
@@ -15,13 +29,14 @@ interface Replacement {
 /** Uploads the content beside its path, checks it there, and renames it. */
 export async function replaceFile(on: HostWriter, part: FilePart, replacement: Replacement): Promise<void> {
   const { path } = part
-  const { validate, backup, expected } = replacement
+  const { validate, backup, expected, inPlace } = replacement
   const candidate = join(dirname(path), `.andamio-new-${basename(path)}`)
   const script = sh`file=${candidate}; trap 'rm -f -- "$file"' EXIT
 ${raw(validate === undefined ? '' : validateScript(path, validate))}
 ${raw(expected === undefined ? '' : unchangedScript(path, expected !== null))}
+${raw(inPlace ? overwriteScript(part, backup) : '')}
 ${raw(renameScript(path, backup))}`
-  const file = { ...uploadOf(part), path: candidate }
+  const file = { ...uploadOf(part), path: candidate, destination: path }
   const what = `${validate === undefined ? 'write' : 'validate'} the new ${path}`
   // The checksum goes through stdin: in a command, it would let others test guesses of a secret in the file.
   if (expected) await on.upload(file)
@@ -40,8 +55,45 @@ function unchangedScript(path: string, existed: boolean): string {
   return `${test} || { echo changed; exit 0; }`
 }
 
+/**
+ * Writes `$file` into an existing file, and ends. That is cut to its length only at the end, so the old content still
+ * has its space if the disk is full. Writing clears capabilities, so the attributes are copied once more.
+ */
+const overwriteScript = ({ path, owner }: FilePart, backup = false): string => sh`
+if [ -f ${path} ] && [ ! -L ${path} ]; then
+  ${raw(stageScript(dirname(path)))}
+  ${raw(keepAttributes)}
+  mv -T -- "$file" "$stage/new"; cd "$stage"; cp -a -- ${path} old
+  overwrite() {
+    chown -h -- "$2" ${path} && keep_attributes "$1" ${path} &&
+      dd if="$1" ${`of=${path}`} bs=64K iflag=nofollow oflag=nofollow conv=notrunc,fsync status=none &&
+      truncate -r "$1" -- ${path} && keep_attributes "$1" ${path}
+  }
+  trap '' HUP INT TERM PIPE
+  overwrite new ${owner} || { overwrite old "$(stat -c %u:%g old)"; exit 1; }
+  ${raw(backup ? sh`cmp -s old new || mv -fT old ${`${path}~`}` : '')}
+  exit 0
+fi`
+
+/** Puts `$file`, which is in a private folder, in the place of `path`. Without `mode`, it keeps its own. */
+export const installScript = (path: string, owner: string, mode: string | undefined, backup = false): string => sh`
+${raw(keepAttributes)}
+mode=${mode ?? raw('$(stat -c %a -- "$file")')}
+chown -h -- ${owner} "$file"; keep_attributes ${path} "$file"; chmod -- "$mode" "$file"; sync -d "$file"
+${raw(renameScript(path, backup))}`
+
+/** For `adopt`: lists a file whose secret was written by a release that kept no list. */
+export async function adoptSecret(
+  path: string,
+  writer: () => Promise<HostWriter>,
+  is: Present<PathState> | Absent,
+): Promise<void> {
+  if (is.is === 'absent' || is.state.type !== 'file' || is.state.secret) return
+  await (await writer()).run(listAsSecret(is.state.resolved ?? path), { what: `record that ${path} has a secret` })
+}
+
 /** Renames `$file` to `path`. A backup ends in a tilde, which apt, cron, sudo and systemd ignore in their folders. */
-export function renameScript(path: string, backup = false): string {
+function renameScript(path: string, backup = false): string {
   const keep = sh`if [ -f ${path} ] && ! cmp -s -- "$file" ${path}; then ln -fT -- ${path} ${`${path}~`}; fi`
   return sh`${raw(backup ? keep : '')}
 mv -fT -- "$file" ${path}`

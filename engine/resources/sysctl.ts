@@ -2,7 +2,16 @@ import { basename } from 'node:path/posix'
 import { present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { bootFileAbsent, fileOccupied, partChanges, partText, putFile, rootFile, withFile } from './file-part.ts'
+import {
+  bootFileAbsent,
+  partBlocker,
+  partChanges,
+  partText,
+  partWarnings,
+  putFile,
+  rootFile,
+  withFile,
+} from './file-part.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
@@ -77,8 +86,9 @@ export function sysctl(
       const live = is.is === 'present' ? is.state.live : wish
       const missing = Object.keys(wish).filter(setting => live[setting] === undefined)
       const lacks = missing.map(id => ({ kind: 'kernel-setting', id }))
-      return fileOccupied(file)(is) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
+      return partBlocker(file)(is, will) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
     },
+    warnings: partWarnings(file),
     texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
     apply: async (on, is) => {
       const state = is.is === 'present' ? is.state : undefined

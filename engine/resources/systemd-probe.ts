@@ -7,6 +7,8 @@ import { heading, type PathState, pathScript, readPath, section } from './path-s
 export type Mounted = { readonly source: string; readonly type: string }
 
 export type UnitState = {
+  /** Its own name, if the declared one is an alias. */
+  readonly id?: string
   /** `loaded`, `not-found`, `masked`, `bad-setting` ... */
   readonly load: string
   /** `active`, `reloading`, `inactive`, `failed`, `activating`, `deactivating`. */
@@ -50,9 +52,12 @@ export function unitProbe({ unit, inputs, file, where }: UnitQuestion): HostProb
       const found = file ? readPath(section(output, 'files'), file) : null
       if (properties.LoadState === 'not-found' && !found) return absent
       return present({
+        ...(properties.Id && properties.Id !== unit && { id: properties.Id }),
         load: properties.LoadState ?? '',
         active: properties.ActiveState ?? '',
-        enabled: properties.UnitFileState ?? '',
+        // The resource's own file takes the place of a SysV script.
+        enabled:
+          file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
           ...readFreshness(output, unit, properties.InvocationID ?? '', reads, file),
           ...(properties.NeedDaemonReload === 'yes' || hasUnread(output, unit, properties) ? [unitFiles] : []),
@@ -88,12 +93,14 @@ function unitScript(keys: readonly string[]): string {
   return [
     sh`command -v systemctl >/dev/null || { echo 'no systemctl'; exit 0; }`,
     heading('units'),
-    sh`systemctl show --no-pager ${`--property=${wanted}`} -- ${units} || exit`,
+    sh`shown=$(systemctl show --no-pager ${`--property=${wanted}`} -- ${units}) || exit; printf '%s\n' "$shown"`,
     heading('drop-ins'),
     sh`for unit in ${units}; do
   for file in /etc/systemd/system/"$unit".d/*.conf /run/systemd/system/"$unit".d/*.conf /usr/lib/systemd/system/"$unit".d/*.conf
   do if [ -s "$file" ]; then echo "$file"; fi; done
 done`,
+    heading('boot'),
+    bootScript(units),
     heading('files'),
     pathScript(of('file', keys)),
     heading('markers'),
@@ -106,6 +113,32 @@ done`,
     wheres.length > 0 ? sh`grep -F ${wheres.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
     ':',
   ].join('\n')
+}
+
+/**
+ * systemd does not say whether a SysV script (`generated`) starts at boot, or the units that an `indirect` one names in
+ * `Also=`. Prints `STATE UNIT enabled|disabled` for each script and each such name.
+ */
+const bootScript = (units: readonly string[]): string => sh`report() {
+  label=$1; shift
+  for link in "$@"; do if [ -e "$link" ]; then echo "$label enabled"; return; fi; done
+  echo "$label disabled"
+}
+for unit in ${units}; do
+  [ ! -x "/etc/init.d/\${unit%.service}" ] || report "generated $unit" /etc/rc[2-5].d/S??"\${unit%.service}"
+  case $shown in (*=indirect*) ;; (*) continue ;; esac
+  for file in /etc/systemd/system/"$unit" /lib/systemd/system/"$unit"; do
+    [ -f "$file" ] || continue
+    for also in $(sed -n 's/^Also=//p' <"$file"); do report "indirect $unit" /etc/systemd/system/*.*/"$also"; done
+    break
+  done
+done`
+
+/** One enabled unit of `Also=` is enough, because the others may be static. */
+function readEnabled(output: string, unit: string, state: string): string {
+  if (state !== 'generated' && state !== 'indirect') return state
+  const lines = section(output, 'boot').split('\n')
+  return ['enabled', 'disabled'].find(result => lines.includes(`${state} ${unit} ${result}`)) ?? state
 }
 
 type Properties = Readonly<Record<string, string>>

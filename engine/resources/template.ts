@@ -50,7 +50,7 @@ export function text(
 }
 
 /** Calls `join` with the data in plain text, once all of it is known. */
-function combine<D extends object>(data: D, join: (plain: D) => string): Eventual<string | Secret> {
+export function combine<D extends object>(data: D, join: (plain: D) => string): Eventual<string | Secret> {
   const lates = latesIn(data)
   const make = (): string | Secret => {
     const { plain, secret } = disclose(data)

@@ -1,8 +1,9 @@
 /** The edits of `editFile`, as pure functions from text to text. */
 import type { Change } from '../report/events.ts'
-import { type Eventual, known, type Late } from '../resource/late.ts'
+import { type Eventual, known, Late } from '../resource/late.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { bytes, sha256 } from './content.ts'
+import { EditError, type IniEdit, setKey, terminated } from './ini-edits.ts'
 import { checkName } from './names.ts'
 
 /** A line that the file must have. */
@@ -47,25 +48,33 @@ export interface RemoveEdit {
   readonly remove: string | RegExp
 }
 
-export type Edit = LineEdit | BlockEdit | ReplaceEdit | RemoveEdit
-
-/** The text cannot be edited as declared. */
-export class EditError extends Error {}
+export type Edit = LineEdit | BlockEdit | IniEdit | ReplaceEdit | RemoveEdit
 
 /** The text that an edit writes. */
 export function textOf(edit: Edit): Eventual<string | Secret> {
   if ('line' in edit) return edit.line
   if ('block' in edit) return edit.block
+  if ('key' in edit)
+    return edit.value instanceof Late || edit.value instanceof Secret ? edit.value : [edit.value].flat().join(', ')
   return 'replace' in edit ? edit.with : ''
 }
 
 /** Whether the file has the edit's text afterwards, whatever it had before. */
-export const isInsertion = (edit: Edit): boolean => 'line' in edit || ('block' in edit && edit.block !== '')
+export const isInsertion = (edit: Edit): boolean =>
+  'line' in edit || ('block' in edit && edit.block !== '') || ('key' in edit && !removesKey(edit))
+
+const removesKey = ({ value }: IniEdit): boolean => Array.isArray(value) && value.length === 0
 
 /** Describes an edit that is due. Names only what the role declares, never the text of the host's file. */
 export function changeOf(edit: Edit, index: number): Change {
   if ('remove' in edit) return { attribute: `line ${edit.remove}`, before: 'present', after: 'absent' }
   if ('replace' in edit) return { attribute: `text ${edit.replace}`, before: 'present', after: shown(edit.with) }
+  if ('key' in edit) {
+    const attribute = edit.section === undefined ? `key ${edit.key}` : `key [${edit.section}] ${edit.key}`
+    return removesKey(edit)
+      ? { attribute, before: 'present', after: 'absent' }
+      : { attribute, before: 'different', after: shown(textOf(edit)) }
+  }
   if ('block' in edit) {
     const after = edit.block === '' ? 'absent' : shown(edit.block, sha256)
     return { attribute: `block ${edit.name ?? 'andamio'}`, before: 'different', after }
@@ -81,8 +90,9 @@ function shown(text: Eventual<string | Secret>, summarize = (value: string) => v
   return value instanceof Secret ? secretDigest(value.reveal()) : summarize(value)
 }
 
-/** Keeps the file's line ends, and a missing final newline unless a line is appended. Throws `EditError`. */
+/** Keeps the file's byte order mark and line ends, and a missing final newline unless a line is appended. Throws `EditError`. */
 export function applyEdit(text: string, edit: Edit): string {
+  if (text.startsWith('\ufeff')) return `\ufeff${applyEdit(text.slice(1), edit)}`
   const isCrlf = text.includes('\r\n') && !/(?<!\r)\n/.test(text)
   if (!isCrlf) return editText(text, edit)
   return editText(text.replaceAll('\r\n', '\n'), edit).replace(/\r?\n/g, '\r\n')
@@ -97,12 +107,12 @@ function editText(text: string, edit: Edit): string {
   // Each line with its end.
   const lines = text.match(/[^\n]*\n|[^\n]+/g) ?? []
   if ('remove' in edit) return lines.filter(line => !matches(line, edit.remove)).join('')
+  if ('key' in edit) return setKey(lines, Array.isArray(edit.value) ? edit.value.map(String) : [written], edit).join('')
   return ('line' in edit ? setLine(lines, written, edit) : setBlock(lines, written, edit)).join('')
 }
 
 const withoutEnd = (line: string): string =>
   line.endsWith('\n') ? line.slice(0, line.endsWith('\r\n') ? -2 : -1) : line
-const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
 
 /** Uses `search`, which ignores the position that a global pattern remembers. */
 function matches(line: string, pattern: string | RegExp | undefined): boolean {

@@ -4,7 +4,16 @@ import type { Absent, Present, Ref, Resource, WillChange } from '../resource/res
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { type Content, compare, hasLine, removal, type Wish } from './content.ts'
-import { type FilePart, fileOccupied, partChanges, partText, rootFile, withFile } from './file-part.ts'
+import {
+  type FilePart,
+  partBlocker,
+  partChanges,
+  partText,
+  partWarnings,
+  removalBlocker,
+  rootFile,
+  withFile,
+} from './file-part.ts'
 import { checkName } from './names.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
 import { markerOf, sumInputs, type UnitState, unitFiles, unitProbe, writeMarker } from './systemd-probe.ts'
@@ -44,7 +53,8 @@ export function unitChanges(wish: UnitWish, is: Present<UnitState> | Absent, wil
   if (wish.running !== undefined) attributes.running = wish.running
   const found = {
     enabled: wish.enabled ? isEnough(state?.enabled ?? '', wish.file) : enabledAtAll.has(state?.enabled ?? ''),
-    running: running(state),
+    // A unit in a restart loop has neither started nor stopped.
+    running: running(state) || (wish.running === false && /activating$/.test(state?.active ?? '')),
   }
   return [...file, ...compare(attributes as Wish, found), ...staleChanges(wish, state, will, file.length > 0)]
 }
@@ -73,12 +83,14 @@ export async function applyUnit(
   const state = is.is === 'present' ? is.state : undefined
   const changes = unitChanges(wish, is, unseen)
   const differs = (attribute: string) => changes.some(change => change.attribute.split(' ')[0] === attribute)
-  const { unit } = wish
+  // systemctl does not enable an alias, and removes one when it disables its unit.
+  const unit = wish.file ? wish.unit : (state?.id ?? wish.unit)
   const steps = ['export LC_ALL=C']
   // A permanent mask and one until the next boot are independent, and both may exist.
   if (state?.load === 'masked' && (wish.enabled || wish.running))
     steps.push(sh`systemctl unmask --no-reload -- ${unit}; systemctl unmask --runtime -- ${unit}`)
   const unread = wish.running === true && isUnread(state)
+  if (differs('enabled') && !wish.enabled) steps.push(sh`systemctl disable --runtime --no-reload -- ${unit}`)
   if (differs('enabled'))
     steps.push(sh`systemctl ${wish.enabled ? 'enable' : 'disable'} ${unread ? ['--no-reload'] : []} -- ${unit}`)
   if (!differs('enabled') || unread) steps.push(reloadWhereNeeded(wish, state))
@@ -207,10 +219,11 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     diff: (is, will) => unitChanges(wish, is, will),
     refuse: (is, will) =>
       file
-        ? fileOccupied(file)(is)
+        ? partBlocker(file)(is, will)
         : is.is === 'absent' && (enabled || running)
           ? prerequisiteMissing(`systemd-unit ${unit}`, [{ kind: 'systemd-unit', id: unit }], will)
           : undefined,
+    ...(file && { warnings: partWarnings(file) }),
     texts: is => (file ? [partText('file', file, is.is === 'present' ? is.state.file : null)] : []),
     apply: (on, is, unseen) => applyUnit(on, wish, is, unseen),
   }
@@ -225,6 +238,7 @@ export function systemdUnitAbsent(name: string): Resource<UnitState> {
     id: unit,
     probe: unitProbe({ unit, inputs: [], file: path }),
     diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    refuse: removalBlocker(path),
     apply: async on => {
       await on.run(unitRemoval(unit, path), { what: `remove ${unit}`, timeoutSeconds: 300 })
     },

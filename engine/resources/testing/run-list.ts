@@ -11,12 +11,14 @@ export interface ListResult {
   readonly outcomes: readonly string[]
   /** Every changed attribute, as `kind id` and the change. */
   readonly changes: readonly (Change & { readonly of: string })[]
+  readonly warnings: readonly string[]
 }
 
 /** Converges a list on a host, as a play does. */
 export async function runList(host: LawHost, list: readonly AnyResource[], check = false): Promise<ListResult> {
   const outcomes: string[] = []
   const changes: (Change & { of: string })[] = []
+  const warnings: string[] = []
   const session = () => Promise.reject(new Error('no API here'))
   const target = {
     check,
@@ -29,10 +31,11 @@ export async function runList(host: LawHost, list: readonly AnyResource[], check
     starts: () => {},
     ends: ({ kind, id }, verdict) => {
       outcomes.push(`${kind} ${id}: ${verdict.outcome}`)
+      warnings.push(...(verdict.warnings ?? []))
       changes.push(...verdict.changes.map(change => ({ of: `${kind} ${id}`, ...change })))
     },
   })
-  return { outcomes, changes }
+  return { outcomes, changes, warnings }
 }
 
 /** Checks, runs and checks again. Throws unless the run did what was predicted and left nothing to do. */

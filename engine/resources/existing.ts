@@ -1,0 +1,81 @@
+/** Options whose meaning depends on what a host has: an owner without a group, `preserve` and `follow`. */
+import type { Json } from '../report/events.ts'
+import type { Absent, Present, Resource, WillChange } from '../resource/resource.ts'
+import type { Lack } from './obstacles.ts'
+import type { PathState } from './path-state.ts'
+
+export interface PreserveOption {
+  /** If the path exists, it keeps its mode and its owner, unless they are declared. */
+  readonly preserve?: boolean
+}
+
+export interface FollowOption {
+  /** If the path is a symbolic link, this applies to its target, which must exist. The link stays. */
+  readonly follow?: boolean
+}
+
+interface Options extends PreserveOption, FollowOption {
+  readonly path: string
+  readonly mode?: string | undefined
+  readonly owner?: string | number
+}
+
+/** Returns `make(options)`, which compares and applies with the options that the host's answer completes. */
+export function adaptToHost<O extends Options, S extends Json>(
+  options: O,
+  make: (options: O) => Resource<S>,
+): Resource<S> {
+  const declared = make(options)
+  if (!options.preserve && !options.follow && loneUser(options) === undefined) return declared
+  const adapt = (is: Present<S> | Absent, will?: WillChange): Resource<S> => {
+    const overrides = overridesFor(options, is, will)
+    return Object.keys(overrides).length > 0 ? make({ ...options, ...overrides }) : declared
+  }
+  const withoutGroup = (is: Present<S> | Absent) =>
+    is.lacks ? { ...is, lacks: is.lacks.filter(lack => !isImpliedGroup(options, lack)) } : is
+  return {
+    ...declared,
+    diff: (is, will) => adapt(is, will).diff(is, will),
+    refuse: (is, will) => adapt(is, will).refuse?.(withoutGroup(is), will),
+    warnings(is, changes) {
+      return adapt(is).warnings?.call(this, is, changes) ?? []
+    },
+    apply: (on, is) => adapt(is).apply(on, is),
+    ...(declared.puts && {
+      puts: is => (is.lacks?.some(lack => isImpliedGroup(options, lack)) ? undefined : adapt(is).puts?.(is)),
+    }),
+  }
+}
+
+/** An owner that is a name without a group. */
+export const loneUser = ({ owner }: Pick<Options, 'owner'>): string | undefined =>
+  typeof owner === 'string' && !/:|^(\d+|root)$/.test(owner) ? owner : undefined
+
+const isImpliedGroup = (options: Options, { kind, id }: Lack): boolean => kind === 'group' && id === loneUser(options)
+
+function overridesFor(options: Options, is: Present<Json> | Absent, will?: WillChange): Partial<Options> {
+  const group: Lack | undefined = is.lacks?.find(lack => isImpliedGroup(options, lack) && !will?.change(lack))
+  // Only resources with the state of a path have `preserve` and `follow`.
+  const found = is.is === 'present' ? (is.state as PathState) : undefined
+  const isPreserved = options.preserve && (found?.type === 'file' || found?.type === 'directory')
+  return {
+    ...(isPreserved && { mode: options.mode ?? found.mode, owner: options.owner ?? found.ids }),
+    ...(group?.detail && { owner: `${group.id}:${group.detail}` }),
+    ...(found?.resolved && { path: found.resolved }),
+  }
+}
+
+/** Warns if a mode that the role has not declared gives the group or others a right that they do not have now. */
+export function widenedAccess(
+  path: string,
+  is: Present<PathState> | Absent,
+  mode: string | undefined,
+): readonly string[] {
+  if (mode === undefined || is.is === 'absent' || is.state.type === 'symlink') return []
+  const gained = Number.parseInt(mode, 8) & ~Number.parseInt(is.state.mode, 8) & 0o077
+  return gained === 0
+    ? []
+    : [
+        `The default mode opens ${path} to more users: ${is.state.mode} -> ${mode}. Declare its mode, or preserve: true.`,
+      ]
+}

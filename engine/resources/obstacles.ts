@@ -1,0 +1,57 @@
+/** Things on a host that are in the way of a resource. Probes report them among the prerequisites that a host lacks. */
+import type { Failure } from '../report/events.ts'
+import type { Ref } from '../resource/resource.ts'
+import { sh } from '../shell/sh.ts'
+
+/** A missing prerequisite, and what the probe found in its place. */
+export interface Lack extends Ref {
+  readonly detail?: string
+}
+
+/** By the kind of what the host lacks. */
+export const obstacles: Readonly<Record<string, (subject: string, lack: Lack) => Failure>> = {
+  writable: (subject, { id }) => ({
+    code: 'path-read-only',
+    message: `${subject} cannot be changed, because ${id} is read-only`,
+    cause: 'it is immutable or append-only, or its file system is mounted read-only',
+    next: sh`Check it on the host: lsattr -d ${id}; findmnt --target ${id}`,
+  }),
+  unmounted: (_, { id }) => ({
+    code: 'path-mounted',
+    message: `${id} is a mount point, so it cannot be replaced or removed`,
+    next: 'Unmount it, or write through the mount with the option inPlace of file or editFile.',
+  }),
+  'trusted-path': (subject, { id, detail }) => ({
+    code: 'link-untrusted',
+    message: `${subject} is not changed, because a user's symbolic link decides where ${id} is`,
+    cause: `${detail}, who does not own its target`,
+    next: 'If the link is right, declare the path that it leads to, or give it to root with chown -h.',
+  }),
+  'free-id': (subject, { id, detail }) => ({
+    code: 'account-conflict',
+    message: `${subject} cannot have the ${id}, which belongs to ${detail}`,
+    next: 'Choose another number, or leave it out.',
+  }),
+  'unused-group': (subject, { detail }) => ({
+    code: 'account-conflict',
+    message: `${subject} cannot be removed, because it is the primary group of ${detail}`,
+    next: 'Before it, remove that user or declare another group for it.',
+  }),
+}
+
+/**
+ * Prints `? trusted-path $path` if a link on the way to `$path` belongs neither to root nor to the owner of its target:
+ * with such a link, a user could make root write anywhere. Starts no process for a path without links.
+ */
+export const untrustedLinkScript: string = sh`link=$path
+until [ -z "$link" ] || [ -L "$link" ]; do link=\${link%/*}; done
+[ -z "$link" ] || namei -o -- "$link" 2>/dev/null | while read -r type user _ name; do
+  [ "$type" = l ] && [ "$user" != root ] || continue
+  case $(stat -Lc ' %u %U ' -- "$link" 2>/dev/null) in
+    (*" $user "*) ;;
+    (*) printf '? trusted-path %s\tthe link %s belongs to %s\n' "$path" "$name" "$user" ;;
+  esac
+done`
+
+/** Prints `? writable $path` if it exists and root cannot write to it. */
+export const readOnlyScript: string = sh`[ -w "$path" ] || [ ! -e "$path" ] || printf '? writable %s\n' "$path"`
