@@ -9,6 +9,24 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { type ListResult, runList } from '../../engine/resources/testing/run-list.ts'
 import { say } from './log.ts'
+import { startNativeHosts } from './native-host.ts'
+
+/** A native host with these packages, for the tests of one file. */
+export async function startRealHost(
+  name: string,
+  packages: string,
+): Promise<{ host: RealHost; folder: string; remove(): Promise<void> }> {
+  const {
+    hosts: [native],
+    folder,
+    remove,
+  } = await startNativeHosts([name])
+  await native.sh(`export DEBIAN_FRONTEND=noninteractive
+install() { apt-get -qq install --no-install-recommends ${packages}; }
+install || { apt-get -qq update; install; }`)
+  const host = await RealHost.reach(name, { is: 'running', address: native.address, endpoint: native.endpoint })
+  return { host, folder, remove: () => host.connection.close().finally(remove) }
+}
 
 /** A running host for tests of resources, with the same SSH connection and writer as in a run. */
 export class RealHost {
