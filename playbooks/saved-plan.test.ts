@@ -15,13 +15,21 @@ test('a plan of 0.3.0 is applied, unless its secret has changed', async () => {
   const at = (name: string) => join(folder, name)
   await cp(fixture('plan.key'), at('state/andamio-plans/key'))
   await writeFile(at('plan.json'), (await readFile(fixture('plan.json'), 'utf8')).replaceAll('/tmp/course', folder))
-  await writeFile(at('lab.yaml'), 'lab: planned\nprovider: static\nhosts: { cp: { groups: [control-plane], address: 192.0.2.1 } }')
+  await writeFile(
+    at('lab.yaml'),
+    'lab: planned\nprovider: static\nhosts: { cp: { groups: [control-plane], address: 192.0.2.1 } }',
+  )
   await writeFile(at('b'), 'old\n')
 
   function apply(content: string) {
     const steps: Steps = ({ play, defineRole, resources, thisMachine, Secret }) => {
       const files = [resources.operatorFile(at('a'), new Secret(content)), resources.operatorFileAbsent(at('b'))]
-      return [play('Write files', { on: thisMachine, roles: [defineRole({ name: 'files', summary: '', resources: () => files })] })]
+      return [
+        play('Write files', {
+          on: thisMachine,
+          roles: [defineRole({ name: 'files', summary: '', vars: {}, resources: () => files })],
+        }),
+      ]
     }
     return inProcess('up', ['--plan', at('plan.json')], { XDG_STATE_HOME: at('state'), HOME: folder }, steps)
   }

@@ -144,13 +144,29 @@ for (const [name, address] of [
 }
 
 step('its resources accept all that those of 0.3.0 accept', async () => {
-await writeFile(join(installed, 'release.d.mts'), await succeeds(project, ['git', 'show', '3b60f18:playbooks/lib/index.d.mts']))
-await writeFile(join(installed, 'compatible.ts'), `import { resources } from 'andamio'
+  await writeFile(
+    join(installed, 'release.d.mts'),
+    await succeeds(project, ['git', 'show', '3b60f18:playbooks/lib/index.d.mts']),
+  )
+  await writeFile(
+    join(installed, 'compatible.ts'),
+    `import { resources } from 'andamio'
 import type * as release from './release.mjs'
 type Calls<All> = { [Name in keyof All]: All[Name] extends (...args: infer Args) => unknown ? (...args: Args) => unknown : unknown }
-export const calls: Calls<typeof release.resources> = resources`)
-const flags = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', '--typeRoots', join(project, 'node_modules/@types')]
-await succeeds(installed, [join(project, 'node_modules/.bin/tsc'), ...flags, 'compatible.ts'])
+export const calls: Calls<typeof release.resources> = resources`,
+  )
+  const flags = [
+    '--noEmit',
+    '--strict',
+    '--skipLibCheck',
+    '--module',
+    'nodenext',
+    '--types',
+    'node',
+    '--typeRoots',
+    join(project, 'node_modules/@types'),
+  ]
+  await succeeds(installed, [join(project, 'node_modules/.bin/tsc'), ...flags, 'compatible.ts'])
 })
 
 step("a project's playbook and role run, and the compiler checks them", async () => {
