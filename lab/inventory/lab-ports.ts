@@ -8,7 +8,7 @@ import { labRegistry } from '../../kube/registry/identity.ts'
 import { loadBalancer } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
-import { type AnySystem, usedSystems } from '../../roles/systems/system.ts'
+import { type AnySystem, type UsedSystem, usedSystems } from '../../roles/systems/system.ts'
 import { systems } from './lab-systems.ts'
 
 const nodes = { group: 'cluster' }
@@ -57,12 +57,16 @@ export const labPorts = (lab: LabHosts, known: readonly AnySystem[] = systems): 
   open(labRegistry.group, { group: 'all' }, 'tcp', labRegistry.pushPort, 'registry, to push from the builder'),
 ]
 
-function portsOfSystems(lab: LabHosts, known: readonly AnySystem[]): readonly OpenPort[] {
+const portsOfSystems = (lab: LabHosts, known: readonly AnySystem[]): readonly OpenPort[] =>
+  systemsInInventory(lab, known).flatMap(({ use: { opens = {}, opensOnControlPlanes = {} } }) => [
+    ...Object.entries(opens).map(([what, port]) => open('workers', 'clients', 'tcp', port, what)),
+    ...Object.entries(opensOnControlPlanes).map(([what, port]) => open(controlPlaneGroup, nodes, 'tcp', port, what)),
+  ])
+
+/** For a provider, which exists before the run. */
+export function systemsInInventory(lab: LabHosts, known: readonly AnySystem[] = systems): readonly UsedSystem[] {
   try {
-    return usedSystems(known, inventoryView(lab, 'lab')).flatMap(({ system, use: { opens = {} } }) => [
-      ...Object.entries(opens).map(([what, port]) => open('workers', 'clients', 'tcp', port, what)),
-      ...(system.name === 'monitoring' ? [open(controlPlaneGroup, nodes, 'tcp', 9110, 'control-plane-exporter')] : []),
-    ])
+    return usedSystems(known, inventoryView(lab, 'lab'))
   } catch {
     // With an invalid variable, a lab can be removed but not built.
     return []

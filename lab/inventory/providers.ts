@@ -1,7 +1,6 @@
 import { join } from 'node:path'
 import type { ProviderName } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
-import type { Failure } from '../../engine/report/events.ts'
 import type { AnySystem } from '../../roles/systems/system.ts'
 
 /** Providers of this version. Other names are refused at their line in the inventory. */
@@ -59,12 +58,12 @@ async function dockerProvider(context: ProviderContext): Promise<Provider> {
 }
 
 async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {
-  const [{ ec2Provider: make }, { labPorts }] = await Promise.all([
+  const [{ ec2Provider: make }, { labPorts, systemsInInventory }] = await Promise.all([
     import('../../engine/provider/ec2/provider.ts'),
     import('./lab-ports.ts'),
   ])
   const { lab } = context
-  const unsupported = lab.vars['load-balancers']?.installed === true ? noMetalLb(lab.file) : undefined
+  const [unsupported] = systemsInInventory(lab, systems).flatMap(({ system }) => system.unsupportedOn?.ec2 ?? [])
   return make(context, {
     table: labPorts(lab, systems),
     keepsData: ['storage'],
@@ -74,14 +73,6 @@ async function ec2Provider(context: ProviderContext, systems?: readonly AnySyste
       cluster: 'the volumes of the class local, such as those of databases',
     },
     spread: ['control-plane', 'etcd'],
-    unsupported,
+    unsupported: unsupported && { ...unsupported, place: lab.file },
   })
 }
-
-const noMetalLb = (inventory: string): Failure => ({
-  code: 'ec2-no-metallb',
-  message: 'MetalLB (load-balancers) cannot work on EC2',
-  place: inventory,
-  cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
-  next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
-})

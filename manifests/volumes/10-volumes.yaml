@@ -80,7 +80,7 @@ spec:
       containers:
         - name: volumes
           image: <%= it.image('volumes') %>
-          args: [-provisioner=andamio.dev/local, -path=/srv/volumes, -node=$(NODE)]
+          args: [-provisioner=andamio.dev/local, -path=<%= it.volumes.localFolder %>, -node=$(NODE)]
           env:
             - name: NODE
               valueFrom:
@@ -114,7 +114,7 @@ spec:
       volumes:
         - name: volumes
           hostPath:
-            path: /srv/volumes
+            path: <%= it.volumes.localFolder %>
             type: DirectoryOrCreate
 <% if (it.volumes.nfs) { -%>
 ---

@@ -3,6 +3,7 @@ import { usageError } from '../../engine/errors.ts'
 import type { Check } from '../../engine/play/checks.ts'
 import type { Resolved, RoleView, Var } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { didYouMean } from '../../engine/suggest.ts'
@@ -30,6 +31,8 @@ export interface Use {
   readonly storage?: Storage
   /** Ports that it answers on at each worker, besides NodePorts, with what they are for: `{ HTTPS: 443 }`. */
   readonly opens?: Readonly<Record<string, number>>
+  /** The same for ports at each control plane, which only the nodes use. */
+  readonly opensOnControlPlanes?: Readonly<Record<string, number>>
   readonly needs?: {
     /** Number of hosts in the group `workers`. */
     readonly workers?: number
@@ -91,6 +94,10 @@ export interface System<V extends Vars = Vars> {
   readonly vars: V
   /** Names of systems that are installed before it. */
   readonly requires?: readonly string[]
+  /** Folders of the nodes with its data. They outlive the system, so a backup saves them even while it is switched off. */
+  readonly dataFolders?: readonly string[]
+  /** Why it cannot work with a provider. `up` builds no new lab that has both, and warns about an existing one. */
+  readonly unsupportedOn?: { readonly ec2?: Failure }
   /**
    * Returns the system's needs; undefined if the lab does not have it. Throws a usage error for an invalid variable.
    */
@@ -115,11 +122,12 @@ export const defineSystem = <const V extends Vars>(system: System<V>): System<V>
 /** The types require every field, so that a new one cannot be forgotten here. */
 const systemFields: Record<keyof System, true> = {
   ...{ name: true, summary: true, vars: true, requires: true, use: true, folder: true },
-  ...{ checks: true, disruptiveChecks: true, demo: true, access: true },
+  ...{ checks: true, disruptiveChecks: true, demo: true, access: true, dataFolders: true, unsupportedOn: true },
 }
 const useFields: Record<keyof Use, true> = {
   ...{ images: true, manifests: true, data: true, credentials: true, storage: true, opens: true, needs: true },
   ...{ disturbs: true, shows: true, next: true, builds: true, documents: true, namespace: true },
+  ...{ opensOnControlPlanes: true },
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 

@@ -12,6 +12,7 @@ import { isDataFolder } from '../../../kube/backup/objects.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { localStorage } from '../../../roles/local-storage/role.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { type AnySystem, systemsFact } from '../../../roles/systems/system.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 
 export interface Volume {
@@ -19,8 +20,17 @@ export interface Volume {
   readonly path: string
 }
 
-/** Where the system `volumes` creates those of the class `local`. */
-const provisionedFolder = '/srv/volumes'
+/** The folders in which a node may keep volumes, also one that has left the inventory. */
+export function nodeFolders(run: Run, host: string): readonly Volume[] {
+  const view = run.view(host)
+  const known = view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
+  const paths = [
+    ...known.flatMap(({ dataFolders = [] }) => dataFolders),
+    ...systemsIn(run).flatMap(({ use: { storage } }) => (storage && !('shared' in storage) ? Object.values(storage) : [])),
+    ...view.varsOf(localStorage).backup.filter(isDataFolder),
+  ]
+  return [...new Set(paths)].map(path => ({ host, path }))
+}
 
 /** The NFS export, if the lab has a storage host. */
 export function exportOf(run: Run): Volume | undefined {
@@ -31,14 +41,8 @@ export function exportOf(run: Run): Volume | undefined {
 /** The folders in which the lab may keep volumes, whatever `--limit` says. None lies within another. */
 export function volumeFolders(run: Run, also: readonly Volume[] = []): readonly Volume[] {
   const { hostsOf } = run.reach()
-  const ofSystems = systemsIn(run).flatMap(({ use: { storage } }) =>
-    storage && !('shared' in storage) ? Object.values(storage) : [],
-  )
-  const ofUser = (host: string) => run.view(host).varsOf(localStorage).backup.filter(isDataFolder)
   const all = [
-    ...hostsOf('cluster').flatMap(host =>
-      [provisionedFolder, ...ofSystems, ...ofUser(host)].map(path => ({ host, path })),
-    ),
+    ...hostsOf('cluster').flatMap(host => nodeFolders(run, host)),
     ...hostsOf('storage').map(host => ({ host, path: run.view(host).varsOf(nfsServer).path })),
     ...also,
   ]

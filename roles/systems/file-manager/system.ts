@@ -11,6 +11,7 @@ export default defineSystem({
     /** `none`, `basic`, `advanced1` or `advanced2`. */
     variant: noVariant,
   },
+  dataFolders: [localFolder],
   use({ variant: name }, view) {
     const variant = variantOf(name)
     return (

@@ -12,6 +12,14 @@ export default defineSystem({
     addresses: '',
   },
   requires: ['ingress'],
+  unsupportedOn: {
+    ec2: {
+      code: 'ec2-no-metallb',
+      message: 'MetalLB (load-balancers) cannot work on EC2',
+      cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
+      next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
+    },
+  },
   use({ installed, addresses }, { lab, requiredBy }) {
     if (!installed && requiredBy.length === 0) return undefined
     if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)

@@ -26,6 +26,7 @@ export default defineSystem({
         rules: file('rules.yml'),
         alertmanager: file('alertmanager.yml'),
       },
+      opensOnControlPlanes: { 'control-plane-exporter': 9110 },
       needs: { workers: 1 },
       next: (_, commandFor) => `\`${commandFor('dashboard')}\` for the dashboard's address and token`,
     }

@@ -3,6 +3,7 @@ import { defineSystem } from '../system.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
 const most = 5
+const folder = '/srv/raft'
 
 export default defineSystem({
   name: 'raft',
@@ -11,11 +12,11 @@ export default defineSystem({
     /** 1, 3 or 5; 0: not installed. */
     replicas: 0,
   },
+  dataFolders: [folder],
   use({ replicas }, { lab }) {
     if (replicas === 0) return undefined
     if (replicas % 2 !== 1 || replicas < 0 || replicas > most) throw oddReplicas(replicas)
     const workers = lab.hostsOf('workers')
-    const folder = '/srv/raft'
     return {
       images: ['raft/srvraft', 'raft/cltraft'],
       manifests: ['raft'],
