@@ -6,6 +6,7 @@ import type { Step } from '../../engine/play/step.ts'
 import type { Service } from '../../kube/api/objects.ts'
 import { masterOf } from '../../kube/checks/scene.ts'
 import { clientPorts, listServices, usageHints } from '../inventory/client-ports.ts'
+import { systemsIn } from '../inventory/lab-systems.ts'
 import { hasCluster } from '../inventory/own-roles.ts'
 
 /** Prints, after a run that has changed something, the commands to start using the lab. */
@@ -14,6 +15,7 @@ export const whatNow = (): Step => ({
   roles: [],
   groups: [],
   async perform(run: Run): Promise<void> {
+    if (hasCluster(run.lab)) for (const { use } of systemsIn(run)) if (use.warning) run.remind(use.warning)
     const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
     if (run.options.check || !changed || !hasCluster(run.lab)) return
     if (run.limited) {

@@ -52,6 +52,7 @@ spec:
           image: <%= it.image('monitoring/page') %>
           args:
             - -lab=<%= it.monitoring.lab %>
+            - -private-logs=<%= String(it.monitoring.privateLogs) %>
             - /prometheus/=http://prometheus:9090
             - /alertmanager/=http://alertmanager:9093
             - /logs/select/=http://logs:9428

@@ -43,6 +43,8 @@ export interface Use {
   readonly disturbs?: string
   /** Effect of `demo` on users, printed before the question. Without it the system has no demo. */
   readonly shows?: string
+  /** A risk of these variables: printed at the end of every `up`. */
+  readonly warning?: string
   /** How to start using the system, from a node's address or with a command for this lab: printed at the end of `up`. */
   next?(node: string, commandFor: (playbook: string, ...args: string[]) => string): string
 }
@@ -127,7 +129,7 @@ const systemFields: Record<keyof System, true> = {
 const useFields: Record<keyof Use, true> = {
   ...{ images: true, manifests: true, data: true, credentials: true, storage: true, opens: true, needs: true },
   ...{ disturbs: true, shows: true, next: true, builds: true, documents: true, namespace: true },
-  ...{ opensOnControlPlanes: true },
+  ...{ opensOnControlPlanes: true, warning: true },
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 

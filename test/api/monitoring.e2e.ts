@@ -2,12 +2,13 @@
  * The dashboard in a browser, and the alerts for etcd, without a lab. The API server, etcd, Prometheus, the page and the
  * exporter are real; test/support/monitoring/stack.ts says what is not. Needs root, the mirror's programs, Go, prometheus
  * and chromium.
- * npm run e2e -- monitoring [--screenshots FOLDER]
+ * With SCREENSHOTS=FOLDER, it saves what the browser shows.
  */
 
 import assert from 'node:assert'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
 import { afterAll, describe, expect } from 'vitest'
 import type { Json } from '../../engine/report/events.ts'
 import type { Pod } from '../../kube/api/objects.ts'
@@ -21,14 +22,14 @@ import { runWithoutHosts } from '../support/monitoring/run.ts'
 import { controlPlanes, ports, Stack, workers } from '../support/monitoring/stack.ts'
 import { step } from '../support/step.ts'
 
-const { screenshots } = parseArgs({ options: { screenshots: { type: 'string' } } }).values
+const screenshots = process.env.SCREENSHOTS
 
 const cluster = await Cluster.start()
 const { api } = cluster
 const programs = process.env.ANDAMIO_PROGRAMS ?? ''
 const stack = new Stack(cluster, programs)
 const browser = await Browser.start(join(programs, 'profile'))
-const lab = { vars: { monitoring: { installed: true } } }
+const lab = { vars: { monitoring: { installed: true, privateLogs: true } } }
 const { run, events } = runWithoutHosts({
   ...{ reader: api, lab, folder: stack.stateFolder },
   ...{ controlPlanes: Object.keys(controlPlanes), ports: { 443: ports.ingress } },
@@ -120,13 +121,7 @@ async function untilFiring(...expected: readonly string[]): Promise<number> {
 describe('dashboard', () => {
   let token = ''
   step('`dashboard` refuses a lab without monitoring, and prints address and token for one with it', async () => {
-    const refusal = await dashboard()
-      .perform(run)
-      .then(
-        () => '',
-        (error: Error) => error.message,
-      )
-    assert(refusal.includes('has no dashboard'), `it refuses: ${refusal}`)
+    await expect(dashboard().perform(run)).rejects.toThrow('has no dashboard')
     await stack.addNodes()
     await cluster.converge(lab)
     await stack.startPage()
@@ -204,6 +199,33 @@ describe('dashboard', () => {
     await expectNoMarkup()
   })
 
+  step("a silence and the log search need the viewer's token", async () => {
+    // On the ports of Alertmanager and VictoriaLogs, to show which requests the page passes on.
+    for (const port of [9093, 9428]) {
+      const echo = createServer(({ method, url }, response) => response.end(`passed on: ${method} ${url}`))
+      await once(echo.listen(port, '127.0.0.1').unref(), 'listening')
+    }
+    const ofPod = (await api.createToken({ namespace: viewer.namespace, name: 'page' }, 600)).token
+    const callers = [{}, ...['wrong', ofPod, token].map(one => ({ authorization: `Bearer ${one}` }))]
+    const statuses = (method: string, path: string) =>
+      Promise.all(callers.map(async headers => (await fetch(page + path, { method, headers })).status))
+    expect(await statuses('GET', 'alertmanager/api/v2/silences')).toEqual([200, 200, 200, 200])
+    expect(await statuses('POST', 'alertmanager/api/v2/silences')).toEqual([401, 401, 403, 200])
+    expect(await statuses('GET', 'logs/select/logsql/query')).toEqual([401, 401, 403, 200])
+  })
+
+  step('the log search asks a browser for the token, and then opens with its query', async () => {
+    const search = 'logs/select/vmui/#/?query=panic'
+    await act('#sign-out', 'it.click()')
+    await open(search)
+    await signIn('wrong')
+    await expect.poll(() => browser.textOf('#error')).toContain('not valid')
+    await capture('log-search')
+    await signIn(token)
+    await expect.poll(() => browser.textOf('body')).toBe('passed on: GET /logs/select/vmui/')
+    expect(await browser.evaluate('location.href')).toBe(page + search)
+  })
+
   step('signing out forgets the token, and deleting the account revokes it', async () => {
     await open('#workloads/shop')
     await untilShown('#pod-table', 'db-0')
@@ -237,7 +259,7 @@ describe('alerts', () => {
       return answer.includes('"10"') || answer
     })
     const saw = await verify('S4-30-alerts')
-    assert(saw.startsWith('passed'), saw)
+    expect(saw).toMatch(/^passed/)
     say(saw)
     await untilFiring()
     await reload()

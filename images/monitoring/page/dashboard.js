@@ -12,13 +12,14 @@ function element(tag, properties, ...children) {
   return created
 }
 
+const invalidToken = 'The token has expired or is not valid.'
 class Unauthorized extends Error {}
 
 async function read(path) {
   const headers = { authorization: `Bearer ${sessionStorage.token}` }
   const response = await fetch(`cluster/${path}`, { headers, signal: AbortSignal.timeout(20_000) })
   const body = await response.text()
-  if (response.status === 401) throw new Unauthorized('The token has expired or is not valid.')
+  if (response.status === 401) throw new Unauthorized(invalidToken)
   if (!response.ok) throw new Error(body.startsWith('{') ? JSON.parse(body).message : body)
   return body
 }
@@ -198,8 +199,18 @@ async function refresh() {
   result()
 }
 
+/** For the pages of the log search and of Alertmanager, which send no header. */
+function setCookie(token) {
+  // biome-ignore lint/suspicious/noDocumentCookie: older browsers have no Cookie Store.
+  document.cookie = `__Host-token=${token}; Path=/; Secure; SameSite=Strict${token ? '' : '; Max-Age=0'}`
+}
+
+/** Set if the log search has sent the browser here for a token. The redirect has kept its query, in the fragment. */
+const logSearch = location.search === '?logs' && `logs/select/vmui/${location.hash}`
+
 function signOut(reason) {
   sessionStorage.removeItem('token')
+  setCookie('')
   shownAddress = undefined
   byId('cluster').hidden = true
   for (const id of ['workload-table', 'pod-table', 'event-table', 'log']) byId(id).replaceChildren()
@@ -214,6 +225,8 @@ byId('sign-in').addEventListener('submit', event => {
   byId('token').value = ''
   if (!/^[\x21-\x7e]+$/.test(token)) return signOut('This is not a token.')
   sessionStorage.token = token
+  setCookie(token)
+  if (logSearch) return location.replace(logSearch)
   refresh()
 })
 byId('sign-out').addEventListener('click', () => signOut())
@@ -221,4 +234,7 @@ byId('namespace').addEventListener('change', ({ target }) => { location.hash = `
 for (const id of ['container', 'previous']) byId(id).addEventListener('change', refresh)
 addEventListener('hashchange', refresh)
 setInterval(() => document.hidden || isReading || refresh(), refreshSeconds * 1000)
-refresh()
+if (logSearch) {
+  history.replaceState(null, '', './#workloads')
+  signOut(sessionStorage.token && invalidToken)
+} else refresh()

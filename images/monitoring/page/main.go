@@ -27,6 +27,7 @@ const policy = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src da
 
 func main() {
 	lab := flag.String("lab", "", "name of the lab, for the title")
+	privateLogs := flag.Bool("private-logs", false, "require a token to read /logs/")
 	flag.Parse()
 	page = strings.ReplaceAll(page, "LAB-NAME", html.EscapeString(*lab))
 	http.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
@@ -48,10 +49,11 @@ func main() {
 		if err != nil || target.Host == "" {
 			log.Fatalf("%s: not PATH=http://HOST:PORT", backend)
 		}
-		http.Handle(path, &httputil.ReverseProxy{Rewrite: func(request *httputil.ProxyRequest) {
+		proxy := &httputil.ReverseProxy{Rewrite: func(request *httputil.ProxyRequest) {
 			request.SetURL(target)
 			request.SetXForwarded()
-		}})
+		}}
+		http.Handle(path, cluster.guard(proxy, *privateLogs && strings.HasPrefix(path, "/logs/")))
 	}
 	log.Fatal(http.ListenAndServe(":8080", nil))
 }

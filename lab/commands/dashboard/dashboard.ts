@@ -32,7 +32,7 @@ export function dashboard(minutes = '60'): Step {
           code: 'system-unknown',
           message: 'This lab has no dashboard, which is a part of the system monitoring',
           place: run.lab.file,
-          next: `Set vars: { monitoring: { installed: true } }, then run ${commandFor(run.lab, 'up')}`,
+          next: `Set vars: { monitoring: { installed: true, privateLogs: true } }, then run ${commandFor(run.lab, 'up')}`,
         })
       const { token, expirationTimestamp: expires } = await cluster.createToken(viewer, Number(minutes) * 60)
       const isDirect = await run.ports.isDirect(ingress.target, httpsPort)
@@ -41,7 +41,7 @@ export function dashboard(minutes = '60'): Step {
       const forwarding = `Only SSH reaches the lab: let ${host} resolve to 127.0.0.1, and keep this running: ${commandFor(run.lab, 'forward')}`
       const lines = [
         ...(isDirect ? [] : [forwarding]),
-        `Open ${url} and paste this token. It is read-only, and expires at ${expires}.`,
+        `Open ${url} and paste this token. It is read-only in the cluster, may silence alerts, and expires at ${expires}.`,
         '',
         token,
       ]

@@ -7,7 +7,7 @@ import { ask } from '../../../kube/checks/http.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
 import { siteOf } from '../site-address.ts'
 import { inTrial } from '../trial.ts'
-import { viewerIsReadOnly } from './viewer.ts'
+import { minTokenMinutes, viewer, viewerIsReadOnly } from './viewer.ts'
 
 export const checks = (): readonly Check[] => [
   { id: 'S5-16', title: 'Prometheus scrapes every annotated pod and every kubelet', look: targetsAnswer },
@@ -122,8 +122,9 @@ const lineIsFound = (run: Run): Promise<string> =>
     const { spec } = trial.podOf('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
     await trial.create({ apiVersion: 'v1', kind: 'Pod' }, 'printer', { spec })
     const query = `{kubernetes.pod_namespace="${trial.namespace}", kubernetes.pod_name="printer"} "${line}"`
+    const { token } = await trial.writer.createToken(viewer, 2 * minTokenMinutes * 60)
     const seconds = await trial.until('the line', async () => {
-      const found = await answerOf(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`)
+      const found = await answerOf(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`, token)
       return found.includes(line) ? undefined : `no log of pod ${trial.namespace}/printer has the line`
     })
     return `found by namespace and pod ${Math.round(seconds)} s after the pod was created`
@@ -137,9 +138,10 @@ async function isFiring(run: Run, namespace: string): Promise<boolean> {
 }
 
 /** Answer of the page's server, or of a program behind it. */
-async function answerOf(run: Run, path: string): Promise<Buffer> {
+async function answerOf(run: Run, path: string, token?: string): Promise<Buffer> {
   const { url, ...way } = await siteOf(run, 'monitoring')
-  const answer = await ask('GET', url + path, { ...way, limitMs: 20_000, run })
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  const answer = await ask('GET', url + path, { ...way, headers, limitMs: 20_000, run })
   const text = Buffer.concat(await answer.toArray())
   expect(answer.statusCode === 200, `GET ${url}${path}: ${answer.statusCode} ${text.toString().slice(0, 200)}`)
   return text
