@@ -1,6 +1,7 @@
-import { counted, foldNames } from '../../../../engine/report/text.ts'
+import { counted, duration, foldNames } from '../../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import { type AnyObject, conditionOf, type Node, type Pod } from '../../../../kube/api/objects.ts'
+import { etcdGroup, nameOf } from '../../../../kube/control-plane/etcd.ts'
 import { controlPlaneRole } from '../../../../kube/kubeadm/cluster-parts.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import {
@@ -35,8 +36,10 @@ function addHosts({ hosts }: Inventory, group: string, prefix: string): Inventor
 
 const addControlPlanes = (inventory: Inventory) => addHosts(inventory, controlPlaneGroup, 'cp')
 
-function judgeThree(members: readonly (Node | Pod)[], hosts: number): Verdict {
-  const ready = members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
+const readyHosts = (members: readonly (Node | Pod)[]): readonly string[] =>
+  members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
+
+function judgeThree(ready: readonly string[], hosts: number): Verdict {
   const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
   return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { advice: seeStatus }) }
 }
@@ -58,7 +61,29 @@ function judgeWorkload(state: ClusterState, namespace: string, name: string): Ve
   return { isMet: ready >= Math.max(1, Number(desired)), saw, advice: seeStatus }
 }
 
-const install = (system: string) => (): InventoryValues => ({ vars: { [system]: { installed: true } } })
+/** systemd starts the timers of several hosts up to a minute apart. */
+const timerSlackMs = 90_000
+
+/** The newest snapshot must be of the timer's last run, whatever its schedule is. */
+function judgeSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdict {
+  const active = judgeEach(timers, ({ isActive }) => ({
+    isMet: isActive,
+    saw: `etcd-snapshot.timer is ${isActive ? 'active' : 'not active'}`,
+  }))
+  if (!active.isMet) return active
+  if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, advice: seeStatus }
+  const age = (time: number): string => duration(Math.max(0, Date.now() - time) / 1000)
+  const saved = newest ? `the newest snapshot is ${age(newest.getTime())} old` : 'there is no snapshot'
+  const lastRun = Math.min(...[...timers.values()].map(timer => (timer instanceof Error ? 0 : (timer.lastRun?.getTime() ?? 0))))
+  if (lastRun === 0) return { isMet: true, saw: `${active.saw}, and has not run yet; ${saved}` }
+  return {
+    isMet: newest !== undefined && newest.getTime() > lastRun - timerSlackMs,
+    saw: `the timer ran ${age(lastRun)} ago; ${saved}`,
+    advice: `See journalctl -u etcd-snapshot on ${foldNames([...timers.keys()])}.`,
+  }
+}
+
+const install = (system: string, vars: InventoryValues = {}) => (): InventoryValues => ({ vars: { [system]: { installed: true, ...vars } } })
 
 const alerts = ['EtcdMemberDown', 'EtcdNoQuorum', 'ControlPlaneComponentDown', 'NodeNotReady']
 
@@ -67,15 +92,22 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-control-planes',
     title: 'Three control planes',
-    judge: state => judgeThree(staticPodsOf(state, 'kube-apiserver'), countControlPlanes(state)),
+    judge: state => judgeThree(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
     fix: addControlPlanes,
     caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
   },
   {
     id: 'S4-30-etcd',
     title: 'Three etcd members',
-    judge: state => judgeThree(staticPodsOf(state, 'etcd'), countControlPlanes(state)),
-    fix: addControlPlanes,
+    judge({ etcd }) {
+      if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', advice: seeStatus }
+      const voters = etcd.state.filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
+      return judgeThree(voters.map(nameOf).sort(), etcd.state.length)
+    },
+    fix(inventory, { timers, controlPlanes }) {
+      const isStacked = [...timers.keys()].some(host => controlPlanes.has(host))
+      return isStacked ? addControlPlanes(inventory) : addHosts(inventory, etcdGroup, 'etcd')
+    },
   },
   {
     id: 'S4-30-api-endpoint',
@@ -89,7 +121,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-workers',
     title: 'Three workers',
-    judge: ({ nodes }) => judgeThree(nodes.filter(isWorker), nodes.filter(isWorker).length),
+    judge: ({ nodes }) => judgeThree(readyHosts(nodes.filter(isWorker)), nodes.filter(isWorker).length),
     fix: inventory => addHosts(inventory, 'workers', 'worker'),
   },
   {
@@ -111,6 +143,7 @@ export const availability: readonly Requirement[] = [
     id: 'S4-30-volumes',
     title: 'Volumes are replicated',
     judge({ volumes }) {
+      if (volumes.length === 0) return { isMet: false, isMoot: true, saw: 'the cluster has no PersistentVolume' }
       const onOneHost = volumes.filter(
         volume => stringsAt(volume, 'spec.local.path', 'spec.hostPath.path', 'spec.nfs.path').length > 0,
       )
@@ -121,11 +154,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-snapshots',
     title: 'Snapshots of etcd are automatic',
-    judge: ({ controlPlanes }) =>
-      judgeEach(controlPlanes, ({ hasSnapshotTimer }) => ({
-        isMet: hasSnapshotTimer,
-        saw: `etcd-snapshot.timer is ${hasSnapshotTimer ? 'active' : 'not active'}`,
-      })),
+    judge: judgeSnapshots,
     fix: () => ({ vars: { 'etcd-snapshots': { keep: 24 } } }),
   },
   {
@@ -138,7 +167,7 @@ export const availability: readonly Requirement[] = [
     id: 'S4-30-prometheus',
     title: 'Prometheus runs',
     judge: state => judgeWorkload(state, 'monitoring', 'prometheus'),
-    fix: install('monitoring'),
+    fix: install('monitoring', { privateLogs: true }),
   },
   {
     id: 'S4-30-alerting',
@@ -149,6 +178,6 @@ export const availability: readonly Requirement[] = [
       const saw = missing.length > 0 ? `no rule ${missing.join(', ')}` : `rules ${alerts.join(', ')}`
       return parts.find(({ isMet }) => !isMet) ?? { isMet: missing.length === 0, saw }
     },
-    fix: install('monitoring'),
+    fix: install('monitoring', { privateLogs: true }),
   },
 ]

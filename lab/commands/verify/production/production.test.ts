@@ -11,10 +11,12 @@ import { play } from '../../../../engine/play/play.ts'
 import { type AnyRole, inventoryView, type RoleView } from '../../../../engine/play/role.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { Late } from '../../../../engine/resource/late.ts'
+import type { Reach } from '../../../../engine/resource/probe.ts'
 import { absent, flatResources, present, unknown } from '../../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../../engine/testing/needs.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import type { AnyObject, KindRef, ObjectRef } from '../../../../kube/api/objects.ts'
+import { etcdHostsOf } from '../../../../kube/control-plane/etcd.ts'
 import { summarize, surveyFact } from '../../../../kube/control-plane/survey.ts'
 import { type NodeSettings, nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../../../kube/kubeadm/encryption-config.ts'
@@ -77,7 +79,7 @@ function parseLab(inventory: InventoryValues) {
   const own = inventory.roles ? [hardening] : []
   const roleVars = Object.fromEntries([...Object.values(roles), ...systems, ...own].map(each => [each.name, each.vars]))
   const needs = inventoryNeeds([surveyControlPlane(), play('Build', { on: 'all', roles: Object.values(roles) })])
-  const knownGroups = ['control-plane', 'workers', 'storage', 'registry']
+  const knownGroups = ['control-plane', 'workers', 'storage', 'registry', 'etcd']
   return parseInventory(file, stringify(inventory), { roleVars, needs, knownGroups })
 }
 
@@ -118,7 +120,23 @@ async function render(view: RoleView) {
 
 const resourcesOf = (each: AnyRole, view: RoleView) => flatResources(each.resources(view.varsOf(each), view), each.name)
 
-async function stateOf(inventory: InventoryValues): Promise<ClusterState> {
+interface Hosts {
+  readonly sickMember?: string
+  /** As `systemctl show` prints it. */
+  readonly timerRan?: string
+  readonly snapshot?: string
+}
+
+/** In the form of kube/control-plane/etcd.test.ts. */
+const membersOutput = (hosts: readonly string[], sick?: string): string =>
+  hosts
+    .flatMap((host, id) => [
+      `${id}, started, ${host}, https://${host}:2380, https://${host}:2379, false`,
+      `https://${host}:2379 is ${host === sick ? 'unhealthy: failed to commit' : 'healthy: successfully committed'} proposal`,
+    ])
+    .join('\n')
+
+async function stateOf(inventory: InventoryValues, { sickMember, timerRan = '', snapshot }: Hosts = {}): Promise<ClusterState> {
   const view = viewOf(inventory)
   const { key, files } = await render(view)
   const [controlPlanes, workers] = [view.lab.hostsOf('control-plane'), view.lab.hostsOf('workers')]
@@ -167,7 +185,16 @@ async function stateOf(inventory: InventoryValues): Promise<ClusterState> {
   } as unknown as Cluster
   const keyLines = key ? encryptionConfig([{ name: key }]).replace(/^/gm, `${nodePaths().encryption}:`) : ''
   const hasTimer = resourcesOf(roles.etcdSnapshots, view).some(({ id }) => id === 'etcd-snapshot.service')
-  return readState(cluster, async () => present(`${keyLines}\n${hasTimer ? 'timer:active' : ''}`), controlPlanes)
+  const outputs = Object.entries({
+    'member list': membersOutput(etcdHostsOf(view.lab), sickMember),
+    'etcd-snapshot.timer': `${hasTimer ? 'timer:active' : ''}\nran:${timerRan}`,
+    '/var/backups': snapshot ? `/var/backups/etcd-snapshots/etcd-${snapshot}.db` : '',
+    [nodePaths().encryption]: keyLines,
+    [nodePaths().etcdMember]: '',
+  })
+  const readOn: Reach['readOn'] = async (_, script) =>
+    present(outputs.find(([part]) => script.includes(part))?.[1] ?? expect.unreachable(script))
+  return readState(cluster, { readOn, hostsOf: view.lab.hostsOf } as Reach)
 }
 
 const unmet = (state: ClusterState) => requirements.filter(({ judge }) => !judge(state).isMet).map(({ id }) => id)
@@ -237,7 +264,8 @@ describe('where a value would not help', () => {
       dryRunCreate: async () => undefined,
       kubeletConfig: () => Promise.reject(new Error('refused')),
     } as unknown as Cluster
-    const state = await readState(silent, async () => unknown('timed out'), ['cp'])
+    const readOn: Reach['readOn'] = async () => unknown('timed out')
+    const state = await readState(silent, { readOn, hostsOf: viewOf(weak).lab.hostsOf } as Reach)
     expect(await failureAt('CIS-read-only-port', state)).toMatch(/^no answer \(refused\) on cp, worker2\. Find/)
     expect(await failureAt('S4-30-snapshots', state)).toMatch(/^no answer \(timed out\) on cp\. Find/)
     expect(await failureAt('CIS-profiling-api', state)).toMatch(/^no host runs it/)
@@ -245,9 +273,29 @@ describe('where a value would not help', () => {
   })
 
   test('a member that is down needs no further host', async () => {
-    const three = await stateOf(mergeValues([weak, lineAt('S4-30-etcd', before)?.fix ?? {}]))
-    const pods = three.pods.filter(({ spec }) => spec.nodeName !== 'cp2')
-    expect(await failureAt('S4-30-etcd', { ...three, pods })).toMatch(/^2 of 3 ready: cp, cp3\. Find/)
+    const three = await stateOf(mergeValues([weak, lineAt('S4-30-etcd', before)?.fix ?? {}]), { sickMember: 'cp2' })
+    expect(await failureAt('S4-30-etcd', three)).toMatch(/^2 of 3 ready: cp, cp3\. Find/)
+  })
+
+  test('an external etcd counts with its own members', async () => {
+    const withMembers = (...names: string[]) =>
+      stateOf(mergeValues([weak, { hosts: Object.fromEntries(names.map(name => [name, { groups: ['etcd'], ...size }])) }]))
+    expect(await failureAt('S4-30-etcd', await withMembers('etcd1', 'etcd2', 'etcd3'))).toBe('passed')
+    expect(lineAt('S4-30-etcd', await withMembers('etcd1'))?.fix).toMatchObject({ hosts: { etcd2: { groups: ['etcd'] } } })
+  })
+
+  test.each([
+    [{}, /there is no snapshot\. See journalctl/],
+    [{ snapshot: '20260102T020003Z' }, /the newest snapshot is .* old\. See journalctl/],
+    [{ snapshot: '20260102T030003Z' }, /^passed$/],
+  ])('an active timer must have saved a snapshot at its last run: %o', async (hosts, result) => {
+    const inventory = mergeValues([weak, lineAt('S4-30-snapshots', before)?.fix ?? {}])
+    const state = await stateOf(inventory, { ...hosts, timerRan: 'Fri 2026-01-02 03:00:41 UTC' })
+    expect(await failureAt('S4-30-snapshots', state)).toMatch(result)
+  })
+
+  test('a cluster without volumes does not pass for replicated', () => {
+    expect(lineAt('S4-30-volumes', { ...before, volumes: [] })?.skip).toBe('the cluster has no PersistentVolume')
   })
 })
 
@@ -262,6 +310,6 @@ test('one node that differs fails the line, and is named', () => {
 
 test('a lab that was decrypted keeps its flag, and fails', async () => {
   const encrypted = await stateOf(mergeValues([weak, { vars: { 'control-plane': { encryptSecrets: true } } }]))
-  const controlPlanes = new Map([['cp', { encryptionKey: 'identity', hasSnapshotTimer: false }]])
+  const controlPlanes = new Map([['cp', { encryptionKey: 'identity' }]])
   expect(unmet({ ...encrypted, controlPlanes })).toContain('CIS-encryption')
 })

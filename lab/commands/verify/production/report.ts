@@ -4,7 +4,6 @@ import { stringify } from 'yaml'
 import { type Check, checks, expect } from '../../../../engine/play/checks.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import type { Step } from '../../../../engine/play/step.ts'
-import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
 import { availability } from './availability.ts'
 import { hardening } from './hardening.ts'
@@ -31,14 +30,14 @@ export function lineOf(
   state: ClusterState,
   inventory: Inventory,
 ): ReportLine {
-  const { isMet, saw, advice } = judge(state)
+  const { isMet, saw, advice, isMoot } = judge(state)
   const values = isMet || advice ? undefined : fix?.(inventory, state)
   const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
   return {
     id,
     title,
     ...(values && { fix: values, caution }),
-    ...(!isMet && !next && { skip: `NOT MET, and no inventory value changes that: ${saw}` }),
+    ...(!isMet && !next && { skip: isMoot ? saw : `NOT MET, and no inventory value changes that: ${saw}` }),
     async look() {
       expect(isMet, saw, next)
       return saw
@@ -59,8 +58,7 @@ export function productionReport(select: (lines: readonly ReportLine[]) => reado
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
-      const { readOn } = run.reach()
-      const state = await readState(await clusterOf(run), readOn, run.lab.groups.get(controlPlaneGroup) ?? [])
+      const state = await readState(await clusterOf(run), run.reach())
       const inventory = { hosts: run.lab.hosts, role: pathOfRole(run.lab.file) }
       const lines = select(requirements.map(each => lineOf(each, state, inventory)))
       try {

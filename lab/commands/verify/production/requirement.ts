@@ -11,6 +11,8 @@ export type InventoryValues = { readonly [key: string]: Json }
 export interface Verdict {
   readonly isMet: boolean
   readonly saw: string
+  /** There is nothing to judge, so the line is skipped. */
+  readonly isMoot?: boolean
   /** What to do if the inventory's values are not the cause. */
   readonly advice?: string
 }

@@ -1,19 +1,27 @@
 import { AndamioError } from '../../../../engine/errors.ts'
-import type { Reach } from '../../../../engine/resource/probe.ts'
-import { raw, sh } from '../../../../engine/shell/sh.ts'
+import type { Answer, Reach } from '../../../../engine/resource/probe.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import type { AnyObject, ConfigMap, Node, Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
+import { timerFolder } from '../../../../kube/backup/snapshot.ts'
+import { listSnapshots } from '../../../../kube/backup/stored-snapshots.ts'
+import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
+import { type EtcdMember, findEtcdHosts, readMembers } from '../../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../../../../kube/kubeadm/encryption-config.ts'
-import { filesScript, parseFiles } from '../../../../kube/nodes/target.ts'
+import { expectPresent, filesScript, parseFiles, readerOf } from '../../../../kube/nodes/target.ts'
 
 export type KubeletConfig = Readonly<Record<string, unknown>>
 
 export interface ControlPlaneHost {
   /** The key that new Secrets are stored with; undefined without andamio's encryption configuration. */
   readonly encryptionKey: string | undefined
-  readonly hasSnapshotTimer: boolean
+}
+
+interface SnapshotTimer {
+  readonly isActive: boolean
+  /** Undefined while it runs, and until it first does after a boot. */
+  readonly lastRun: Date | undefined
 }
 
 /** What the production report judges, all read from the running cluster. An `Error` says why a host did not answer. */
@@ -29,27 +37,35 @@ export interface ClusterState {
   readonly restrictsPods: boolean
   readonly kubelets: ReadonlyMap<string, KubeletConfig | Error>
   readonly controlPlanes: ReadonlyMap<string, ControlPlaneHost | Error>
+  readonly etcd: Answer<readonly EtcdMember[]>
+  /** Of each host of etcd. */
+  readonly timers: ReadonlyMap<string, SnapshotTimer | Error>
+  /** Of those that the timer has saved on the storage host. */
+  readonly newestSnapshot: Date | Error | undefined
 }
 
 export type Cluster = Pick<ClusterReader, 'get' | 'list' | 'kubeletConfig' | 'dryRunCreate'>
 
 export async function readState(
   cluster: Cluster,
-  readOn: Reach['readOn'],
-  controlPlanes: readonly string[],
+  lab: Reach,
 ): Promise<ClusterState> {
   const readConfig = async (namespace: string, name: string, key: string): Promise<string> =>
     (await cluster.get<ConfigMap>({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name }))?.data?.[key] ?? ''
   const nodes = await cluster.list<Node>({ apiVersion: 'v1', kind: 'Node' })
   const nodeNames = nodes.map(({ metadata }) => metadata.name)
+  const etcdHosts = await findEtcdHosts(lab)
   const [kubelets, hosts] = await Promise.all([
     readEach(nodeNames, node => cluster.kubeletConfig(node)),
-    readEach(controlPlanes, host => readControlPlane(readOn, host)),
+    readEach(lab.hostsOf(controlPlaneGroup), host => readControlPlane(lab, host)),
   ])
   return {
     nodes,
     kubelets,
     controlPlanes: hosts,
+    etcd: await readMembers(readerOf(lab), etcdHosts),
+    timers: await readEach(etcdHosts, host => readTimer(lab, host)),
+    newestSnapshot: await findNewestSnapshot(lab),
     pods: await cluster.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     workloads: [
       ...(await cluster.list({ apiVersion: 'apps/v1', kind: 'Deployment' })),
@@ -68,16 +84,25 @@ async function readEach<T>(hosts: readonly string[], read: (host: string) => Pro
   return new Map(await Promise.all(hosts.map(async host => [host, await read(host).catch(toError)] as const)))
 }
 
-/** Prints the names of the encryption keys, never the keys. */
-const hostScript = sh`${raw(filesScript([nodePaths().encryption], keyNameLine))}
-if systemctl is-active --quiet etcd-snapshot.timer; then echo timer:active; fi`
+/** Reads the names of the encryption keys, never the keys. */
+async function readControlPlane({ readOn }: Reach, host: string): Promise<ControlPlaneHost> {
+  const [encryptionKey] = parseKeyNames(expectPresent(await readOn(host, filesScript([nodePaths().encryption], keyNameLine)), host))
+  return { encryptionKey }
+}
 
-async function readControlPlane(readOn: Reach['readOn'], host: string): Promise<ControlPlaneHost> {
-  const answer = await readOn(host, hostScript)
-  if (answer.is !== 'present') throw new Error(answer.is === 'unknown' ? answer.why : 'it does not exist')
-  const files = parseFiles(answer.state)
-  const [encryptionKey] = parseKeyNames(files.get(nodePaths().encryption) ?? '')
-  return { encryptionKey, hasSnapshotTimer: files.has('timer') }
+const timerScript = `if systemctl is-active --quiet etcd-snapshot.timer; then echo timer:active; fi
+[ "$(systemctl is-active etcd-snapshot.service)" = activating ] ||
+  echo "ran:$(TZ=UTC systemctl show --value --property LastTriggerUSec etcd-snapshot.timer)"`
+
+export async function readTimer({ readOn }: Pick<Reach, 'readOn'>, host: string): Promise<SnapshotTimer> {
+  const output = expectPresent(await readOn(host, timerScript), host)
+  const [, day, time] = /^ran:\w+ (\S+) (\S+) UTC$/m.exec(output) ?? []
+  return { isActive: parseFiles(output).has('timer'), lastRun: day ? new Date(`${day}T${time}Z`) : undefined }
+}
+
+async function findNewestSnapshot(lab: Reach): Promise<ClusterState['newestSnapshot']> {
+  const { snapshots, unread } = await listSnapshots(lab, lab.hostsOf('storage'))
+  return unread.length > 0 ? new Error(unread.join('; ')) : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
 }
 
 /** The API shows its default level only by its effect. Every cluster has this namespace, and nobody labels it. */
