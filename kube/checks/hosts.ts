@@ -9,8 +9,8 @@ import { unsettled } from './nodes.ts'
 
 const stopSeconds = 120
 const rebootSeconds = 600
-/** Seconds until restarted nodes report and their pods run. A startup probe alone may allow its container ten minutes. */
-const settleSeconds = 1200
+/** Seconds until restarted nodes report and their pods run. On local hosts, a startup probe alone may take ten minutes. */
+const settleSeconds = ({ lab }: Run): number => (lab.provider === 'local' ? 1200 : 600)
 
 /** Whether a host that powers off can be started again from here. With `hours`, EC2 terminates it. */
 export const canStart = (run: Run): boolean => !run.provider.hostsStay && run.lab.settings.hours === undefined
@@ -79,7 +79,7 @@ export async function settled(run: Run): Promise<number> {
   const nodes = run.lab.groups.get('cluster') ?? []
   const reader = await clusterOf(run)
   let boots: ReadonlyMap<string, Boot> = new Map()
-  return until(run, 'nodes and pods', settleSeconds, async () => {
+  return until(run, 'nodes and pods', settleSeconds(run), async () => {
     // A question every second would take a tenth of the processor that a host needs to start its pods.
     if (boots.size < nodes.length) boots = await bootsOf(run, nodes)
     const silent = nodes.filter(node => !boots.has(node))

@@ -93,11 +93,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
     async look(run) {
       const told: string[] = []
       for (const app of ['worker', 'order-service', 'rabbitmq']) {
-        const saw = await whileOrdering(run, async () => {
-          const victim = (await bakery.pods(run, app)).find(pod => podReadiness(pod).ready)
-          expect(victim !== undefined, `there is no pod ${app}`)
-          await bakery.kill(run, victim.metadata.name)
-        })
+        const saw = await whileOrdering(run, () => killWithOrderInFlight(run, app))
         told.push(`${app}: ${saw}`)
       }
       return told.join('; ')
@@ -110,6 +106,20 @@ const powerFailure: Check = {
   id: 'S5-M-node',
   title: 'The worker of the broker loses power under load, and no accepted order is lost',
   look: async run => underPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
+}
+
+/** The load is light, so a kill at any moment might find nothing to lose. On a slow host, the cake may be ready first. */
+async function killWithOrderInFlight(run: Run, app: string, attemptsLeft = 3): Promise<void> {
+  expect(attemptsLeft > 0, `no order was in flight when ${app} was killed`)
+  const pod = (await bakery.pods(run, app)).find(pod => podReadiness(pod).ready)
+  expect(pod !== undefined, `there is no pod ${app}`)
+  const { id } = await order(run, 'cake')
+  const baker = await untilBaking(run, id)
+  const { state } = await shop<Order>(run, 'GET', `orders/${id}`)
+  await bakery.kill(run, app === 'worker' ? baker : pod.metadata.name)
+  const [{ tries = 0 } = {}] = await untilReady(run, [id])
+  const wasInFlight = app === 'worker' ? tries > 1 : state === 'baking'
+  if (!wasInFlight) await killWithOrderInFlight(run, app, attemptsLeft - 1)
 }
 
 /** Orders through a worker during an accident. The check fails unless all accepted orders get ready. */
@@ -223,13 +233,13 @@ async function untilReady(run: Run, ids: readonly string[]): Promise<readonly Or
   return made
 }
 
-/** Name of the pod that has an order in its oven. */
+/** Name of the pod that has an order in its oven, or has made it between two polls. */
 async function untilBaking(run: Run, id: string): Promise<string> {
   let worker = ''
   await until(run, 'a worker', limitSeconds, async () => {
     const now = await shop<Order>(run, 'GET', `orders/${id}`)
     worker = now.worker ?? ''
-    return now.state === 'baking' ? undefined : `order ${id} is ${now.state}`
+    return now.state !== 'waiting' ? undefined : `order ${id} is ${now.state}`
   })
   return worker
 }
