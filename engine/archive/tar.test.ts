@@ -36,6 +36,7 @@ it('keeps content of any length complete, also at block boundaries', () => {
   }
 })
 
-it('refuses a path that is too long for the format', () => {
-  expect(() => tar([{ path: 'x'.repeat(101), mode: 0o644, content: '' }])).toThrow('too long')
+it.each([95, 96, 101, 250])('keeps a file name of %i characters', length => {
+  const path = `logs/${'x'.repeat(length)}`
+  expect(list(tar([{ path, mode: 0o644, content: '' }])).map(line => line.split(' ').at(-1))).toEqual([path])
 })

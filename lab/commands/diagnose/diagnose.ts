@@ -168,8 +168,8 @@ function logsOf(reader: ClusterReader, { metadata, status }: Pod): Promise<Part>
   return wanted.map(async ({ container, previous }) => {
     const log = reader.logs(namespace, name, container, 200, { previous })
     const content = await log.catch((error: Error) => `no log: ${error.message}`)
-    // Truncated to what the archive format allows.
-    const file = `${namespace}.${name}.${container}${previous ? '.previous' : ''}.log`.slice(-70)
+    // Truncated to the longest name that file systems allow.
+    const file = `${namespace}.${name}.${container}${previous ? '.previous' : ''}.log`.slice(-255)
     return { path: `cluster/logs/${file}`, content }
   })
 }
