@@ -5,7 +5,7 @@ import { calledAs } from '../engine/inventory/called-as.mjs'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
 import type { Emit, Progress } from '../engine/report/events.ts'
-import { counted } from '../engine/report/text.ts'
+import { counted, megabytes } from '../engine/report/text.ts'
 import { buildMirror, expectedTime, stepsToBuild } from '../mirror/build-mirror.ts'
 import { requireRoot } from '../mirror/debian.ts'
 import { removeParts, type StalePart, staleParts } from '../mirror/prune.ts'
@@ -144,7 +144,7 @@ export function progressLine(progress: Omit<Progress, 'at'>): string {
   return `${task.padEnd(18)} ${String(Math.round(seconds)).padStart(5)} s  ${what}`.trimEnd()
 }
 
-export const megabytes = (bytes: number): string => `${Math.round(bytes / 1e6).toLocaleString('en')} MB`
+
 
 /** `removed       kernel/5270220720227ef5           74 MB`. */
 export function partLine({ name, bytes, usedBy }: StalePart, done: string): string {

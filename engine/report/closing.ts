@@ -4,7 +4,7 @@ import { type LineOptions, wrapParts } from './lines.ts'
 import { lossSummary, lossText, lossVerb } from './losses.ts'
 import { withManuals } from './manuals.mjs'
 import { add, countWords, type FailedAt, type Tally, zero } from './tally.ts'
-import { counted, duration, foldNames, withoutName, wrap } from './text.ts'
+import { counted, duration, foldNames, megabytes, withoutName, wrap } from './text.ts'
 
 type Look = Pick<LineOptions, 'style' | 'columns'>
 
@@ -67,7 +67,7 @@ function verdictWords({ exit }: RunEnd, total: HostCount, { check, checks }: Tal
   return open === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
 }
 
-const megabytes = (bytes: number): string => `${Math.round(bytes / 1_000_000)} MB`
+
 
 /** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
 export function failureBlock({ where, failure }: FailedAt, { style, columns }: Look): readonly string[] {

@@ -15,6 +15,9 @@ export function duration(seconds: number): string {
 /** `1,204`. Without `Intl`, because its first use takes Node 40 ms. */
 export const withThousands = (count: number): string => String(count).replace(/\B(?=(\d{3})+$)/g, ',')
 
+/** `1,204 MB`. Only nothing is `0 MB`. */
+export const megabytes = (bytes: number): string => `${withThousands(Math.round(bytes / 1e6) || Math.sign(bytes))} MB`
+
 /** `1 host`, `3 hosts`, `1,204 objects`. */
 export const counted = (count: number, noun: string): string =>
   `${withThousands(count)} ${noun}${count === 1 || noun === '' ? '' : 's'}`

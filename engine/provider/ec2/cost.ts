@@ -1,3 +1,4 @@
+import { counted } from '../../report/text.ts'
 import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../errors.ts'
 import type { Bill, BilledDisk, BilledHost, Words } from '../provider.ts'
@@ -8,7 +9,7 @@ import { dearestOf, type Estimate, estimate, hoursOfMonth, pricesOf } from './pr
 import { goesByItself, idTag, isAlive, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
 
 /** `1 instance`, `3 instances`. */
-const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
+
 
 /** The part of a host's definition that determines its cost. */
 type PricedWish = Pick<HostWish, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>

@@ -9,7 +9,7 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { foldersIn } from '../../../engine/provider/lab/layout.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import { megabytes, shortened } from '../../../engine/report/text.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
@@ -30,7 +30,7 @@ import {
   addressOf,
   exportOf,
   measure,
-  megabytes,
+ 
   needSpace,
   playTasks,
   sectionOf,

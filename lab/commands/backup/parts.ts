@@ -4,6 +4,7 @@ import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Change } from '../../../engine/report/events.ts'
+import { megabytes } from '../../../engine/report/text.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
@@ -63,7 +64,7 @@ export async function measure(run: Run, { host, path }: Volume, since = new Date
   return parseUsage(expectPresent(answer, `The size of ${path} on ${host}`))
 }
 
-export const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6)} MB`
+
 
 /** Throws `disk-full`. */
 export function needSpace(place: string, path: string, neededBytes: number, freeBytes: number): void {

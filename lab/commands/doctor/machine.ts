@@ -9,6 +9,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { isUnreachable } from '../../../engine/play/stop.ts'
 import { currentValue, mappings, mappingsFor } from '../../../engine/provider/local/machine-setting.ts'
 import type { Failure } from '../../../engine/report/events.ts'
+import { gigabytes } from '../../../engine/provider/lab/layout.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { endOfLifeWarnings } from '../../../kube/versions.ts'
 import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
@@ -122,7 +123,7 @@ export const machineChecks: readonly Check[] = [
 
 const words = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
 
-const gigabytes = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
+
 
 async function nearest(path: string): Promise<string> {
   const there = await access(path).then(

@@ -9,7 +9,7 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { refuseUnwritable } from '../../../engine/report/file.ts'
-import { counted } from '../../../engine/report/text.ts'
+import { counted, megabytes } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
 import type { ImageContext } from '../../../kube/images/context.ts'
@@ -35,9 +35,9 @@ export const exportMirror = (file: string): Step =>
       return images.map(({ name, tag }) => ({ name, tag }))
     }
     await writeArchive(file, { steps, addImages }, options)
-    const megabytes = Math.round((await stat(file)).size / 1e6)
+    const { size } = await stat(file)
     return [
-      `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes} MB.`,
+      `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes(size)}.`,
       `SHA-256: ${await hashOfFile(file, 'sha256', 'hex')}`,
       `On the other machines: ${calledAs('mirror')} --import ${quote(basename(file))}`,
     ]
