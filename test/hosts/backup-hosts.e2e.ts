@@ -1,55 +1,77 @@
 /**
- * Backup, restore and the snapshot timer on native hosts, with the mirror's etcd and kubeadm and an export of 1 GiB.
- * These hosts cannot run a kubelet: etcd is a unit, and a stand-in for `ctr` runs etcdutl. test/lab/backup.e2e.ts has a
- * cluster. `npm run e2e -- backup-hosts [MiB]`
+ * Backup, restore and the snapshot timer on native hosts, with real etcd and kubeadm. These hosts cannot run a kubelet:
+ * etcd is a unit, and a stand-in for `ctr` runs the programs of its image. test/lab/backup.e2e.ts has a cluster.
  */
-
-import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { afterAll, beforeAll, expect } from 'vitest'
+import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
+import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
+import { timerFolder } from '../../kube/backup/snapshot.ts'
+import { etcdctlScript, saveSnapshot } from '../../kube/control-plane/etcd.ts'
+import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
+import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
+import type { NodesWriter } from '../../kube/nodes/target.ts'
 import { images, versions } from '../../kube/versions.ts'
-import { figure, say } from '../support/log.ts'
+import { newestBackup } from '../../lab/commands/backup/history.ts'
+import { readTimer } from '../../lab/commands/verify/production/state.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { figure } from '../support/log.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
 import { findPrograms } from '../support/real-control-plane.ts'
-import { changedIds, type PlaybookResult, project, startPlaybook } from '../support/run-playbook.ts'
+import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
-const mebibytes = Number(process.argv[2] ?? 1024)
 const programs = ['etcd', 'etcdctl', 'etcdutl', 'kubeadm'].map(await findPrograms())
 const { hosts, sshConfig, folder, remove } = await startNativeHosts(['cp', 'nfs'])
+afterAll(remove)
 const [cp, nfs] = hosts as readonly [NativeHost, NativeHost]
 const at = (name: string): string => join(folder, name)
 const env = { XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config') }
-const archive = at('own.tar.age')
+const [archive, stateFolder] = [at('own.tar.age'), at('state/andamio/own')]
+const ourKeyFile = nodePaths().encryption
 
-const start = (playbook: string, ...args: string[]) => startPlaybook(playbook, ['-i', at('lab.yaml'), ...args], env)
-const run = (playbook: string, ...args: string[]) => start(playbook, ...args).done
-const etcdctl = (args: string) => cp.sh(`${etcdctlScript}\netcdctl ${args}`)
-const revision = async () => Number(/"Revision" : (\d+)/.exec(await etcdctl('endpoint status -w fields'))?.[1])
-const files = () => nfs.sh('cd /mnt/nfs-share; find . -type f -exec cksum {} + | sort')
-const megabytes = ({ end }: PlaybookResult): number => Math.round((end?.memoryBytes ?? Number.NaN) / 1e6)
+/** `restore` ends where kubeadm would start the cluster. */
+const playbooks = {
+  backup: 'playbooks/backup.mjs',
+  plan: 'playbooks/restore.mjs',
+  restore: at('restore.mjs'),
+  timer: at('timer.mjs'),
+}
+const start = (name: keyof typeof playbooks, ...args: string[]) =>
+  startCommand(name, ['node_modules/.bin/zx', playbooks[name], '--json', '-i', at('lab.yaml'), ...args], env)
+const run = (...args: Parameters<typeof start>) => start(...args).done
 
-function refused(result: PlaybookResult, code: string): void {
-  expect([result.end?.failure?.code, changedIds(result)], 'error and changes').toEqual([code, []])
+async function succeed(...args: Parameters<typeof start>): Promise<PlaybookResult> {
+  const result = await run(...args)
+  expect(result.exit).toBe(0)
+  return result
 }
 
+function expectRefusal(result: PlaybookResult, code: string, words = ''): void {
+  expect([result.end?.failure?.code, changedIds(result)]).toEqual([code, []])
+  expect(JSON.stringify(result.end?.failure)).toContain(words)
+}
+
+const etcdctl = (args: string) => cp.sh(`${etcdctlScript}\netcdctl ${args}`)
+const day = () => etcdctl('get day --print-value-only')
+const revision = async () => Number(/"Revision" : (\d+)/.exec(await etcdctl('endpoint status -w fields'))?.[1])
+const files = () => nfs.sh('cd /mnt/nfs-share; find . -type f -exec cksum {} + | sort')
+const list = async (path: string) => (await cp.sh(sh`ls -A ${path}`)).split('\n')
+const automatic = async (prefix: string) => (await list('/var/backups/andamio')).filter(name => name.startsWith(prefix))
+
 async function writeInventory(differing: object = {}): Promise<void> {
-  const lab = { cp: { groups: ['control-plane', 'cluster'] }, nfs: { groups: ['storage'] } }
-  await writeFile(
-    at('lab.yaml'),
-    stringify({ lab: 'own', provider: 'static', static: { sshConfig }, hosts: lab, ...differing }),
-  )
+  const hosts = { cp: { groups: ['control-plane', 'cluster'] }, nfs: { groups: ['storage'] } }
+  const lab = { lab: 'own', provider: 'static', static: { sshConfig }, hosts, ...differing }
+  await writeFile(at('lab.yaml'), stringify(lab))
 }
 
 const playbook = (steps: string) => `import { playbook } from '${project}playbooks/lib/playbook.mjs'
-const about = { summary: 'A part of restore or up.', rest: { name: 'snapshot', help: 'of the timer' } }
-await playbook('part', about, (words, { rest: [snapshot] }) => { ${steps} })`
+const extraOptions = ['file', 'key', 'snapshot'].map(name => ({ flags: '--' + name + ' <name>', help: name }))
+await playbook('part', { summary: 'A part of restore or up.', extraOptions }, (words, { values }) => { ${steps} })`
 
 const ctr = `#!/bin/sh
 case "$3 $4" in
@@ -60,154 +82,266 @@ case "$3 $4" in
   *) exit 64 ;;
 esac`
 
-const startEtcd = () =>
-  cp.sh(sh`kubeadm init phase certs all --kubernetes-version ${versions.kubernetes.version} --apiserver-advertise-address ${cp.address}
-mkdir -p /etc/kubernetes/manifests; cd /etc/kubernetes
-echo ${`    image: ${images.apiServer}`} >manifests/kube-apiserver.yaml
+const writeManifest = (keyFile: string) =>
+  cp.sh(sh`mkdir -p /etc/kubernetes/manifests
+echo ${`    - --${encryptionFlag}=${keyFile}\n    image: ${images.apiServer}`} >/etc/kubernetes/manifests/kube-apiserver.yaml`)
+
+const quotaBytes = 2_000_000
+const putFiller = 'head -c 150000 /dev/zero | base64 | etcdctl put filler'
+const issue = (certificate: string) => sh`kubeadm init phase certs ${certificate} --config /root/kubeadm.yaml`
+
+async function startEtcd(): Promise<void> {
+  await writeManifest(ourKeyFile)
+  await cp.sh(`${issue('etcd-server')}; ${issue('etcd-healthcheck-client')}; cd /etc/kubernetes
 systemd-run --unit etcd --service-type notify --same-dir etcd --name cp --data-dir /var/lib/etcd \
   --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379 --client-cert-auth \
-  --cert-file pki/etcd/server.crt --key-file pki/etcd/server.key --trusted-ca-file pki/etcd/ca.crt`)
-
-async function prepare(): Promise<void> {
-  await writeInventory()
-  const restore = `const steps = words.restore({ file: '${archive}', snapshot }); return [steps.begin, steps.beforeControlPlane]`
-  await writeFile(at('restore.mjs'), playbook(restore))
-  await writeFile(
-    at('timer.mjs'),
-    playbook("return [words.play('Timer', { on: 'control-plane', roles: [words.roles.etcdSnapshots] })]"),
-  )
-  execFileSync('scp', ['-qF', sshConfig, ...programs, 'root@cp:/usr/local/bin'])
-  await cp.sh(sh`echo ${ctr} >/usr/local/bin/ctr; chmod +x /usr/local/bin/ctr`)
-  await startEtcd()
-  await etcdctl('put ca -- "$(cat /etc/kubernetes/pki/ca.crt)"; etcdctl put day monday')
-  await nfs.sh(`mkdir -p /mnt/nfs-share/small; cd /mnt/nfs-share
-head -c 20M /dev/urandom >large; seq 2000 | split -l 1 -a 3 - small/`)
+  --cert-file pki/etcd/server.crt --key-file pki/etcd/server.key --trusted-ca-file pki/etcd/ca.crt \
+  --quota-backend-bytes ${quotaBytes}`)
 }
 
-async function backups(): Promise<void> {
+async function restore(...args: string[]): Promise<PlaybookResult> {
+  const result = await succeed('restore', '--yes', ...args)
+  await startEtcd()
+  await rm(join(stateFolder, 'unfinished-restore'))
+  return result
+}
+
+const configOf = (name: string): string =>
+  encryptionConfig([{ name, secret: new Secret(Buffer.alloc(32, name).toString('base64')) }]).trim()
+
+/** Leaves etcd as a rotation does. test/api/backup-objects.e2e.ts has the bytes of a real API server. */
+async function rotateKey(name: string, file = ourKeyFile): Promise<void> {
+  await cp.sh(sh`mkdir -p "$(dirname ${file})"; echo ${configOf(name)} >${file}`)
+  await etcdctl(`put /registry/secrets/default/db k8s:enc:secretbox:v1:${name}:ciphertext`)
+  await etcdctl(`compaction --physical ${await revision()}; etcdctl defrag`)
+}
+
+/** Takes the snapshot that precedes a change of the control plane, and returns its name. */
+async function snapshotBeforeChange(): Promise<string> {
+  const nodes = {
+    shell: async () => ({ run: (script: string) => cp.sh(script) }),
+    once: (_: string, work: () => Promise<unknown>) => work(),
+  }
+  await saveSnapshot(nodes as unknown as NodesWriter, 'cp')
+  return (await automatic('before-change')).at(-1) ?? ''
+}
+
+const [clusterUid, lostClusterUid] = ['11111111', '22222222'].map(start => `${start}-0000-4000-8000-000000000000`)
+
+beforeAll(async () => {
+  await writeInventory()
+  const steps = `const steps = words.restore({ ...values, file: values.file ?? '${archive}' })`
+  await writeFile(playbooks.restore, playbook(`${steps}; return [steps.begin, steps.beforeControlPlane]`))
+  const timer = "return [words.play('Timer', { on: 'control-plane', roles: [words.roles.etcdSnapshots] })]"
+  await writeFile(playbooks.timer, playbook(timer))
+  execFileSync('scp', ['-qF', sshConfig, ...programs, 'root@cp:/usr/local/bin'])
+  const kubeadm = [
+    { kind: 'InitConfiguration', localAPIEndpoint: { advertiseAddress: cp.address } },
+    { kind: 'ClusterConfiguration', kubernetesVersion: versions.kubernetes.version, encryptionAlgorithm: 'ECDSA-P256' },
+  ].map(part => stringify({ apiVersion: 'kubeadm.k8s.io/v1beta4', ...part }))
+  await cp.sh(sh`echo ${ctr} >/usr/local/bin/ctr; chmod +x /usr/local/bin/ctr
+echo ${kubeadm.join('---\n')} >/root/kubeadm.yaml`)
+  await cp.sh(issue('all'))
+  await startEtcd()
+  await etcdctl(`put ca -- "$(cat /etc/kubernetes/pki/ca.crt)"; etcdctl put day monday
+etcdctl put /registry/namespaces/kube-system ${clusterUid}`)
+  await rotateKey('key1')
+  await nfs.sh(`mkdir -p /mnt/nfs-share/small; cd /mnt/nfs-share
+head -c 20M /dev/urandom >large; seq 2000 | split -l 1 -a 3 - small/`)
+})
+
+describe('backup and restore', () => {
+  const filesAndKeys = () => Promise.all([files(), cp.sh(sh`cat /etc/kubernetes/pki/ca.crt ${ourKeyFile}`)])
+  let saved: readonly string[]
+
   step('a full disk is refused, and leaves no file', async () => {
     await mkdir(at('small'))
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'none', at('small')])
     try {
-      refused(await run('backup', '--out', at('small/own.tar.age')), 'disk-full')
-      expect(await readdir(at('small')), 'files').toEqual([])
+      expectRefusal(await run('backup', '--out', at('small/own.tar.age')), 'disk-full')
+      expect(await readdir(at('small'))).toEqual([])
     } finally {
       execFileSync('umount', [at('small')])
     }
   })
 
-  step('a backup opens with age and tar', async () => {
-    expect((await run('backup', '--out', archive)).exit, 'exit status').toBe(0)
+  step('a backup is taken while etcd is full, is recorded, and opens with age and tar', async () => {
+    await cp.sh(`${etcdctlScript}\nwhile ${putFiller}; do :; done 2>&1`)
+    expect(await etcdctl('alarm list')).toContain('NOSPACE')
+    saved = await filesAndKeys()
+    await succeed('backup', '--out', archive)
+    expect(await newestBackup({ stateFolder })).toMatchObject({ file: archive })
     const open = sh`age -d -i ${at('config/andamio/backup.key')} ${archive} | tar -xO volumes/nfs/mnt/nfs-share/large | cksum`
-    expect(execFileSync('sh', ['-c', open]).toString().trim(), 'checksum').toEqual(
-      await nfs.sh('cksum </mnt/nfs-share/large'),
-    )
+    expect(execFileSync('sh', ['-c', open]).toString().trim()).toBe(await nfs.sh('cksum </mnt/nfs-share/large'))
   })
-}
-
-async function restores(): Promise<void> {
-  const [saved, ca] = [await files(), await cp.sh('cat /etc/kubernetes/pki/ca.crt')]
-  await etcdctl('put day tuesday')
-  await nfs.sh('rm /mnt/nfs-share/small/aaa; echo new >/mnt/nfs-share/new')
 
   step('a restore says what is lost, asks, and refuses a host without room', async () => {
-    const check = await run('restore', archive, '--check')
-    assert(
-      check.exit === 2 && check.stderr.includes('1 newer file in /mnt/nfs-share on nfs'),
-      'the new file is counted',
+    await etcdctl(
+      `compaction --physical ${await revision()}; etcdctl defrag; etcdctl alarm disarm; etcdctl put day tuesday`,
     )
+    await nfs.sh('cd /mnt/nfs-share; rm small/aaa; echo new >new; cp -p /etc/passwd thesis.txt')
+    const { exit, events } = await run('plan', archive, '--check')
+    expect(exit).toBe(2)
+    expect(events.flatMap(event => (event.type === 'notice' && event.loss) || [])).toMatchObject([
+      { host: 'cluster', what: 'all later changes to its objects' },
+      { host: 'nfs', what: 'the present content of /mnt/nfs-share', detail: 'with 2 newer files' },
+    ])
     await nfs.sh('mount -t tmpfs -o size=1m none /mnt/nfs-share')
-    refused(await run(at('restore.mjs'), '--yes'), 'disk-full')
+    expectRefusal(await run('restore', '--yes'), 'disk-full')
     await nfs.sh('umount /mnt/nfs-share')
-    refused(await run(at('restore.mjs')), 'cannot-ask')
+    expectRefusal(await run('restore'), 'cannot-ask')
   })
 
   for (const id of ['snapshot', 'etcd', '/mnt/nfs-share'])
     step(`killed while it restores ${id}`, async () => {
-      const running = start(at('restore.mjs'), '--yes')
-      assert(
-        (await running.until(event => event.type === 'resource.start' && event.id === id)) !== undefined,
-        'it came so far',
-      )
+      const running = start('restore', '--yes')
+      expect(await running.until(event => event.type === 'resource.start' && event.id === id)).toBeDefined()
       await Promise.race([running.until(event => event.type === 'wait' || event.type === 'resource.end'), pause(300)])
       running.kill('SIGKILL')
       await running.done
-      refused(await run('backup'), 'restore-unfinished')
+      expectRefusal(await run('backup'), 'restore-unfinished')
     })
 
-  step('the next run brings back keys, etcd and files', async () => {
-    expect((await run(at('restore.mjs'), '--yes')).exit, 'exit status').toBe(0)
-    await startEtcd()
-    expect(await etcdctl('get day --print-value-only'), 'value').toBe('monday')
-    expect([await files(), await cp.sh('cat /etc/kubernetes/pki/ca.crt')], 'files and CA').toEqual([saved, ca])
-    assert((await etcdctl('member list')).includes(`cp, https://${cp.address}:2380`), 'the member has its address')
-    await rm(at('state/andamio/own/unfinished-restore'))
+  step('the next run brings back keys, files and an etcd that accepts writes', async () => {
+    await restore()
+    expect(await day()).toBe('monday')
+    expect(await filesAndKeys()).toEqual(saved)
+    expect(await etcdctl('member list')).toContain(`cp, https://${cp.address}:2380`)
+    expect(await cp.sh(`${etcdctlScript}\n${putFiller}`)).toBe('OK')
+    await etcdctl('del filler')
   })
-}
 
-async function timer(): Promise<void> {
-  const snapshots = async () => (await cp.sh('ls -A /var/backups/etcd-snapshots')).split('\n')
+  step("the user's own key and folder come back, and the export follows a renamed host", async () => {
+    const [keyFile, file] = ['/etc/keys/secrets.yaml', at('own-key.tar.age')]
+    const vars = {
+      'control-plane': { apiServerFlags: { [encryptionFlag]: keyFile } },
+      'local-storage': { backup: ['/data'] },
+    }
+    await writeInventory({ vars })
+    await writeManifest(keyFile)
+    expect(JSON.stringify((await run('backup', '--out', file)).events)).toContain('Secrets, is missing')
+    await rotateKey('mine', keyFile)
+    await cp.sh('mkdir /data; echo row >/data/db')
+    await succeed('backup', '--out', file)
+    await Promise.all([cp.sh('rm -r /etc/keys /data'), nfs.sh('rm /mnt/nfs-share/large')])
+    const hosts = { cp: { groups: ['control-plane', 'cluster'] }, store: { groups: ['storage'], address: nfs.address } }
+    await writeInventory({ hosts, vars })
+    await restore('--file', file)
+    expect(await cp.sh(sh`stat -c %a ${keyFile}; cat /data/db ${keyFile}`)).toBe(`600\nrow\n${configOf('mine')}`)
+    expect(await files()).toBe(saved[0])
+    await rotateKey('key1')
+  })
+})
 
-  step('the timer keeps the newest snapshots', async () => {
+describe('snapshots', () => {
+  let newest: string
+
+  step('the timer keeps the newest snapshots, and those of a lost cluster', async () => {
     // These hosts have no NFS, so the control plane is the storage host.
     const hosts = { cp: { groups: ['control-plane', 'cluster', 'storage'] } }
     await writeInventory({ hosts, vars: { 'etcd-snapshots': { keep: 2 } } })
-    await cp.sh('mkdir /var/backups/etcd-snapshots; cd /var/backups/etcd-snapshots; touch etcd-2020.db etcd-2021.db')
-    expect((await run(at('timer.mjs'))).exit, 'exit status').toBe(0)
-    expect(changedIds(await run(at('timer.mjs'))), 'changes of a second run').toEqual([])
+    const [lost, old, recent] = [2019, 2020, 2021].map(year => `etcd-${year}0101T000000Z.db`)
+    await cp.sh(
+      `mkdir ${timerFolder}; cd ${timerFolder}; echo ${lostClusterUid} >${lost}; echo ${clusterUid} | tee ${old} ${recent}`,
+    )
+    await succeed('timer')
+    expect(changedIds(await succeed('timer'))).toEqual([])
     await etcdctl('put day wednesday')
     await cp.sh('systemctl is-active etcd-snapshot.timer; systemctl start etcd-snapshot')
-    expect(
-      (await snapshots()).map(name => name.replace(/\d{8}T\d{6}Z/, 'now')),
-      'snapshots',
-    ).toEqual(['etcd-2021.db', 'etcd-now.db'])
+    const snapshots = await list(timerFolder)
+    expect(snapshots).toEqual([lost, recent, expect.stringMatching(/^etcd-\d{8}T\d{6}Z\.db$/)])
+    newest = snapshots[2] ?? ''
   })
 
   step('its snapshot is restored with a higher revision, and a damaged one refused', async () => {
-    const [damaged = '', newest = ''] = await snapshots()
     await etcdctl('put day thursday')
     const before = await revision()
-    refused(await run(at('restore.mjs'), '--yes', damaged), 'backup-mismatch')
-    expect((await run(at('restore.mjs'), '--yes', newest)).exit, 'exit status').toBe(0)
-    await startEtcd()
-    expect(await etcdctl('get day --print-value-only'), 'value').toBe('wednesday')
-    assert((await revision()) > before, 'the revision has grown')
+    expectRefusal(
+      await run('restore', '--yes', '--snapshot', 'etcd-20210101T000000Z.db'),
+      'backup-mismatch',
+      'checksum',
+    )
+    await restore('--snapshot', newest)
+    expect(await day()).toBe('wednesday')
+    expect(await revision()).toBeGreaterThan(before)
   })
 
-  step('so is one on another host', async () => {
-    const [, newest = ''] = await snapshots()
-    await nfs.sh('mkdir /var/backups/etcd-snapshots')
-    const copies = ['cp', 'nfs'].map(host => `root@${host}:/var/backups/etcd-snapshots/${newest}`)
-    execFileSync('scp', ['-3qF', sshConfig, ...copies])
-    await writeInventory()
-    await etcdctl('put day friday')
-    expect((await run(at('restore.mjs'), '--yes', newest)).exit, 'exit status').toBe(0)
+  step('the production report sees when the timer ran', async () => {
+    const timer = () => readTimer({ readOn: async (_, script) => present(await cp.sh(script)) }, 'cp')
+    const began = Date.now()
+    await cp.sh(`systemctl stop etcd; cd /etc/systemd/system
+sed -i 's/^OnCalendar=.*/OnActiveSec=0\\nAccuracySec=1ms/' etcd-snapshot.timer
+systemctl daemon-reload; systemctl restart etcd-snapshot.timer`)
+    await expect.poll(async () => Number((await timer()).lastRun)).toBeGreaterThan(began - 1000)
     await startEtcd()
-    expect(await etcdctl('get day --print-value-only'), 'value').toBe('wednesday')
   })
 
   step('keep: 0 removes the timer and keeps the snapshots', async () => {
-    expect((await run(at('timer.mjs'))).exit, 'exit status').toBe(0)
-    expect(await cp.sh('find /etc/systemd /usr/local/sbin -name "etcd-snapshot*"'), 'files').toBe('')
-    expect((await snapshots()).length, 'snapshots').toBe(2)
-  })
-}
-
-const large = () =>
-  step(`an export of ${mebibytes} MiB is streamed`, async () => {
-    await nfs.sh(`head -c ${mebibytes}M /dev/urandom >/mnt/nfs-share/large`)
-    await Promise.all([archive, at('state')].map(path => rm(path, { recursive: true })))
-    const saved = await files()
-    const backup = await run('backup', '--out', archive)
-    await nfs.sh('rm /mnt/nfs-share/large')
-    const restore = await run(at('restore.mjs'), '--yes')
-    expect([backup.exit, restore.exit, await files()], 'exit statuses and files').toEqual([0, 0, saved])
-    say(`backup took ${backup.seconds.toFixed(0)} s, restore ${restore.seconds.toFixed(0)} s`)
-    figure('peak memory of backup', megabytes(backup), { atMost: 150 }, 'MB')
-    figure('peak memory of restore', megabytes(restore), { atMost: 150 }, 'MB')
+    await writeInventory()
+    await succeed('timer')
+    expect(await cp.sh('find /etc/systemd /usr/local/sbin -name "etcd-snapshot*"')).toBe('')
+    expect(await list(timerFolder)).toHaveLength(3)
   })
 
-beforeAll(prepare)
-for (const part of [backups, restores, timer, large]) await part()
+  step('a snapshot on another host is restored, with the key of its time', async () => {
+    await nfs.sh(`mkdir ${timerFolder}`)
+    execFileSync('scp', ['-3qF', sshConfig, ...['cp', 'nfs'].map(host => `root@${host}:${timerFolder}/${newest}`)])
+    await cp.sh(`rm -r ${timerFolder}`)
+    await etcdctl('put day friday')
+    await rotateKey('key2')
+    await restore('--snapshot', newest)
+    expect([await day(), await cp.sh(`cat ${ourKeyFile}`)]).toEqual(['wednesday', configOf('key1')])
+  })
 
-afterAll(remove)
+  step('the data that this restore has moved aside comes back, with a key that the backup lacks', async () => {
+    await restore('--snapshot', (await automatic('before-restore')).at(-1) ?? '')
+    expect([await day(), await cp.sh(`cat ${ourKeyFile}`)]).toEqual(['friday', configOf('key2')])
+  })
+
+  step('a snapshot from before a change is restored, unless its key is gone', async () => {
+    const [lost, ...ours] = [2019, 2020, 2021, 2022].map(year => `before-change-${year}0101T000000Z`)
+    await cp.sh(`cd /var/backups/andamio; mkdir ${lost}; echo ${lostClusterUid} >${lost}/etcd.db
+for name in ${ours.join(' ')}; do mkdir $name; echo ${clusterUid} >$name/etcd.db; done`)
+    const name = await snapshotBeforeChange()
+    expect(await automatic('before-change')).toEqual([lost, ...ours.slice(1), name])
+    await etcdctl('put day saturday')
+    await rotateKey('key3')
+    await cp.sh(`mv /var/backups/andamio/${name}/encryption.yaml /root`)
+    expectRefusal(await run('restore', '--yes', '--snapshot', name), 'backup-mismatch', 'key2 (secretbox)')
+    await cp.sh(`mv /root/encryption.yaml /var/backups/andamio/${name}`)
+    await restore('--snapshot', name)
+    expect([await day(), await cp.sh(`cat ${ourKeyFile}`)]).toEqual(['friday', configOf('key2')])
+  })
+
+  step("a snapshot from after an upgrade needs its own version, not the backup's", async () => {
+    await etcdctl(
+      sh`put /registry/configmaps/kube-system/kubeadm-config ${'kind: ClusterConfiguration\nkubernetesVersion: v1.99.1\n'}`,
+    )
+    const result = await run('restore', '--yes', '--snapshot', await snapshotBeforeChange())
+    expectRefusal(result, 'backup-mismatch', 'version: 1.99.1')
+  })
+})
+
+step('a backup of the release 3b60f18 is restored over another cluster', async () => {
+  const fixture = (name: string): string => join(project, 'playbooks/fixtures/releases/3b60f18', name)
+  await writeInventory({ vars: { kubernetes: { version: '1.36.3' } } })
+  await writeFile(at('release.key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
+  await etcdctl('put day sunday')
+  const { events } = await restore('--file', fixture('backup.tar.age'), '--key', at('release.key'))
+  expect(JSON.stringify(events)).toContain('with 2,001 files')
+  expect(await day()).toBe('monday')
+  expect(await etcdctl('get ca --print-value-only')).toBe(await cp.sh('cat /etc/kubernetes/pki/ca.crt'))
+  expect(await cp.sh(`cat /srv/volumes/db/rows ${ourKeyFile}`)).toBe(`row\n${configOf('key1')}`)
+  expect(await nfs.sh('grep -r . /mnt/nfs-share')).toBe('/mnt/nfs-share/thesis.txt:chapter 1')
+})
+
+step('an export of 1 GiB is streamed', async () => {
+  await nfs.sh('head -c 1024M /dev/urandom >/mnt/nfs-share/large')
+  const saved = await files()
+  const backup = await succeed('backup', '--out', at('large.tar.age'))
+  await nfs.sh('rm /mnt/nfs-share/large')
+  const results = { backup, restore: await restore('--file', at('large.tar.age')) }
+  expect(await files()).toBe(saved)
+  for (const [name, { end }] of Object.entries(results))
+    figure(`peak memory of ${name}`, Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
+})

@@ -1,0 +1,45 @@
+// The fixture was written by `backup` of 3b60f185, from the hosts of test/hosts/backup-hosts.e2e.ts, which restores it.
+import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { Parser } from 'tar'
+import { expect, it } from 'vitest'
+import { controlPlaneSection, readBackup, readSection } from '../../../kube/backup/archive.ts'
+import { readKey } from '../../../kube/backup/key.ts'
+import { keysOf } from '../../../kube/backup/stored-snapshots.ts'
+import { sharedFiles } from '../../../kube/control-plane/shared-files.ts'
+import { sectionOf } from './parts.ts'
+
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../../../playbooks/fixtures/releases/3b60f18/${name}`, import.meta.url))
+
+it('a backup of the release 3b60f18 opens whole', async ({ onTestFinished }) => {
+  // git does not keep the mode that a key must have.
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-release-'))
+  onTestFinished(() => rm(folder, { recursive: true }))
+  await writeFile(join(folder, 'key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
+  const backup = await readBackup(fixture('backup.tar.age'), await readKey(join(folder, 'key')))
+  expect(backup).toMatchObject({ lab: 'own', kubernetesVersion: '1.36.3' })
+
+  const entries: Promise<[string, Buffer]>[] = []
+  const parser = new Parser({
+    strict: true,
+    onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
+  })
+  for (const name of [controlPlaneSection, ...backup.volumes.map(sectionOf)])
+    for await (const chunk of readSection(backup, name)) parser.write(Buffer.from(chunk))
+  parser.end()
+  const files = new Map([...(await Promise.all(entries)), ...backup.state])
+  const read = (path: string): Buffer => files.get(path) ?? expect.unreachable(`${path} is missing`)
+
+  const snapshot = read('control-plane/snapshot.db')
+  expect(createHash('sha256').update(snapshot.subarray(0, -32)).digest()).toEqual(snapshot.subarray(-32))
+  for (const path of sharedFiles) expect(read(controlPlaneSection + path)).not.toHaveLength(0)
+  for (const ca of ['pki/ca', 'control-plane/etc/kubernetes/pki/ca'])
+    expect(new X509Certificate(read(`${ca}.crt`)).checkPrivateKey(createPrivateKey(read(`${ca}.key`)))).toBe(true)
+  expect(keysOf(backup.encryption?.reveal() ?? '')).toEqual(['key1 (secretbox)'])
+  expect(read('volumes/cp/srv/volumes/db/rows').toString()).toBe('row\n')
+  expect(read('volumes/nfs/mnt/nfs-share/thesis.txt').toString()).toBe('chapter 1\n')
+})
