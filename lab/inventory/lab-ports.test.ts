@@ -1,10 +1,17 @@
 import { expect, test } from 'vitest'
 import { labOf } from '../../engine/play/testing/lab.ts'
-import { labPorts } from './lab-ports.ts'
+import { labPorts, systemsInInventory } from './lab-ports.ts'
 
 test("the exporter's port is open to the nodes, and only on a lab with monitoring", () => {
   const rulesOf = (installed: boolean) =>
     labPorts({ ...labOf(['cp']), vars: { monitoring: { installed } } }).filter(({ ports }) => ports[0] === 9110)
   expect(rulesOf(true)).toMatchObject([{ to: 'control-plane', from: { group: 'cluster' } }])
   expect(rulesOf(false)).toEqual([])
+})
+
+const usesOf = (vars: ReturnType<typeof labOf>['vars']) => systemsInInventory({ ...labOf(['cp']), vars }).map(({ use }) => use)
+
+test("a provider learns MetalLB's limit from the inventory alone", () => {
+  const limits = usesOf({ 'load-balancers': { installed: true } }).flatMap(use => use.unsupportedOn?.ec2 ?? [])
+  expect(limits).toMatchObject([{ code: 'ec2-no-metallb' }])
 })

@@ -63,7 +63,7 @@ async function ec2Provider(context: ProviderContext, systems?: readonly AnySyste
     import('./lab-ports.ts'),
   ])
   const { lab } = context
-  const [unsupported] = systemsInInventory(lab, systems).flatMap(({ system }) => system.unsupportedOn?.ec2 ?? [])
+  const [unsupported] = systemsInInventory(lab, systems).flatMap(({ use }) => use.unsupportedOn?.ec2 ?? [])
   return make(context, {
     table: labPorts(lab, systems),
     keepsData: ['storage'],

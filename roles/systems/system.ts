@@ -33,6 +33,8 @@ export interface Use {
   readonly opens?: Readonly<Record<string, number>>
   /** The same for ports at each control plane, which only the nodes use. */
   readonly opensOnControlPlanes?: Readonly<Record<string, number>>
+  /** Why it cannot work with a provider. `up` builds no new lab there, and warns about an existing one. */
+  readonly unsupportedOn?: { readonly ec2?: Failure }
   readonly needs?: {
     /** Number of hosts in the group `workers`. */
     readonly workers?: number
@@ -98,8 +100,6 @@ export interface System<V extends Vars = Vars> {
   readonly requires?: readonly string[]
   /** Folders of the nodes with its data. They outlive the system, so a backup saves them even while it is switched off. */
   readonly dataFolders?: readonly string[]
-  /** Why it cannot work with a provider. `up` builds no new lab that has both, and warns about an existing one. */
-  readonly unsupportedOn?: { readonly ec2?: Failure }
   /**
    * Returns the system's needs; undefined if the lab does not have it. Throws a usage error for an invalid variable.
    */
@@ -124,12 +124,12 @@ export const defineSystem = <const V extends Vars>(system: System<V>): System<V>
 /** The types require every field, so that a new one cannot be forgotten here. */
 const systemFields: Record<keyof System, true> = {
   ...{ name: true, summary: true, vars: true, requires: true, use: true, folder: true },
-  ...{ checks: true, disruptiveChecks: true, demo: true, access: true, dataFolders: true, unsupportedOn: true },
+  ...{ checks: true, disruptiveChecks: true, demo: true, access: true, dataFolders: true },
 }
 const useFields: Record<keyof Use, true> = {
   ...{ images: true, manifests: true, data: true, credentials: true, storage: true, opens: true, needs: true },
   ...{ disturbs: true, shows: true, next: true, builds: true, documents: true, namespace: true },
-  ...{ opensOnControlPlanes: true, warning: true },
+  ...{ opensOnControlPlanes: true, unsupportedOn: true, warning: true },
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 

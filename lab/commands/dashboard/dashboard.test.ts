@@ -5,6 +5,7 @@ import { present } from '../../../engine/resource/resource.ts'
 import { viewOf } from '../../../roles/role-fixture.ts'
 import { systemsFact } from '../../../roles/systems/system.ts'
 import { systems } from '../../inventory/lab-systems.ts'
+import { whatNow } from '../../steps/what-now.ts'
 import { dashboard } from './dashboard.ts'
 
 test.each(['9', '1441', '1h', '10.5', '-20', ''])('refuses a token for "%s" minutes', minutes => {
@@ -29,4 +30,19 @@ test.each([
   await dashboard().perform(run as unknown as Run)
   expect(events).toMatchObject([{ data: { url, token: 'for 3600', expires: 'then' } }])
   expect(JSON.stringify(events).includes('forward')).toBe(!isDirect)
+})
+
+test.each([
+  [{ installed: true }, [expect.stringContaining('privateLogs: true')]],
+  [{ installed: true, privateLogs: true }, []],
+  [{ installed: false }, []],
+])('even an `up` without changes warns while the logs are open: %o', async (monitoring, expected) => {
+  const reminders: string[] = []
+  const run = {
+    ...{ lab: { groups: new Map([['control-plane', ['cp']]]) }, counts: new Map(), options: {} },
+    view: () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others: { monitoring } }),
+    remind: (text: string) => reminders.push(text),
+  }
+  await whatNow().perform(run as unknown as Run)
+  expect(reminders).toEqual(expected)
 })

@@ -1,5 +1,6 @@
 import { isIPv4 } from 'node:net'
 import { usageError } from '../../../engine/errors.ts'
+import type { Failure } from '../../../engine/report/events.ts'
 import { defineSystem } from '../system.ts'
 import { checks, disruptiveChecks } from './checks.ts'
 
@@ -12,14 +13,6 @@ export default defineSystem({
     addresses: '',
   },
   requires: ['ingress'],
-  unsupportedOn: {
-    ec2: {
-      code: 'ec2-no-metallb',
-      message: 'MetalLB (load-balancers) cannot work on EC2',
-      cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
-      next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
-    },
-  },
   use({ installed, addresses }, { lab, requiredBy }) {
     if (!installed && requiredBy.length === 0) return undefined
     if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)
@@ -31,6 +24,8 @@ export default defineSystem({
       data: { addresses: addresses || lab.addressOf(master).map(lastOf) },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
+      // An app that only requires it still works there, through its NodePorts.
+      ...(installed && { unsupportedOn: { ec2: noArp } }),
       disturbs: 'This powers off the worker that answers for the load balancer, and starts it again.',
       shows: 'The demo shows which node answers for the load balancer.',
     }
@@ -46,6 +41,13 @@ export function isRange(text: string): boolean {
   if (!isIPv4(first)) return false
   if (sign === '/') return /^\d+$/.test(last) && Number(last) <= 32
   return isIPv4(last) && first.localeCompare(last, 'en', { numeric: true }) <= 0
+}
+
+const noArp: Failure = {
+  code: 'ec2-no-metallb',
+  message: 'MetalLB (load-balancers) cannot work on EC2',
+  cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
+  next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
 }
 
 const noRange = (addresses: string) =>
