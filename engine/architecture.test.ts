@@ -27,7 +27,13 @@ const orders: Readonly<Record<string, string>> = {
   lab: 'inventory steps commands program',
 }
 /** Files that every layer may import. */
-const base = ['engine/errors.ts', 'engine/suggest.ts', 'engine/report/events.ts', 'engine/report/text.ts', 'engine/testing/needs.ts']
+const base = [
+  'engine/errors.ts',
+  'engine/suggest.ts',
+  'engine/report/events.ts',
+  'engine/report/text.ts',
+  'engine/testing/needs.ts',
+]
 
 const LONGEST = 500
 

@@ -144,8 +144,6 @@ export function progressLine(progress: Omit<Progress, 'at'>): string {
   return `${task.padEnd(18)} ${String(Math.round(seconds)).padStart(5)} s  ${what}`.trimEnd()
 }
 
-
-
 /** `removed       kernel/5270220720227ef5           74 MB`. */
 export function partLine({ name, bytes, usedBy }: StalePart, done: string): string {
   const line = `${(usedBy ? 'kept' : done).padEnd(12)}  ${name.padEnd(36)} ${megabytes(bytes).padStart(9)}`

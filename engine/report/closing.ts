@@ -67,8 +67,6 @@ function verdictWords({ exit }: RunEnd, total: HostCount, { check, checks }: Tal
   return open === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
 }
 
-
-
 /** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
 export function failureBlock({ where, failure }: FailedAt, { style, columns }: Look): readonly string[] {
   const width = Math.max(40, Math.min(columns(), 120) - LABEL - 2)

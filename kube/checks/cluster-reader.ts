@@ -5,7 +5,7 @@ import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import type { ClusterWriter } from '../api/writer.ts'
+import type { ClusterWriter, Met } from '../api/writer.ts'
 
 /** Read access to the cluster; the check fails if there is none. */
 export async function clusterOf(run: Run): Promise<ClusterReader> {
@@ -37,26 +37,18 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
 /** A request got no answer. This fails a check, unless the check is waiting for something. */
 export class NoAnswer extends CheckFailed {}
 
-/** Describes what is missing; undefined if nothing is. */
-type Missing = string | undefined
-
 /**
- * Polls until nothing is missing, and returns the seconds it took: every second, and up to every five in a long wait. The
+ * Polls until `ask` returns true, and returns the seconds it took: every second, and up to every five in a long wait. The
  * check fails with the last missing part. An API or a port that does not answer yet is waited for too.
  */
-export async function until(
-  run: Run,
-  what: string,
-  limitSeconds: number,
-  ask: () => Promise<Missing>,
-): Promise<number> {
+export async function until(run: Run, what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<number> {
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000
-  let told: Missing
+  let told: string | undefined
   for (;;) {
     const asked = seconds()
     const missing = await ask().catch(error => (error instanceof NoAnswer ? error.message : reasonToWait(error)))
-    if (missing === undefined) return seconds()
+    if (missing === true) return seconds()
     expect(seconds() < limitSeconds && !run.signal.aborted, `${missing}, after ${Math.round(seconds())} s`)
     if (missing !== told) run.reach().waiting('cluster', what, limitSeconds, missing)
     told = missing
@@ -71,7 +63,7 @@ export async function untilGone(run: Run, ref: ObjectRef): Promise<void> {
   const writer = await writerOf(run)
   await writer.delete(ref)
   await until(run, `${showRef(ref)} to be gone`, 300, async () =>
-    (await writer.get(ref)) ? 'it is being deleted' : undefined,
+    (await writer.get(ref)) ? 'it is being deleted' : true,
   )
 }
 

@@ -27,7 +27,7 @@ export async function stopHost(run: Run, host: string, command = 'systemctl powe
   await until(run, `${host} to stop`, stopSeconds, async () => {
     await run.find()
     const is = run.found.get(host)?.is
-    return is === 'stopped' ? undefined : `${host} is ${is ?? 'unknown'}`
+    return is === 'stopped' ? true : `${host} is ${is ?? 'unknown'}`
   })
 }
 
@@ -70,7 +70,7 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
   await until(run, `${names.join(', ')} to reboot`, rebootSeconds, async () => {
     const now = await bootsOf(run, names)
     const waiting = names.filter(host => (now.get(host)?.id ?? before.get(host)?.id) === before.get(host)?.id)
-    return waiting.length === 0 ? undefined : `${waiting.join(', ')} did not reboot yet`
+    return waiting.length === 0 ? true : `${waiting.join(', ')} did not reboot yet`
   })
 }
 
@@ -88,7 +88,7 @@ export async function settled(run: Run): Promise<number> {
       reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
       reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     ])
-    return unsettled(nodes, there, pods, boots)
+    return unsettled(nodes, there, pods, boots) ?? true
   })
 }
 

@@ -46,7 +46,7 @@ it('a wait continues after a request without an answer', async () => {
   await until(run, 'the page', 60, async () => {
     const answer = await ask('GET', url, { limitMs: 30_000, run })
     answer.destroy()
-    return undefined
+    return true
   })
   expect(waits).toEqual([['cluster', 'the page', 60, expect.stringContaining(`GET ${url}: `)]])
 })

@@ -86,7 +86,7 @@ export const settleSeconds = 60
 export async function untilAllAnswer(run: Run, urls: readonly string[], limitSeconds: number): Promise<void> {
   await until(run, 'the NodePort on every node', limitSeconds, async () => {
     const silent = await Promise.all(urls.map(url => trouble(url, run)))
-    return silent.filter(words => words !== undefined).join(', ') || undefined
+    return silent.filter(words => words !== undefined).join(', ') || true
   })
 }
 

@@ -84,9 +84,7 @@ export async function underWrites(
 ): Promise<Writes> {
   const acknowledged: string[] = []
   const more = (enough = acknowledged.length + 8) =>
-    until(run, 'writes to be acknowledged', 600, async () =>
-      acknowledged.length < enough ? 'too few so far' : undefined,
-    )
+    until(run, 'writes to be acknowledged', 600, async () => (acknowledged.length < enough ? 'too few so far' : true))
   const answered = (answer: string): void => void acknowledged.push(idOf(answer))
   const load = await underLoad(run, { method: 'POST', ...request, answered }, async () => {
     await more()

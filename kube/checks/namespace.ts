@@ -78,7 +78,7 @@ export class Namespace {
     await until(run, `a new pod ${name}`, limitSeconds, async () => {
       const pod = await (await clusterOf(run)).get<Pod>(this.ref('Pod', name))
       if (!pod || pod.metadata.uid === before.metadata.uid) return 'there is none yet'
-      return podReadiness(pod).why || undefined
+      return podReadiness(pod).why || true
     })
   }
 
@@ -95,9 +95,9 @@ export class Namespace {
     await until(run, `${name} to run again`, limitSeconds, async () => {
       const now = await (await clusterOf(run)).get<Pod>(this.ref('Pod', name))
       // An autoscaler may have removed it meanwhile.
-      if (!now) return undefined
+      if (!now) return true
       if (now.status.containerStatuses?.[0]?.restartCount === container?.restartCount) return 'it has not ended yet'
-      return podReadiness(now).why || undefined
+      return podReadiness(now).why || true
     })
   }
 
@@ -113,13 +113,13 @@ export class Namespace {
     await until(run, `the autoscaler of ${app} to have room`, 600, async () => {
       const { spec, status } = await this.get<HorizontalPodAutoscaler>(run, 'HorizontalPodAutoscaler', app)
       before = status.desiredReplicas
-      return before > 0 && before < spec.maxReplicas ? undefined : `it wants ${before} of at most ${spec.maxReplicas}`
+      return before > 0 && before < spec.maxReplicas ? true : `it wants ${before} of at most ${spec.maxReplicas}`
     })
     // An autoscaler needs busy pods. A fixed rate beyond what the hosts can serve would only pile up timeouts.
     const load = await underLoad(run, { concurrency: 4, ...request }, async () => {
       seconds = await until(run, 'more replicas', mostSeconds, async () => {
         after = (await this.pods(run, app)).filter(pod => podReadiness(pod).ready).length
-        return after > before ? undefined : `${after} replicas`
+        return after > before ? true : `${after} replicas`
       })
     })
     const saw = `${before} -> ${after} replicas after ${seconds.toFixed(0)} s; ${describeLoad(load)}`
@@ -140,7 +140,7 @@ export class Namespace {
       await until(run, name, limitSeconds, async () => {
         const { status } = await this.get<Job>(run, 'Job', name)
         if (status?.failed) expect(false, `${name} has failed: ${await log()}`)
-        return status?.succeeded ? undefined : 'it runs'
+        return status?.succeeded ? true : 'it runs'
       })
       const [pod] = await writer.list<Pod>(kindOf('Pod'), { namespace, labelSelector: `job-name=${name}` })
       return { log: await log(), restarts: pod?.status.containerStatuses?.[0]?.restartCount ?? 0 }

@@ -73,7 +73,7 @@ export const untilHealthy = (run: Run, parts: readonly Part[], limitSeconds = 30
       const trouble = await whyUnhealthy(run, part)
       return trouble === undefined ? [] : `${part.name} on ${part.host}: ${trouble}`
     })
-    return (await Promise.all(troubles)).flat().join('; ') || undefined
+    return (await Promise.all(troubles)).flat().join('; ') || true
   })
 
 /** Stops the parts during `work`. They are started again in any case, also after an interrupt, and then awaited. */

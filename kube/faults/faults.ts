@@ -119,7 +119,8 @@ async function untilPartWorks(run: Run, part: Part, limitSeconds: number): Promi
   // API servers take a while to reconnect to etcd.
   const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
   await untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
-  if (!isUnit(part.name)) await until(run, 'the pods of the control plane', limitSeconds, () => staleMirrorPods(run))
+  if (!isUnit(part.name))
+    await until(run, 'the pods of the control plane', limitSeconds, async () => (await staleMirrorPods(run)) ?? true)
 }
 
 const forwarding = 'net.ipv4.ip_forward'
@@ -142,7 +143,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     recover: (run, { ref }, limitSeconds) =>
       until(run, showRef(ref), limitSeconds, async () => {
         const live = ref.kind === 'Deployment' ? await (await clusterOf(run)).get(ref) : undefined
-        return (live && statusOf(live).why) || undefined
+        return (live && statusOf(live).why) || true
       }),
   },
   stopped: {
@@ -179,7 +180,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
         .catch(() => undefined)
       await until(run, 'the fault to take effect', powerOffLimitSeconds, async () => {
         await run.find()
-        return run.found.get(host)?.is === 'stopped' ? undefined : 'not yet'
+        return run.found.get(host)?.is === 'stopped' ? true : 'not yet'
       })
     },
     remains: async (run, { host }) => run.found.get(host)?.is !== 'running',

@@ -9,7 +9,8 @@ test("the exporter's port is open to the nodes, and only on a lab with monitorin
   expect(rulesOf(false)).toEqual([])
 })
 
-const usesOf = (vars: ReturnType<typeof labOf>['vars']) => systemsInInventory({ ...labOf(['cp']), vars }).map(({ use }) => use)
+const usesOf = (vars: ReturnType<typeof labOf>['vars']) =>
+  systemsInInventory({ ...labOf(['cp']), vars }).map(({ use }) => use)
 
 test("a provider learns MetalLB's limit from the inventory alone", () => {
   const limits = usesOf({ 'load-balancers': { installed: true } }).flatMap(use => use.unsupportedOn?.ec2 ?? [])

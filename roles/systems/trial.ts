@@ -1,7 +1,7 @@
 import type { Run } from '../../engine/play/run.ts'
 import type { Json } from '../../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../../kube/api/objects.ts'
-import type { ClusterWriter } from '../../kube/api/writer.ts'
+import type { ClusterWriter, Met } from '../../kube/api/writer.ts'
 import { until, untilGone, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../../kube/checks/namespace.ts'
 import { kubectlOf } from '../../kube/checks/scene.ts'
@@ -59,7 +59,7 @@ export class Trial {
     const account = this.ref({ apiVersion: 'v1', kind: 'ServiceAccount' }, 'default')
     // Pods are refused until then.
     await this.until(`the service account of ${this.namespace}`, async () =>
-      (await this.writer.get(account)) ? undefined : 'it is not there yet',
+      (await this.writer.get(account)) ? true : 'it is not there yet',
     )
   }
 
@@ -67,9 +67,9 @@ export class Trial {
     return untilGone(this.run, { ...itself, name: this.namespace })
   }
 
-  /** Waits until nothing is missing, and returns the seconds it took. */
-  until(what: string, missing: () => Promise<string | undefined>): Promise<number> {
-    return until(this.run, what, limitSeconds, missing)
+  /** Waits until `ask` returns true, and returns the seconds it took. */
+  until(what: string, ask: () => Promise<Met>): Promise<number> {
+    return until(this.run, what, limitSeconds, ask)
   }
 
   ref(kind: KindRef, name: string): ObjectRef {
@@ -121,7 +121,7 @@ export class Trial {
     await this.until(`pods ${app}`, async () => {
       found = await this.writer.list<Pod>(pods, { namespace: this.namespace, labelSelector: `app=${app}` })
       const troubles = await podTroubles(this.writer, found)
-      return found.length === 0 ? `there is no pod ${app}` : troubles.join('; ') || undefined
+      return found.length === 0 ? `there is no pod ${app}` : troubles.join('; ') || true
     })
     return found
   }

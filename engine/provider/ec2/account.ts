@@ -198,7 +198,7 @@ export class Account {
    * Polls until `found` returns something. Hosts that wait at the same time share the readings. Returns undefined after
    * the limit, in seconds.
    */
-  async until<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
+  async poll<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
     const { clock, signal } = this.#parts
     const deadline = clock.now() + wait.limitSeconds * 1000
     let turn = 0

@@ -1,6 +1,6 @@
-import { counted } from '../../report/text.ts'
 import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../errors.ts'
+import { counted } from '../../report/text.ts'
 import type { Bill, BilledDisk, BilledHost, Words } from '../provider.ts'
 import { type Account, placeOf } from './account.ts'
 import { type Ec2Lab, mine } from './lab.ts'
@@ -9,7 +9,6 @@ import { dearestOf, type Estimate, estimate, hoursOfMonth, pricesOf } from './pr
 import { goesByItself, idTag, isAlive, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
 
 /** `1 instance`, `3 instances`. */
-
 
 /** The part of a host's definition that determines its cost. */
 type PricedWish = Pick<HostWish, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>

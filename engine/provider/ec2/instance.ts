@@ -97,7 +97,7 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<GoneState, undef
           })
       const gone = (seen: readonly SeenInstance[]) => (mineOf(lab, seen, host).every(terminated) ? true : undefined)
       const wait = { who: host, what: 'its instance to end', limitSeconds: endLimitSeconds }
-      if (!(await account.until(account.instances, gone, wait))) throw stays(lab, host)
+      if (!(await account.poll(account.instances, gone, wait))) throw stays(lab, host)
       journal.settled(what)
     },
   }
@@ -113,7 +113,7 @@ async function idsOf(lab: Ec2Lab, host: string): Promise<readonly string[]> {
     return ids.length > 0 || ending ? ids : undefined
   }
   const wait = { who: host, what: 'the instance that was asked for', limitSeconds: journal.secondsLeft(whatOf(host)) }
-  return (await account.until(account.instances, here, wait)) ?? []
+  return (await account.poll(account.instances, here, wait)) ?? []
 }
 
 const protectedFromUs = (lab: Ec2Lab, host: string, cause: string): AndamioError =>

@@ -209,7 +209,7 @@ export async function mustShow<S>(
   what: string,
 ): Promise<void> {
   const wait = { who: lab.name, what: `the ${what} to be seen`, limitSeconds: visibilitySeconds }
-  if (await lab.account.until(reading, seen => (shows(seen) ? true : undefined), wait)) return lab.journal.settled(what)
+  if (await lab.account.poll(reading, seen => (shows(seen) ? true : undefined), wait)) return lab.journal.settled(what)
   throw new AndamioError({
     code: 'ec2-not-shown',
     message: `EC2 has made the ${what} of lab ${lab.name} but does not list it`,

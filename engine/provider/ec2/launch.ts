@@ -162,7 +162,7 @@ async function run(
 /** Finds the instance whose token was used with other parameters: a killed run launched it before these changed. */
 async function launchedBefore(lab: Ec2Lab, host: string, token: string): Promise<SeenInstance | undefined> {
   const wait = { who: host, what: 'an instance that was asked for before', limitSeconds: visibilitySeconds }
-  return lab.account.until(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
+  return lab.account.poll(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
 }
 
 /** Returns the instance of a token as terminated, because EC2's list may still show an older state. */

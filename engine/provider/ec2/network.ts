@@ -255,7 +255,7 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
 async function lateComer(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
   const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
-  return lab.account.until(part.reading(lab), seen => mine(lab, seen).find(part.is ?? Boolean), wait)
+  return lab.account.poll(part.reading(lab), seen => mine(lab, seen).find(part.is ?? Boolean), wait)
 }
 
 function unlessAttached(error: unknown): void {

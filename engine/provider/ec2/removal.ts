@@ -31,10 +31,10 @@ export async function removeAll<T extends Marked>(lab: Ec2Lab, removal: Removal<
   const none = (seen: readonly T[]) => (left(seen).length === 0 ? true : undefined)
   const late = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
   const deadline = account.clock.now() + visibilitySeconds * 1000
-  let shown = await account.until(reading, some, late)
+  let shown = await account.poll(reading, some, late)
   while (shown) {
     for (const one of shown) await removeWhenFree(lab, what, () => remove(one))
-    const gone = await account.until(reading, none, { who, what: `the ${what} to be gone`, limitSeconds: goneSeconds })
+    const gone = await account.poll(reading, none, { who, what: `the ${what} to be gone`, limitSeconds: goneSeconds })
     shown = gone || account.clock.now() > deadline ? undefined : some(await reading.now())
   }
   journal.settled(what)

@@ -73,7 +73,7 @@ async function mustRun(lab: Ec2Lab, wish: HostWish, id: string): Promise<void> {
   const { account } = lab
   const wait = { who: wish.name, what: `instance ${id} to run`, limitSeconds: visibilitySeconds + stateLimitSeconds }
   for (;;) {
-    const settled = await account.until(
+    const settled = await account.poll(
       account.instances,
       seen => seen.find(one => one.id === id && isSettled(one)),
       wait,
@@ -90,7 +90,7 @@ async function mustRun(lab: Ec2Lab, wish: HostWish, id: string): Promise<void> {
         throw isService(error, /Capacity/) ? noRoomToStart(error, id) : error
       })
     const started = (seen: readonly SeenInstance[]) => seen.find(one => one.id === id && one.state !== 'stopped')
-    await account.until(account.instances, started, wait)
+    await account.poll(account.instances, started, wait)
   }
 }
 

@@ -20,7 +20,7 @@ export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly st
     const none = (seen: readonly SeenInstance[]) =>
       !active(seen).some(({ state }) => states.includes(state)) || undefined
     const wait = { who: host, what: `its instance to ${what}`, limitSeconds: stopLimitSeconds }
-    if (await account.until(account.instances, none, wait)) return
+    if (await account.poll(account.instances, none, wait)) return
     throw new AndamioError({
       code: 'ec2-instance-stays',
       message: `The instance of ${host} did not ${what} within ${stopLimitSeconds / 60} minutes`,

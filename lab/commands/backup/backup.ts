@@ -26,17 +26,7 @@ import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { recordBackup } from './history.ts'
-import {
-  addressOf,
-  exportOf,
-  measure,
- 
-  needSpace,
-  playTasks,
-  sectionOf,
-  type Volume,
-  volumeFolders,
-} from './parts.ts'
+import { addressOf, exportOf, measure, needSpace, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
 
 export interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */

@@ -27,7 +27,9 @@ export function nodeFolders(run: Run, host: string): readonly Volume[] {
   const known = view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
   const paths = [
     ...known.flatMap(({ dataFolders = [] }) => dataFolders),
-    ...systemsIn(run).flatMap(({ use: { storage } }) => (storage && !('shared' in storage) ? Object.values(storage) : [])),
+    ...systemsIn(run).flatMap(({ use: { storage } }) =>
+      storage && !('shared' in storage) ? Object.values(storage) : [],
+    ),
     ...view.varsOf(localStorage).backup.filter(isDataFolder),
   ]
   return [...new Set(paths)].map(path => ({ host, path }))
@@ -63,8 +65,6 @@ export async function measure(run: Run, { host, path }: Volume, since = new Date
   const answer = await run.reach().readOn(host, usageScript(path, since), 1800)
   return parseUsage(expectPresent(answer, `The size of ${path} on ${host}`))
 }
-
-
 
 /** Throws `disk-full`. */
 export function needSpace(place: string, path: string, neededBytes: number, freeBytes: number): void {

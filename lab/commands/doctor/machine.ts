@@ -7,9 +7,9 @@ import { type Check, expect } from '../../../engine/play/checks.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { isUnreachable } from '../../../engine/play/stop.ts'
+import { gigabytes } from '../../../engine/provider/lab/layout.ts'
 import { currentValue, mappings, mappingsFor } from '../../../engine/provider/local/machine-setting.ts'
 import type { Failure } from '../../../engine/report/events.ts'
-import { gigabytes } from '../../../engine/provider/lab/layout.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { endOfLifeWarnings } from '../../../kube/versions.ts'
 import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
@@ -122,8 +122,6 @@ export const machineChecks: readonly Check[] = [
 ]
 
 const words = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
-
-
 
 async function nearest(path: string): Promise<string> {
   const there = await access(path).then(

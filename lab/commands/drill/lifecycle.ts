@@ -43,7 +43,7 @@ export async function begin(run: Run, { name }: Drill, faults: readonly Fault[])
   let causes: readonly Cause[] = []
   await until(run, 'the fault to take effect', effectLimitSeconds, async () => {
     causes = causesOf(await readState(run), faults)
-    return causes.length > 0 ? undefined : 'the fault has no effect yet'
+    return causes.length > 0 ? true : 'the fault has no effect yet'
   })
   return causes
 }
@@ -54,7 +54,7 @@ export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds
     const state = await readState(run)
     const { notThere, unready } = troublesOf(run, state)
     const troubles = [...notThere, ...unready, ...causesOf(state, faults).map(({ text }) => text)]
-    return [...new Set(troubles)].join('; ') || undefined
+    return [...new Set(troubles)].join('; ') || true
   })
 
 const recoveryLimitSeconds = 600

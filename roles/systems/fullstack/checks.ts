@@ -87,7 +87,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
           const { servedBy } = await read(run, '')
           answers.set(servedBy, (answers.get(servedBy) ?? 0) + 1)
         }
-        return answers.size >= replicas ? undefined : `${answers.size} of ${replicas} replicas have answered`
+        return answers.size >= replicas ? true : `${answers.size} of ${replicas} replicas have answered`
       })
       return [...answers].map(([pod, count]) => `${pod}: ${count}`).join(', ')
     },
@@ -160,7 +160,7 @@ const rolledOut: Check = {
         const old = pods.filter(({ metadata }) => before.has(metadata.name))
         const ready = pods.filter(pod => podReadiness(pod).ready)
         return old.length === 0 && ready.length >= before.size
-          ? undefined
+          ? true
           : `${old.length} old replicas, ${ready.length} ready ones`
       })
     })

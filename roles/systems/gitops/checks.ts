@@ -21,7 +21,7 @@ export const checks = (): readonly Check[] => [
       const untilText = async (wanted: string): Promise<number> => {
         const seconds = await until(run, `the text "${wanted}"`, limitSeconds, async () => {
           const text = (await writer.get<ConfigMap>(refOf(note)))?.data?.text
-          return text === wanted ? undefined : `the text is "${text}"`
+          return text === wanted ? true : `the text is "${text}"`
         })
         return Math.round(seconds)
       }

@@ -43,7 +43,7 @@ const everyNode: Check = {
           const { statusCode } = await get(withPort(url, ports.https))
           if (statusCode !== 200) return `port ${ports.https} answers with ${statusCode}`
           const { location } = (await get(withPort(url.replace('https:', 'http:'), ports.http))).headers
-          return location === url ? undefined : `port ${ports.http} redirects to ${location}`
+          return location === url ? true : `port ${ports.http} redirects to ${location}`
         })
       return `${[...nodes.keys()].join(', ')}: 200 at ${ports.https}, a redirect to HTTPS at ${ports.http}`
     }),
@@ -96,7 +96,7 @@ export async function publishAt(
   await trial.until(way.url, async () => {
     const answer = await ask('GET', way.url, { ...way, limitMs, run })
     answer.destroy()
-    return answer.statusCode === 200 ? undefined : `status ${answer.statusCode}`
+    return answer.statusCode === 200 ? true : `status ${answer.statusCode}`
   })
   return way
 }
@@ -134,7 +134,7 @@ export async function withoutNode(trial: Trial, victim: string, site: Site, most
       await stopHost(run, victim)
       await trial.until(`${victim} to count as lost`, async () => {
         const node = (await trial.writer.get({ apiVersion: 'v1', kind: 'Node', name: victim })) as Node | undefined
-        return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : undefined
+        return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : true
       })
     })
     const saw = `${victim} powered off: ${describeLoad(load)}`
@@ -184,7 +184,7 @@ export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
       if (targets.size !== replicas || !wanted.every(address => targets.has(address)))
         return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${wanted.join(', ')}`
     }
-    return undefined
+    return true
   })
 
 /** Address translation of every node. */

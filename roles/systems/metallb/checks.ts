@@ -41,7 +41,7 @@ async function announced(run: Run): Promise<{ readonly address: string; readonly
     const node = list.find(({ status }) => status?.serviceName === 'ingress')?.status?.node
     if (!node) return `no node answers for ${given.ip}`
     found = { address: given.ip, node }
-    return undefined
+    return true
   })
   return found
 }

@@ -26,7 +26,7 @@ export const usage: Check = {
       const silent = nodes.filter(node => !figures.some(({ metadata }) => metadata.name === node))
       if (silent.length > 0) return `no metrics of ${silent.join(', ')}`
       pods = await reader.list({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'PodMetrics' })
-      return pods.length > 0 ? undefined : 'no metrics of any pod'
+      return pods.length > 0 ? true : 'no metrics of any pod'
     })
     return `${figures.map(({ metadata, usage }) => `${metadata.name} ${shown(usage)}`).join(', ')}; ${pods.length} pods`
   },
@@ -85,7 +85,7 @@ async function untilReplicas(trial: Trial, wanted: number): Promise<number> {
   return trial.until(`${wanted} replicas`, async () => {
     const found = await trial.writer.get(trial.ref(deployment, 'busy'))
     const { readyReplicas = 0 } = (found?.status ?? {}) as { readonly readyReplicas?: number }
-    return readyReplicas === wanted ? undefined : `${readyReplicas} of ${wanted} replicas are ready`
+    return readyReplicas === wanted ? true : `${readyReplicas} of ${wanted} replicas are ready`
   })
 }
 

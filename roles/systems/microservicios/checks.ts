@@ -79,7 +79,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
       let most = 0
       await until(run, 'more workers', limitSeconds, async () => {
         most = (await bakery.pods(run, 'worker')).length
-        return most > workers ? undefined : `${most} workers`
+        return most > workers ? true : `${most} workers`
       })
       await untilReady(run, orders.map(idOf))
       const after = await bakery.pods(run, 'order-service')
@@ -175,7 +175,7 @@ async function withoutWorkers(run: Run, workers: number, act: () => Promise<void
     // The replica that answers may not have read the last order from the stream yet.
     await until(run, 'the orders to be listed', 60, async () => {
       const { waiting } = await shop<Shelves>(run, 'GET', 'orders')
-      return waiting.count >= orders.length ? undefined : `${waiting.count} of ${orders.length} orders wait`
+      return waiting.count >= orders.length ? true : `${waiting.count} of ${orders.length} orders wait`
     })
   } finally {
     await scaleWorkers(run, workers)
@@ -195,7 +195,7 @@ async function watched(run: Run, orders: readonly Order[]): Promise<void> {
     const line = `${waiting.count} in the queue, ${baking.count} in the oven, ${ready.count} ready; ${workers} workers`
     if (line !== told) printed(run, line)
     told = line
-    return waiting.count + baking.count === 0 ? undefined : line
+    return waiting.count + baking.count === 0 ? true : line
   })
   await untilReady(run, orders.map(idOf))
 }
@@ -228,7 +228,7 @@ async function untilReady(run: Run, ids: readonly string[]): Promise<readonly Or
       if (now.state !== 'ready') return `order ${id} is ${now.state}, ${made.length} of ${ids.length} are ready`
       made.push(now)
     }
-    return undefined
+    return true
   })
   return made
 }
@@ -239,7 +239,7 @@ async function untilBaking(run: Run, id: string): Promise<string> {
   await until(run, 'a worker', limitSeconds, async () => {
     const now = await shop<Order>(run, 'GET', `orders/${id}`)
     worker = now.worker ?? ''
-    return now.state !== 'waiting' ? undefined : `order ${id} is ${now.state}`
+    return now.state !== 'waiting' ? true : `order ${id} is ${now.state}`
   })
   return worker
 }
@@ -250,6 +250,6 @@ async function scaleWorkers(run: Run, replicas: number): Promise<void> {
     const pods = await bakery.pods(run, 'worker')
     const ready = pods.filter(pod => podReadiness(pod).ready)
     const done = replicas === 0 ? pods.length === 0 : ready.length >= replicas
-    return done ? undefined : `${ready.length} of ${pods.length} are ready`
+    return done ? true : `${ready.length} of ${pods.length} are ready`
   })
 }

@@ -30,7 +30,7 @@ export const checks = (): readonly Check[] => [
             const targets = await readyTargets(run)
             const pod = (await writer.get(extra)) as Pod | undefined
             const { ready, why } = pod ? podReadiness(pod) : { ready: false, why: 'it is not there' }
-            if (ready) return undefined
+            if (ready) return true
             expect(!targets.includes(extra.name), `${extra.name} gets requests although it is not ready: ${why}`)
             if (pod?.status.phase === 'Running') lookedWhileLoading++
             return why
@@ -43,7 +43,7 @@ export const checks = (): readonly Check[] => [
         const servers = new Set<string>()
         const answers = () =>
           until(run, 'the new server to answer', limitSeconds, async () =>
-            servers.has(extra.name) ? undefined : `only ${[...servers].join(', ') || 'no server'} answered`,
+            servers.has(extra.name) ? true : `only ${[...servers].join(', ') || 'no server'} answered`,
           )
         await underLoad(run, await predictions(run, server => servers.add(server)), answers)
         return `loading, it was seen ${lookedWhileLoading} times without requests, and others answered: ${describeLoad(load)}; then it answered, too`
@@ -77,7 +77,7 @@ export const disruptiveChecks = (): readonly Check[] => [
           const old = new Set(before.map(({ metadata }) => metadata.uid))
           await until(run, `another pod of ${app}`, limitSeconds, async () => {
             const news = (await podsOf(run, app)).filter(({ metadata }) => !old.has(metadata.uid))
-            return news.some(pod => podReadiness(pod).ready) ? undefined : `${news.length} are starting`
+            return news.some(pod => podReadiness(pod).ready) ? true : `${news.length} are starting`
           })
         }
       }
@@ -103,7 +103,7 @@ export const disruptiveChecks = (): readonly Check[] => [
           const { ready, why: reason } = podReadiness(pod)
           expect(!ready, `${pod.metadata.name} is ready without a model`)
           why = reason
-          return (pod.status.containerStatuses?.[0]?.restartCount ?? 0) > 0 ? undefined : reason
+          return (pod.status.containerStatuses?.[0]?.restartCount ?? 0) > 0 ? true : reason
         })
       }
       let load: Load
@@ -113,9 +113,7 @@ export const disruptiveChecks = (): readonly Check[] => [
         await writer.patch(target, { spec: { template: before.spec.template } })
         await until(run, 'the old model servers alone', limitSeconds, async () => {
           const left = await news()
-          return left.length === 0
-            ? undefined
-            : `${left.map(({ metadata }) => metadata.name).join(', ')} is still there`
+          return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} is still there`
         })
       }
       return fine(load, `the new pod was never ready (${why})`)

@@ -56,7 +56,7 @@ async function targetsAnswer(run: Run): Promise<string> {
     saw = `${activeTargets.length} targets are up: ${[...sources].sort().join(', ')}`
     const silent = activeTargets.filter(({ health }) => health !== 'up')
     const troubles = silent.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not scraped yet'}`)
-    return troubles.join('; ') || undefined
+    return troubles.join('; ') || true
   })
   return saw
 }
@@ -85,7 +85,7 @@ async function watchesControlPlane(run: Run): Promise<string> {
     const { result } = (await jsonOf<Result>(run, `prometheus/api/v1/query?query=${query}`)).data
     const healthy = result.map(({ metric: { node, component = 'etcd leader' } }) => `${component} on ${node}`)
     const missing = expected.filter(each => !healthy.includes(each))
-    return missing.length === 0 ? undefined : `Prometheus sees no healthy ${missing.join(', ')}`
+    return missing.length === 0 ? true : `Prometheus sees no healthy ${missing.join(', ')}`
   })
   type Rules = { data: { groups: { name: string; rules: { name: string }[] }[] } }
   const { groups } = (await jsonOf<Rules>(run, 'prometheus/api/v1/rules?type=alert')).data
@@ -107,11 +107,11 @@ async function alertFires(run: Run): Promise<string> {
       },
     })
     return trial.until('the alert', async () =>
-      (await isFiring(run, namespace)) ? undefined : 'Alertmanager has no alert for the pod',
+      (await isFiring(run, namespace)) ? true : 'Alertmanager has no alert for the pod',
     )
   })
   const resolved = await until(run, 'the end of the alert', 180, async () =>
-    (await isFiring(run, namespace)) ? 'Alertmanager still has the alert' : undefined,
+    (await isFiring(run, namespace)) ? 'Alertmanager still has the alert' : true,
   )
   return `PodDown reached Alertmanager after ${Math.round(fired)} s, and was resolved ${Math.round(resolved)} s after the clean-up`
 }
@@ -125,7 +125,7 @@ const lineIsFound = (run: Run): Promise<string> =>
     const { token } = await trial.writer.createToken(viewer, 2 * minTokenMinutes * 60)
     const seconds = await trial.until('the line', async () => {
       const found = await answerOf(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`, token)
-      return found.includes(line) ? undefined : `no log of pod ${trial.namespace}/printer has the line`
+      return found.includes(line) ? true : `no log of pod ${trial.namespace}/printer has the line`
     })
     return `found by namespace and pod ${Math.round(seconds)} s after the pod was created`
   })

@@ -55,7 +55,7 @@ const untilOnly = (trial: Trial, wanted: readonly string[]): Promise<number> =>
   trial.until(`${wanted.length} of ${all.length} connections`, async () => {
     const found = (await Promise.all(names.map(from => reached(trial, from)))).flat()
     const wrong = all.filter(pair => found.includes(pair) !== wanted.includes(pair))
-    return wrong.length === 0 ? undefined : `${wrong.join(', ')} ${wanted.length > 0 ? 'not as wanted' : 'possible'}`
+    return wrong.length === 0 ? true : `${wrong.join(', ')} ${wanted.length > 0 ? 'not as wanted' : 'possible'}`
   })
 
 /** The other pods that one can connect to. The check fails if it cannot resolve their names. */

@@ -128,7 +128,7 @@ const leaderLost = ({ vars: { replicas } }: Lab, how: 'deleted' | 'killed'): Che
     load.catch(() => undefined)
     await until(run, 'the first writes', limitSeconds, async () => {
       const keys = await ask(run, ['list', 'load/'])
-      return keys.startsWith('0 keys') ? 'nothing is written yet' : undefined
+      return keys.startsWith('0 keys') ? 'nothing is written yet' : true
     })
     await (how === 'deleted' ? writer.delete(store.ref('Pod', leader)) : store.kill(run, leader))
     const { writes, pause, lost } = JSON.parse(await load) as { writes: number; pause: number; lost: number }
@@ -248,7 +248,7 @@ async function untilAlike(run: Run, replicas: number): Promise<string> {
     const digests = new Set(all.map(({ status }) => status.digest))
     if (all.length !== replicas || digests.size > 1) return `${digests.size} different states of ${all.length} replicas`
     saw = `${leaders[0]?.status.name} is the leader, ${replicas} replicas have the same ${all[0]?.status.keys} keys`
-    return undefined
+    return true
   })
   return saw
 }
@@ -262,7 +262,7 @@ async function scale(run: Run, writer: ClusterWriter, replicas: number): Promise
   await writer.patch(store.ref('StatefulSet', 'raft'), { spec: { replicas } })
   await until(run, `${replicas} replicas`, limitSeconds, async () => {
     const { length } = await podsOf(run, 'app=raft')
-    return length === replicas ? undefined : `${length} pods are there`
+    return length === replicas ? true : `${length} pods are there`
   })
 }
 
@@ -271,6 +271,6 @@ const untilReady = (run: Run, replicas: number, before: readonly KubeObject[]): 
   const old = new Set(before.map(({ metadata }) => metadata.uid))
   return until(run, 'new replicas', limitSeconds, async () => {
     const ready = (await podsOf(run, 'app=raft')).filter(pod => !old.has(pod.metadata.uid) && podReadiness(pod).ready)
-    return ready.length === replicas ? undefined : `${ready.length} of ${replicas} are ready`
+    return ready.length === replicas ? true : `${ready.length} of ${replicas} are ready`
   })
 }

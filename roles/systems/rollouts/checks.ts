@@ -124,7 +124,7 @@ const strategies = (shown: boolean): readonly Check[] => {
         const measure = async (wanted: number): Promise<string> => {
           const { load, versions, saw } = await watched(run, 'canary', versions =>
             until(run, 'a hundred answers', timeoutSeconds, async () =>
-              versions.length >= 100 ? undefined : `${versions.length} answers`,
+              versions.length >= 100 ? true : `${versions.length} answers`,
             ),
           )
           const share = versions.filter(version => version === 'version 2').length / versions.length
@@ -169,13 +169,13 @@ const untilGone = (run: Run, labelSelector: string, replicas: number): Promise<n
     const reader = await clusterOf(run)
     const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: 'rollouts', labelSelector })
     const ready = pods.filter(pod => podReadiness(pod).ready).length
-    return pods.length === replicas && ready === replicas ? undefined : `${ready} of ${pods.length} pods are ready`
+    return pods.length === replicas && ready === replicas ? true : `${ready} of ${pods.length} pods are ready`
   })
 
 const untilAnswer = (run: Run, versions: readonly string[], wanted: string): Promise<number> =>
   until(run, wanted, timeoutSeconds, async () => {
     const last = versions.at(-1)
-    return last === wanted ? undefined : `${last} answers`
+    return last === wanted ? true : `${last} answers`
   })
 
 /** `version 1 gave 40 answers, version 2 gave 30`. */

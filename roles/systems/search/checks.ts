@@ -115,7 +115,7 @@ async function untilGreen(run: Run, size: number): Promise<string> {
   await until(run, 'the cluster to be green', limitSeconds, async () => {
     const health = await answerOf<{ readonly status: string; readonly number_of_nodes: number }>(run, '_cluster/health')
     saw = `${health.number_of_nodes} nodes, ${health.status}`
-    return health.status === 'green' && health.number_of_nodes === size ? undefined : `${saw}, of ${size} nodes`
+    return health.status === 'green' && health.number_of_nodes === size ? true : `${saw}, of ${size} nodes`
   })
   return saw
 }
@@ -140,7 +140,7 @@ async function replaced(run: Run, name: string): Promise<number> {
   await writer.delete({ apiVersion: 'v1', kind: 'Pod', name, namespace })
   return until(run, `${name} to be back`, limitSeconds, async () => {
     const now = await startOf()
-    return now === undefined || now === before ? 'it is not a member yet' : undefined
+    return now === undefined || now === before ? 'it is not a member yet' : true
   })
 }
 

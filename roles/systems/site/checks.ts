@@ -105,7 +105,7 @@ async function startedOnTime(run: Run): Promise<string> {
       const jobs = await writer.list<Job>(kindOf('Job'), { namespace })
       const job = jobs.find(({ metadata, status }) => metadata.name.startsWith(copy.name) && status?.startTime)
       saw = `a copy for every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
-      return job ? undefined : 'there is none yet'
+      return job ? true : 'there is none yet'
     })
   } finally {
     await writer.delete(copy)
@@ -123,7 +123,7 @@ async function uploadShared(run: Run, replicas: number): Promise<string> {
       const { url, status, pod } = await page(run, 'app1', path)
       expect(status === 200, `${url} ${status} from ${pod}`)
       pods.add(pod)
-      return pods.size >= replicas ? undefined : `${pods.size} of ${replicas} pods have sent it`
+      return pods.size >= replicas ? true : `${pods.size} of ${replicas} pods have sent it`
     })
     return `stored by ${writer}, sent by ${[...pods].join(', ')}`
   } finally {

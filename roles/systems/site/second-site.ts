@@ -63,7 +63,7 @@ const byCommit: Check = {
 async function untilTitle(run: Run, wanted: string): Promise<string> {
   const seconds = await until(run, `the title "${wanted}"`, limitSeconds, async () => {
     const now = await title(run).catch((error: Error) => error.message)
-    return now === wanted ? undefined : `the title is "${now}"`
+    return now === wanted ? true : `the title is "${now}"`
   })
   return seconds.toFixed(0)
 }

@@ -49,7 +49,7 @@ export const installed: Check = {
       const seconds = await trial.until(place.url, async () => {
         const after = await ask('GET', place.url, { ...place, limitMs, run })
         answer = `${after.statusCode}: ${await wordsOf(after)}`
-        return after.statusCode === 200 ? undefined : `status ${after.statusCode}`
+        return after.statusCode === 200 ? true : `status ${after.statusCode}`
       })
       return `404 before, ${answer} ${seconds.toFixed(0)} s after a controller of its class runs`
     }),
@@ -126,7 +126,7 @@ const sameAnswers: Check = {
       // Nodes learn of the new port within seconds; applications may be busy.
       await until(run, 'the same answers', limitSeconds, async () => {
         const differing = (await Promise.all(pages.map(compare))).filter(Boolean)
-        return differing.join('; ') || undefined
+        return differing.join('; ') || true
       })
     } finally {
       await writer.delete(own)
@@ -155,7 +155,7 @@ const swapped = (shown: boolean): Check => ({
       until(run, `answers by ${by}`, limitSeconds, async () => {
         const answer = await ask('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
         answer.destroy()
-        return answer.statusCode === status ? undefined : `status ${answer.statusCode}`
+        return answer.statusCode === status ? true : `status ${answer.statusCode}`
       })
     const place = new URL(page)
     place.port = String(https)

@@ -55,7 +55,7 @@ async function allDeleted(run: Run): Promise<string> {
   const seconds = await until(run, 'the volumes to be deleted', 120, async () => {
     const volumes = await reader.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
     const left = volumes.filter(({ spec }) => spec.claimRef?.namespace === trialNamespace('volumes'))
-    return left.length === 0 ? undefined : `${left.map(({ metadata }) => metadata.name).join(', ')} still there`
+    return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} still there`
   })
   return `volumes deleted ${seconds.toFixed(0)} s after their claims`
 }

@@ -74,7 +74,9 @@ function judgeSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdi
   if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, advice: seeStatus }
   const age = (time: number): string => duration(Math.max(0, Date.now() - time) / 1000)
   const saved = newest ? `the newest snapshot is ${age(newest.getTime())} old` : 'there is no snapshot'
-  const lastRun = Math.min(...[...timers.values()].map(timer => (timer instanceof Error ? 0 : (timer.lastRun?.getTime() ?? 0))))
+  const lastRun = Math.min(
+    ...[...timers.values()].map(timer => (timer instanceof Error ? 0 : (timer.lastRun?.getTime() ?? 0))),
+  )
   if (lastRun === 0) return { isMet: true, saw: `${active.saw}, and has not run yet; ${saved}` }
   return {
     isMet: newest !== undefined && newest.getTime() > lastRun - timerSlackMs,
@@ -83,7 +85,9 @@ function judgeSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdi
   }
 }
 
-const install = (system: string, vars: InventoryValues = {}) => (): InventoryValues => ({ vars: { [system]: { installed: true, ...vars } } })
+const install =
+  (system: string, vars: InventoryValues = {}) =>
+  (): InventoryValues => ({ vars: { [system]: { installed: true, ...vars } } })
 
 const alerts = ['EtcdMemberDown', 'EtcdNoQuorum', 'ControlPlaneComponentDown', 'NodeNotReady']
 

@@ -136,7 +136,10 @@ const membersOutput = (hosts: readonly string[], sick?: string): string =>
     ])
     .join('\n')
 
-async function stateOf(inventory: InventoryValues, { sickMember, timerRan = '', snapshot }: Hosts = {}): Promise<ClusterState> {
+async function stateOf(
+  inventory: InventoryValues,
+  { sickMember, timerRan = '', snapshot }: Hosts = {},
+): Promise<ClusterState> {
   const view = viewOf(inventory)
   const { key, files } = await render(view)
   const [controlPlanes, workers] = [view.lab.hostsOf('control-plane'), view.lab.hostsOf('workers')]
@@ -279,9 +282,13 @@ describe('where a value would not help', () => {
 
   test('an external etcd counts with its own members', async () => {
     const withMembers = (...names: string[]) =>
-      stateOf(mergeValues([weak, { hosts: Object.fromEntries(names.map(name => [name, { groups: ['etcd'], ...size }])) }]))
+      stateOf(
+        mergeValues([weak, { hosts: Object.fromEntries(names.map(name => [name, { groups: ['etcd'], ...size }])) }]),
+      )
     expect(await failureAt('S4-30-etcd', await withMembers('etcd1', 'etcd2', 'etcd3'))).toBe('passed')
-    expect(lineAt('S4-30-etcd', await withMembers('etcd1'))?.fix).toMatchObject({ hosts: { etcd2: { groups: ['etcd'] } } })
+    expect(lineAt('S4-30-etcd', await withMembers('etcd1'))?.fix).toMatchObject({
+      hosts: { etcd2: { groups: ['etcd'] } },
+    })
   })
 
   test.each([

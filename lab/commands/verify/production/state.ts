@@ -1,11 +1,11 @@
 import { AndamioError } from '../../../../engine/errors.ts'
 import type { Answer, Reach } from '../../../../engine/resource/probe.ts'
+import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import type { AnyObject, ConfigMap, Node, Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
 import { timerFolder } from '../../../../kube/backup/snapshot.ts'
 import { listSnapshots } from '../../../../kube/backup/stored-snapshots.ts'
-import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import { type EtcdMember, findEtcdHosts, readMembers } from '../../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../../../../kube/kubeadm/encryption-config.ts'
@@ -46,10 +46,7 @@ export interface ClusterState {
 
 export type Cluster = Pick<ClusterReader, 'get' | 'list' | 'kubeletConfig' | 'dryRunCreate'>
 
-export async function readState(
-  cluster: Cluster,
-  lab: Reach,
-): Promise<ClusterState> {
+export async function readState(cluster: Cluster, lab: Reach): Promise<ClusterState> {
   const readConfig = async (namespace: string, name: string, key: string): Promise<string> =>
     (await cluster.get<ConfigMap>({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name }))?.data?.[key] ?? ''
   const nodes = await cluster.list<Node>({ apiVersion: 'v1', kind: 'Node' })
@@ -86,7 +83,9 @@ async function readEach<T>(hosts: readonly string[], read: (host: string) => Pro
 
 /** Reads the names of the encryption keys, never the keys. */
 async function readControlPlane({ readOn }: Reach, host: string): Promise<ControlPlaneHost> {
-  const [encryptionKey] = parseKeyNames(expectPresent(await readOn(host, filesScript([nodePaths().encryption], keyNameLine)), host))
+  const [encryptionKey] = parseKeyNames(
+    expectPresent(await readOn(host, filesScript([nodePaths().encryption], keyNameLine)), host),
+  )
   return { encryptionKey }
 }
 
@@ -102,7 +101,9 @@ export async function readTimer({ readOn }: Pick<Reach, 'readOn'>, host: string)
 
 async function findNewestSnapshot(lab: Reach): Promise<ClusterState['newestSnapshot']> {
   const { snapshots, unread } = await listSnapshots(lab, lab.hostsOf('storage'))
-  return unread.length > 0 ? new Error(unread.join('; ')) : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
+  return unread.length > 0
+    ? new Error(unread.join('; '))
+    : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
 }
 
 /** The API shows its default level only by its effect. Every cluster has this namespace, and nobody labels it. */

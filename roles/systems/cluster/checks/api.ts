@@ -92,7 +92,7 @@ export const watch: Lesson = {
       const { status, text } = await askApi(run, path, token)
       if (status !== 200) return `a list is answered with ${status}`
       version = JSON.parse(text).metadata.resourceVersion
-      return undefined
+      return true
     })
     const stream = await ask(...(await requestTo(run, `${path}&watch=true&resourceVersion=${version}`, token)))
     let text = ''

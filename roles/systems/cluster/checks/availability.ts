@@ -108,7 +108,7 @@ async function untilHeld(run: Run, name: string): Promise<LeaseSpec> {
     const before = lease
     lease = await leaseOf(run, name)
     const isRenewed = lease.holderIdentity === before.holderIdentity && lease.renewTime !== before.renewTime
-    return isRenewed ? undefined : `${holderOf(lease) || 'nobody'} holds it, last renewed at ${lease.renewTime}`
+    return isRenewed ? true : `${holderOf(lease) || 'nobody'} holds it, last renewed at ${lease.renewTime}`
   })
   expect(hostsOf(run, controlPlaneGroup).includes(holderOf(lease)), `${lease.holderIdentity} holds ${name}`)
   return lease
@@ -147,7 +147,7 @@ async function killLeader(run: Run, name: (typeof elected)[number]): Promise<str
     await until(run, `another ${name} to lead`, limitSeconds, async () => {
       next = await leaseOf(run, name)
       if (holderOf(next) === host) last = next
-      return ['', host].includes(holderOf(next)) ? `${host} still has the Lease` : undefined
+      return ['', host].includes(holderOf(next)) ? `${host} still has the Lease` : true
     })
     return judgeTakeover(name, last, next)
   })
@@ -178,7 +178,7 @@ export const stoppedKubelet: Check = {
       const seconds = await until(run, `${host} to be NotReady`, limitSeconds, async () => {
         const condition = await readyCondition(run, host)
         message = condition?.message
-        return condition?.status === 'True' ? 'it is Ready' : undefined
+        return condition?.status === 'True' ? 'it is Ready' : true
       })
       return `${host} after ${shortly(seconds)}: ${message} Ready again with its kubelet`
     })
@@ -221,7 +221,7 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
       const ready = (await readyEndpoints(trial)).filter(name => !lost.includes(name))
       fewest = Math.min(fewest, ready.length)
       expect(ready.length > 0, `without ${host}, the Service has no endpoint`)
-      return ready.length === replicas ? undefined : `${ready.length} of ${replicas} are ready`
+      return ready.length === replicas ? true : `${ready.length} of ${replicas} are ready`
     })
     expect((await readyCondition(run, host))?.status !== 'True', `${host} is still Ready`)
     await untilAllAnswer(run, Array(10).fill(url), limitSeconds)
@@ -252,7 +252,8 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
   const write = (name: string) =>
     trial.until(`the write of ${name}`, async () => {
       await trial.create(kinds.configMap, name, {})
-      return void written.push(name)
+      written.push(name)
+      return true
     })
   /** Deleting a key that does not exist needs the quorum like any write, and leaves nothing behind. */
   const whyEtcdRefuses = () =>
@@ -263,11 +264,11 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
 
   await write('with-all')
   const saw = await whileStopped(run, spare, async () => {
-    await trial.until('a write to etcd', whyEtcdRefuses)
+    await trial.until('a write to etcd', async () => (await whyEtcdRefuses()) ?? true)
     await write('with-majority')
     await trial.until(`${needed} healthy members`, async () => {
       const members = await membersOf(run)
-      return members.filter(({ isHealthy }) => isHealthy).length === needed ? undefined : describeHealth(members)
+      return members.filter(({ isHealthy }) => isHealthy).length === needed ? true : describeHealth(members)
     })
     await show()
     return whileStopped(run, decisive, async () => {
@@ -286,7 +287,7 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
     const found = (await writer.list(kinds.configMap, { namespace: trial.namespace })).map(nameOf)
     const lost = written.filter(name => !found.includes(name))
     expect(lost.length === 0, `the ConfigMaps ${lost.join(', ')} are lost`)
-    return undefined
+    return true
   })
   return `${saw}; ${parts.length} again: no write is lost`
 }

@@ -50,7 +50,7 @@ export async function healthyMembers(run: Run, limitSeconds = 30): Promise<reado
   let members: readonly EtcdMember[] = []
   await until(run, 'all members of etcd', limitSeconds, async () => {
     members = await membersOf(run)
-    return members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
+    return members.every(({ isHealthy }) => isHealthy) ? true : describeHealth(members)
   })
   return members
 }

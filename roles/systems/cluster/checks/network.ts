@@ -25,7 +25,7 @@ export const serviceSpreads: Lesson = {
     await trial.until('answers of all pods', async () => {
       const answers = await getFromClient(trial, Array(30).fill(`http://${clusterIP}:${port}`))
       counts = pods.map(pod => answers.filter(answer => answer === nameOf(pod)).length)
-      return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : undefined
+      return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : true
     })
     return `mode ${proxyModeOf(trial.run)}: the pods answered ${counts.join(', ')} of 30 requests to ${clusterIP}`
   },
@@ -59,7 +59,7 @@ export const podNetwork: Lesson = {
       let sources: readonly string[] = []
       await trial.until('answers of backend', async () => {
         sources = await getFromClient(trial, urls)
-        return undefined
+        return true
       })
       const isOwn = sources.length === urls.length && sources.every(source => source === frontend.status.podIP)
       expect(isOwn, `backend sees ${frontend.status.podIP} as ${sources.join(' and ')}`)
@@ -91,9 +91,9 @@ export const wrongLookups = (wanted: Readonly<Record<string, string>>, output: s
     return line?.endsWith(` ${result}`) ? [] : (line ?? `${name}: no answer`)
   })
 
-async function lookUp(trial: Trial, wanted: Readonly<Record<string, string>>): Promise<string | undefined> {
+async function lookUp(trial: Trial, wanted: Readonly<Record<string, string>>): Promise<true | string> {
   await client(trial)
-  return wrongLookups(wanted, await trial.inPod('client', 'lookup', ...Object.keys(wanted))).join('; ') || undefined
+  return wrongLookups(wanted, await trial.inPod('client', 'lookup', ...Object.keys(wanted))).join('; ') || true
 }
 
 /** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
@@ -129,8 +129,8 @@ export const lostDnsReplica: Check = {
       const seconds = await trial.until('its successor', async () => {
         const isGone = !(await trial.writer.get(refOf(pods[0])))
         const failure = await lookUp(trial, apiName)
-        expect(failure === undefined, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
-        return isGone && (await readyDnsPods(trial)).length >= pods.length ? undefined : 'it is not ready yet'
+        expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
+        return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
       })
       return `${nameOf(pods[0])} was replaced in ${shortly(seconds)}; ${counted(lookups, 'lookup')} meanwhile, none failed`
     }),
@@ -166,9 +166,7 @@ export const cni: Lesson = {
     const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
     await trial.until('answers of all pods', async () => {
       const answers = await getFromClient(trial, urls)
-      return String(answers) === String(pods.map(nameOf))
-        ? undefined
-        : `${urls.join(', ')} answer ${answers.join(', ')}`
+      return String(answers) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${answers.join(', ')}`
     })
     return `${subnets}; a pod on ${from.spec.nodeName} reaches pods on ${nodesOf(pods).join(', ')}`
   },

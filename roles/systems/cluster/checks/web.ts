@@ -50,7 +50,7 @@ export async function readInPod(trial: Trial, pod: string, ...command: readonly 
   let output = ''
   await trial.until(`an answer of ${pod}`, async () => {
     output = await trial.inPod(pod, ...command)
-    return undefined
+    return true
   })
   return output
 }

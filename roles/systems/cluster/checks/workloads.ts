@@ -20,7 +20,7 @@ async function untilEvent(trial: Trial, name: string, wanted: string): Promise<s
     found = (await eventsIn(trial)).find(
       ({ involvedObject, reason }) => involvedObject.name === name && reason === wanted,
     )
-    return found ? undefined : `${name} has no event ${wanted}`
+    return found ? true : `${name} has no event ${wanted}`
   })
   return found?.message ?? ''
 }
@@ -50,7 +50,7 @@ export const objectFlow: Lesson = {
       const missing = missingSteps(await eventsIn(trial), nameOf(set), pods.map(nameOf))
       if (missing.length > 0) return `no event ${missing.join(', ')}`
       const { length } = await readyEndpoints(trial)
-      return length === replicas ? undefined : `${length} endpoints`
+      return length === replicas ? true : `${length} endpoints`
     })
     const events = ['ScalingReplicaSet', 'SuccessfulCreate', ...podSteps].join(', ')
     return `${nameOf(set)} had ${replicas} pods on ${nodesOf(pods).join(', ')} after ${shortly(seconds)}; events ${events}; ${replicas} endpoints`
@@ -126,13 +126,11 @@ export const liveness: Lesson = {
     const restarts = async () => (await trial.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
     await trial.until('an answer of the pod', async () => {
       const answer = await trial.writer.askPod(trial.namespace, 'hangs', port, '/')
-      return answer.trim() === 'hangs' ? undefined : answer
+      return answer.trim() === 'hangs' ? true : answer
     })
     expect((await restarts()) === 0, 'it was restarted while it answered')
     await trial.writer.askPod(trial.namespace, 'hangs', port, '/hang')
-    const seconds = await trial.until('a restart', async () =>
-      (await restarts()) === 1 ? undefined : 'there was none',
-    )
+    const seconds = await trial.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
     const message = await untilEvent(trial, 'hangs', 'Killing')
     expect(message.includes('failed liveness probe'), message)
     return `0 -> 1 restarts ${shortly(seconds)} after its port closed; event: ${message}`

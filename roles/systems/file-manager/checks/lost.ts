@@ -38,7 +38,7 @@ export const workerLost = (visit: Visit): Check => ({
         served.add(await downloadsAll(visit, others[round % others.length] ?? '', `lost-${round}`))
       replaced = await until(run, 'a server in its place', limitSeconds, async () => {
         const ready = (await readyPods(writer, 'server')).filter(pod => nodeOf(pod) !== worker)
-        return ready.length >= variant.replicas ? undefined : `${ready.length} servers are ready`
+        return ready.length >= variant.replicas ? true : `${ready.length} servers are ready`
       })
       for (let round = 0; round < rounds; round++)
         served.add(await downloadsAll(visit, others[round % others.length] ?? '', `later-${round}`))
@@ -66,7 +66,7 @@ export const allRestarted = (visit: Visit): Check => ({
     const seconds = await settled(run)
     await until(run, 'all servers', limitSeconds, async () => {
       const ready = await readyPods(writer, 'server')
-      return ready.length === variant.replicas ? undefined : `${ready.length} servers are ready`
+      return ready.length === variant.replicas ? true : `${ready.length} servers are ready`
     })
     const after = listed(await clientDoes(visit, visit.node, ['lls'], 'after'))
     const missing = before.filter(name => !after.includes(name))

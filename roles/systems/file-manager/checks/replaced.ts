@@ -52,7 +52,7 @@ async function replaceOne(visit: Visit): Promise<{ readonly newcomer: Pod; reado
     return until(run, 'another server', limitSeconds, async () => {
       const now = await readyPods(writer, 'server')
       newcomer = now.find(({ metadata }) => !before.some(old => old.metadata.uid === metadata.uid))
-      return newcomer && now.length === variant.replicas ? undefined : `${now.length} servers are ready`
+      return newcomer && now.length === variant.replicas ? true : `${now.length} servers are ready`
     })
   }
   const seconds = await ready().finally(() => visitor.stop())

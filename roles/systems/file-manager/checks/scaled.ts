@@ -42,8 +42,6 @@ async function scale({ run }: Visit, writer: ClusterWriter, wanted: number): Pro
   await writer.patch(deploymentOf('server'), { spec: { replicas: wanted } })
   await until(run, `${wanted} servers`, limitSeconds, async () => {
     const [all, ready] = await Promise.all([podsOf(writer, 'server'), readyPods(writer, 'server')])
-    return all.length === wanted && ready.length === wanted
-      ? undefined
-      : `${ready.length} of ${wanted} servers are ready`
+    return all.length === wanted && ready.length === wanted ? true : `${ready.length} of ${wanted} servers are ready`
   })
 }

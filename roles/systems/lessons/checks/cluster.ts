@@ -37,7 +37,7 @@ export const componentsRun: Lesson = {
       const missing = controlPlanes
         .flatMap(host => parts.map(part => `${part} on ${host}`))
         .filter(part => !found.includes(part))
-      return missing.length === 0 ? undefined : `${missing.join(', ')} not ready`
+      return missing.length === 0 ? true : `${missing.join(', ')} not ready`
     })
     const nodes = await writer.list<Node>(kinds.node)
     const described = nodes.map(node => {
@@ -87,16 +87,14 @@ export const cluster: readonly Lesson[] = [
       await untilAllAnswer(run, urls, limitSeconds)
       const readAddress = async () => (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip
       if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
-        await trial.until('an external IP', async () =>
-          (await readAddress()) ? undefined : 'MetalLB has assigned none',
-        )
+        await trial.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
       const address = await readAddress()
       if (address !== undefined) await untilAllAnswer(run, [`http://${address}/`], limitSeconds)
 
       await writer.patch(door, { spec: { type: 'ClusterIP' } })
       await trial.until('the nodes to close the port', async () => {
         const open = await Promise.all(urls.map(url => answers(run, url)))
-        return open.includes(true) ? 'one still answers' : undefined
+        return open.includes(true) ? 'one still answers' : true
       })
       await trial.inPod('page', 'get', 'http://door')
       const balancer = address ?? 'no address, because the lab has no load balancer'

@@ -100,7 +100,7 @@ export const health: readonly Lesson[] = [
           // What a person reads in `kubectl describe pod` and `kubectl logs --previous`.
           const [trouble = 'it runs'] = pod ? await podTroubles(trial.writer, [pod]) : []
           reason = (pod && podStanding(pod).reason) ?? ''
-          return reasons.test(reason) && trouble.includes(cause) ? undefined : trouble
+          return reasons.test(reason) && trouble.includes(cause) ? true : trouble
         })
         return `${name}: ${reason}, ${cause}`
       })
@@ -118,7 +118,7 @@ async function patientIn(trial: Trial): Promise<Partial<ContainerStatus> & { rea
 const untilRestarted = (trial: Trial, before: number): Promise<number> =>
   trial.until('a restart of patient', async () => {
     const { restartCount, lastState } = await patientIn(trial)
-    return restartCount > before && lastState?.terminated ? undefined : `${restartCount} restarts`
+    return restartCount > before && lastState?.terminated ? true : `${restartCount} restarts`
   })
 
 /** Waits until the Service of `patient` has the pod, or has lost it. */
@@ -129,7 +129,7 @@ const untilServing = (trial: Trial, wanted: boolean): Promise<number> =>
       { namespace: trial.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
     )
     const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
-    return ready === wanted ? undefined : `it is ${ready ? 'in' : 'out'}`
+    return ready === wanted ? true : `it is ${ready ? 'in' : 'out'}`
   })
 
 async function failedProbes({ writer, namespace }: Trial): Promise<string> {

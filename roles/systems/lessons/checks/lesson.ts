@@ -94,7 +94,7 @@ export async function untilPods(trial: Trial, app: string, wanted: number): Prom
   await trial.until(`${wanted} pods ${app}`, async () => {
     found = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: `app=${app}` })
     const waiting = found.map(podReadiness).filter(({ ready }) => !ready)
-    if (found.length === wanted && waiting.length === 0) return undefined
+    if (found.length === wanted && waiting.length === 0) return true
     return `${found.length - waiting.length} of ${wanted} pods ${app} are ready${waiting[0] ? `: ${waiting[0].why}` : ''}`
   })
   return found

@@ -25,7 +25,7 @@ export async function untilOn(trial: Trial, name: string, wanted?: string): Prom
   await trial.until(`a node for ${name}`, async () => {
     const { node, why = 'the scheduler has not seen it yet' } = await decisionOn(trial, name)
     found = node ?? ''
-    return node === undefined ? why : undefined
+    return node === undefined ? why : true
   })
   expect(wanted === undefined || found === wanted, `${name} is on ${found}, not on ${wanted}`)
   return found
@@ -37,7 +37,7 @@ export async function untilRefused(trial: Trial, name: string): Promise<string> 
     const { node, why } = await decisionOn(trial, name)
     expect(node === undefined, `${name} is on ${node}`)
     refusal = why ?? ''
-    return why === undefined ? 'it has not seen it yet' : undefined
+    return why === undefined ? 'it has not seen it yet' : true
   })
   return refusal
 }

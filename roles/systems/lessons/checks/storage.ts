@@ -26,7 +26,7 @@ export async function removeAll(trial: Trial): Promise<number> {
   await trial.until('its volumes to be gone', async () => {
     const left = await volumesOf(trial)
     for (const volume of left) if (isByHand(volume, trial)) await trial.writer.delete(refOf(volume))
-    return left.length === 0 ? undefined : `${left.length} volumes are left`
+    return left.length === 0 ? true : `${left.length} volumes are left`
   })
   return (performance.now() - began) / 1000
 }
@@ -43,7 +43,7 @@ async function untilBound(trial: Trial, name: string): Promise<string> {
   await trial.until(`a volume for ${name}`, async () => {
     const { spec, status } = (await claimOf(trial, name)) ?? {}
     volume = spec?.volumeName ?? ''
-    return status?.phase === 'Bound' ? undefined : `the claim is ${status?.phase}`
+    return status?.phase === 'Bound' ? true : `the claim is ${status?.phase}`
   })
   return volume
 }
@@ -86,7 +86,7 @@ export const storage: readonly Lesson[] = [
       ]
       await trial.until('both to wait', async () => {
         const told = (await phases()).join(' and ')
-        return told === 'Available and Pending' ? undefined : told
+        return told === 'Available and Pending' ? true : told
       })
       await Promise.all([claim(trial, 'late', first), volume(second)])
       await Promise.all([untilBound(trial, 'late'), untilBound(trial, 'early')])

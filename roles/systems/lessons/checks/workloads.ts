@@ -20,7 +20,7 @@ const healed = shared(async trial => {
   const seconds = await trial.until('another pod', async () => {
     const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
     successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
-    return successor ? podReadiness(successor).why || undefined : 'there is none yet'
+    return successor ? podReadiness(successor).why || true : 'there is none yet'
   })
   // Leaves its room to the checks that still wait for pods.
   await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
@@ -57,7 +57,7 @@ export const workloads: readonly Lesson[] = [
       await trial.until('another store-1', async () => {
         const found = await trial.writer.get<Pod>(refOf(victim))
         if (!found || found.metadata.uid === victim.metadata.uid) return 'the old one ends'
-        return podReadiness(found).why || undefined
+        return podReadiness(found).why || true
       })
       const read = await trial.writer.askPod(trial.namespace, 'store-1', 8080, '/files/note')
       expect(read === 'mine', `the new store-1 reads ${JSON.stringify(read)}`)
@@ -78,7 +78,7 @@ export const workloads: readonly Lesson[] = [
       await trial.writer.patch(trial.ref(kinds.pod, 'page'), { metadata: { annotations: { look: 'now' } } })
       const seconds = await trial.until('the changed file', async () => {
         const text = await file()
-        return text === after ? undefined : `the file still says ${text}`
+        return text === after ? true : `the file still says ${text}`
       })
       const variables = (await trial.inPod('page', 'read', '/proc/self/environ')).split('\0')
       expect(variables.includes(`GREETING=${before}`), variables.join(' '))
