@@ -27,7 +27,7 @@ export interface Change {
 }
 
 /** Data that cannot be made again from the user's files. */
-export interface Loss {
+export type Loss = {
   /** In the user's terms: `its disk`. Identifies the loss on its target, so it has no size or time. */
   readonly what: string
   /** Follows after a comma: `with the volume of claim shop/db (412 MB)`. */

@@ -45,6 +45,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
           lab.signal,
           script => lab.readOn(found.state.host, script),
           lab.notify,
+          lab.consent,
         ),
       roundTrips: () => client.roundTrips,
       close: async () => client.close(),

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
 import { lookingOn } from './control-plane-trouble.ts'
@@ -29,6 +30,7 @@ export class ClusterWriter extends ClusterReader {
   /** Reports what is being waited for, its time limit, and its current state. */
   readonly waiting: Waiting
   readonly notify: Notify
+  readonly consent: Reach['consent']
   readonly #signal: AbortSignal
   readonly #readOnHost: ReadOnHost
 
@@ -38,10 +40,12 @@ export class ClusterWriter extends ClusterReader {
     signal: AbortSignal,
     readOnHost: ReadOnHost = noHost,
     notify: Notify = () => undefined,
+    consent: Reach['consent'] = async () => undefined,
   ) {
     super(client)
     setMaxListeners(0, signal) // one for each wait under way
     this.notify = notify
+    this.consent = consent
     this.waiting = waiting
     this.#signal = signal
     this.#readOnHost = readOnHost

@@ -1,9 +1,10 @@
 /** Finds what may be pruned. Objects are found by their label only, so there is no record that could be wrong. */
-import { isNotFound } from '../api/errors.ts'
-import { builtIn, kindOf, rareCoreKinds, type ServedKind } from '../api/kinds.ts'
-import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf } from '../api/objects.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
+import { claimKind, dataOf, dependentsOf, listAllKinds, listPossibleDependents } from './dependents.ts'
 import {
   belongsTo,
   holdsData,
@@ -32,10 +33,15 @@ export interface Leftovers {
   readonly reclaimed: readonly AnyObject[]
   /** The provisioner's own objects, which go last. */
   readonly provisioner: readonly AnyObject[]
+  /** Warnings about objects that stay because data would go with them. */
+  readonly kept: readonly string[]
+  /** All PersistentVolumes. */
+  readonly volumes: readonly AnyObject[]
+  /** The objects among which those that go have their dependents. */
+  readonly others: readonly KubeObject[]
 }
 
-export const claimKind = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }
-const volumeKind = { apiVersion: 'v1', kind: 'PersistentVolume' }
+export const noLeftovers: Leftovers = { objects: [], reclaimed: [], provisioner: [], kept: [], volumes: [], others: [] }
 
 const identify = (object: KubeObject): string => keyOf(refOf(object))
 
@@ -44,7 +50,7 @@ export async function findLeftovers(
   catalog: Catalog,
   { includes, data, storage }: PruneOptions,
 ): Promise<Leftovers> {
-  const ours = (await listLabelled(reader)).filter(
+  const ours = (await listAllKinds(reader, { labelSelector: ownerLabel })).filter(
     object => belongsTo(catalog.lab, object) && !isMadeByController(object),
   )
   // Only the cluster knows the scope of some kinds, so a declared object is also recognised without its namespace.
@@ -53,7 +59,7 @@ export async function findLeftovers(
   const isIncluded = (owner: string): boolean => includes(owner) && !empty.includes(owner)
   const mayGo = (object: KubeObject): boolean =>
     !declared.has(identify(object)) && isIncluded(labelOf(object) ?? '') && (data || !holdsData(object))
-  if (!ours.some(mayGo)) return { objects: [], reclaimed: [], provisioner: [] }
+  if (!ours.some(mayGo)) return noLeftovers
 
   const [candidates, claims, volumes] = await Promise.all([
     readWhole(reader, ours.filter(mayGo)),
@@ -64,8 +70,17 @@ export async function findLeftovers(
     catalog,
     ours.filter(object => !mayGo(object)),
   )
-  const unused = candidates.filter(object => !isInUse(object))
-  const goingClaims = data ? claims.filter(claim => goesWith(unused, claim) && !isInUse(claim)) : []
+  const isProvisioner = (object: KubeObject): boolean => labelOf(object) === storage?.owner
+  const roots = candidates.filter(object => !isInUse(object) && !isProvisioner(object))
+  const others = await listPossibleDependents(reader, roots, claims)
+  const owners = roots.flatMap(owner => {
+    const owned = dataOf(owner, others).filter(object => !data || isInUse(object as AnyObject))
+    return owned.length > 0 ? [{ owner, owned }] : []
+  })
+  const unused = candidates.filter(object => !isInUse(object) && !owners.some(({ owner }) => staysWith(owner, object)))
+  const collected = new Set(dependentsOf(unused, others, 'every').map(identify))
+  const goes = (claim: AnyObject): boolean => collected.has(identify(claim)) || goesWith(unused, claim)
+  const goingClaims = data ? claims.filter(claim => goes(claim) && !isInUse(claim)) : []
 
   const isBoundTo = (some: readonly AnyObject[], volume: AnyObject): boolean =>
     some.some(claim => stringsAt(claim, 'spec.volumeName')[0] === volume.metadata.name)
@@ -76,37 +91,37 @@ export async function findLeftovers(
   })
   const needsProvisioner = (volume: AnyObject): boolean =>
     storage !== undefined && isReclaimed(volume) && provisionerOf(volume)?.startsWith(storage.provisioner) === true
-  const isProvisioner = (object: KubeObject): boolean => labelOf(object) === storage?.owner
   const hasProvisioner = ours.some(isProvisioner)
-  const others = unused.filter(object => ![claimKind.kind, volumeKind.kind].includes(kindOf(object)))
+  const rest = unused.filter(object => ![claimKind.kind, volumeKind.kind].includes(kindOf(object)))
   const keepsProvisioner = volumes.some(volume => needsProvisioner(volume) && !goingVolumes.includes(volume))
   return {
     objects: [
-      ...others.filter(object => !isProvisioner(object)),
+      ...rest.filter(object => !isProvisioner(object)),
       ...goingClaims,
       ...goingVolumes.filter(volume => !isReclaimed(volume) || (needsProvisioner(volume) && !hasProvisioner)),
     ],
     reclaimed: hasProvisioner ? goingVolumes.filter(needsProvisioner) : [],
-    provisioner: keepsProvisioner ? [] : others.filter(isProvisioner),
+    provisioner: keepsProvisioner ? [] : rest.filter(isProvisioner),
+    kept: owners.map(({ owner, owned }) => describeKept(owner, owned, data)),
+    volumes,
+    others,
   }
 }
 
+/** An owner that stays needs what it refers to, and the operator that handles its finalizers, which its app may have. */
+const staysWith = (owner: AnyObject, object: AnyObject): boolean =>
+  object === owner ||
+  referencesOf(owner).map(keyOf).includes(identify(object)) ||
+  (labelOf(object) === labelOf(owner) && stringsAt(owner, 'metadata.finalizers').length > 0)
+
+const describeKept = (owner: AnyObject, owned: readonly KubeObject[], isInUse: boolean): string =>
+  `${showRef(refOf(owner))} is in no file, but stays: it would take ${owned.map(refOf).map(showRef).join(', ')} with it. ` +
+  (isInUse ? 'A file still uses that.' : 'up --prune-data deletes them.')
+
 const provisionerOf = ({ metadata }: KubeObject) => metadata.annotations?.['pv.kubernetes.io/provisioned-by']
 
-const isReclaimed = (volume: AnyObject): boolean =>
+export const isReclaimed = (volume: AnyObject): boolean =>
   provisionerOf(volume) !== undefined && stringsAt(volume, 'spec.persistentVolumeReclaimPolicy')[0] === 'Delete'
-
-/** Reads the metadata of all kinds at once. */
-async function listLabelled(reader: ClusterReader): Promise<readonly KubeObject[]> {
-  const listKind = (kind: ServedKind) =>
-    reader.listMetadata(kind, { labelSelector: ownerLabel }).catch((error: unknown) => {
-      // Discovery still lists a kind for a moment after its CRD is gone.
-      if (isNotFound(error)) return []
-      throw error
-    })
-  const list = (kinds: readonly ServedKind[]) => Promise.all(kinds.map(listKind))
-  return (await Promise.all([list([...builtIn, ...rareCoreKinds]), reader.otherKinds().then(list)])).flat(2)
-}
 
 async function readWhole(reader: ClusterReader, objects: readonly KubeObject[]): Promise<readonly AnyObject[]> {
   const found = await Promise.all(objects.map(object => reader.find(refOf(object))))
@@ -130,13 +145,11 @@ function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: An
   }
 }
 
-/** Whether a claim is one of these objects, is in one, was made by one, or is the claim that one was reserved for. */
+/** Whether a claim is one of these objects, was made by one, or is the claim that one was reserved for. */
 function goesWith(objects: readonly AnyObject[], claim: AnyObject): boolean {
   const { namespace, name, uid } = claim.metadata
   return objects.some(object => {
     switch (kindOf(object)) {
-      case 'Namespace':
-        return object.metadata.name === namespace
       case 'StatefulSet':
         return isClaimOf(object, refOf(claim))
       case 'PersistentVolume': {

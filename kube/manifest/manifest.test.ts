@@ -148,8 +148,9 @@ test('a refused custom resource is planned only if its own CRD is about to chang
 test('a pod that needs a new ServiceAccount is planned as replaced', async () => {
   const [live, next] = ['old', 'new'].map(serviceAccountName => object('Pod', { spec: { serviceAccountName } }))
   const resource = resourceOf([next as AnyObject, objectOf('v1', 'ServiceAccount', 'new')])
-  const reader: Pick<ClusterReader, 'find' | 'dryRun' | 'dryRunCreate'> = {
+  const reader: Pick<ClusterReader, 'find' | 'dryRun' | 'dryRunCreate' | 'list'> = {
     find: async () => liveObject(live as AnyObject),
+    list: async () => [],
     dryRun: () => Promise.reject(new ApiRefusal('PATCH', 422, { reason: 'Invalid', message: 'may not change' })),
     dryRunCreate: () => Promise.reject(new ApiRefusal('POST', 403, { reason: 'Forbidden', message: 'not found' })),
   }

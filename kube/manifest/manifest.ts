@@ -1,5 +1,5 @@
 import { AndamioError } from '../../engine/errors.ts'
-import type { Failure } from '../../engine/report/events.ts'
+import type { Failure, Loss } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, present, type Resource, type WillChange } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
@@ -16,13 +16,16 @@ import { builtInKind, kindOf } from '../api/kinds.ts'
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
+import { showLocation } from '../nodes/data.ts'
 import type { Catalog, Declared } from './catalog.ts'
+import { claimKind, dataOf, listPossibleDependents } from './dependents.ts'
 import { type Desired, readDesired } from './desired.ts'
 import { type Difference, differences, textOf } from './differences.ts'
+import { findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
 import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, setPath } from './ownership.ts'
 import { deleteAll } from './prune.ts'
-import { isMapping } from './read/reading.ts'
+import { fieldAt, isMapping } from './read/reading.ts'
 import { managesCrds } from './references.ts'
 import { isAwaited, statusOf } from './status.ts'
 import {
@@ -37,7 +40,7 @@ import {
 
 /** How an object differs from its manifest. */
 type Comparison = {
-  readonly differs: readonly Difference[]
+  readonly differs: readonly (Difference & { readonly loses?: readonly Loss[] })[]
   /** The whole object before and after, if they differ. */
   readonly texts?: { readonly before: string; readonly after: string }
   /** It has to be deleted and created again. */
@@ -74,8 +77,10 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     if (!live) return desired instanceof Late || !needsValidation ? absent : validate(reader, desired.object)
     if (!belongsTo(catalog.lab, live) && !isProvided(ref))
       return present(declared.implicit ? unchanged : notOurs(declared, live))
-    if (desired instanceof Late)
-      return present({ differs: [{ attribute: 'object', before: 'applied', after: { late: desired.what } }] })
+    if (desired instanceof Late) {
+      const differs = [{ attribute: 'object', before: 'applied', after: { late: desired.what } }]
+      return present(await withLosses(reader, live, declared.object, { differs }))
+    }
 
     const next = isApplied(live, desired.object) ? live : await tryApply(reader, catalog.lab, desired.object)
     // A controller's change between the read and the dry run would count as ours.
@@ -83,7 +88,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     if (isOutdated && reads < mostReads) return read(reader, reads + 1)
     const comparison = await compare(reader, live, desired.object, next, file)
     const ending = !wasWritten && !comparison.refusal && !comparison.replace && endingOf(live)
-    return present(ending ? replacing(comparison, ending) : comparison)
+    return present(await withLosses(reader, live, desired.object, ending ? replacing(comparison, ending) : comparison))
   }
 
   async function validate(reader: ClusterReader, object: AnyObject): Promise<Answer<Comparison>> {
@@ -107,6 +112,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
   return {
     kind: 'manifest',
     id,
+    asksEarly: true,
     probe: { of: 'api', target: cluster, read: (reader: ClusterReader) => read(reader) },
     diff: is => (is.is === 'absent' ? [creation] : is.state.differs),
     refuse(is, will) {
@@ -205,11 +211,39 @@ async function compare(
   if (next.fields.length > 0 && next.fields.every(field => stale.some(path => path.join('.') === field)))
     return comparison
   if (isReplaceable(live)) return replacing(comparison, 'applied')
-  return refused(
-    next,
-    `It may hold data, so it is not replaced. Undo the change, or delete it with its data: kubectl delete ${kubectlName(refOf(live))}`,
-  )
+  return refused(next, adviceForData(live))
 }
+
+function adviceForData(live: AnyObject): string {
+  const command = `kubectl delete ${kubectlName(refOf(live))}`
+  return fieldAt(live, ['spec', 'persistentVolumeReclaimPolicy']) === 'Retain'
+    ? `It may hold data, so it is not replaced. Undo the change. Or leave its files in ${showLocation(live)}: delete the workloads that use it, its claim, then: ${command}`
+    : `It may hold data, so it is not replaced. Undo the change, or delete it with its data: ${command}`
+}
+
+/** Adds what the update loses. A replacement is refused if Kubernetes would delete a claim along with the object. */
+async function withLosses(
+  reader: ClusterReader,
+  live: AnyObject,
+  desired: AnyObject,
+  comparison: Comparison,
+): Promise<Comparison> {
+  const [first, ...rest] = comparison.differs
+  if (!first || (comparison.refusal && !comparison.replace)) return comparison
+  if (comparison.replace && !live.metadata.deletionTimestamp) {
+    const owned = dataOf(live, await listPossibleDependents(reader, [live], await reader.list(claimKind)))
+    if (owned.length > 0) return { ...comparison, refusal: ownsData(live, owned.map(refOf)) }
+  }
+  const loses = await findUpdateLosses(reader, live, desired, comparison.differs)
+  return loses.length === 0 ? comparison : { ...comparison, differs: [{ ...first, loses }, ...rest] }
+}
+
+const ownsData = (live: AnyObject, owned: readonly ObjectRef[]): NonNullable<Comparison['refusal']> => ({
+  code: 'manifest-refused',
+  message: `${showRef(refOf(live))} would have to be replaced`,
+  cause: `It owns ${owned.map(showRef).join(', ')}.`,
+  next: `Undo the change, or delete it without what it owns: kubectl delete --cascade=orphan ${kubectlName(refOf(live))}`,
+})
 
 /** Why an object that equals its manifest would never become ready. */
 function endingOf(live: AnyObject): string | undefined {

@@ -1,3 +1,4 @@
+import type { Loss } from '../../engine/report/events.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
@@ -5,8 +6,11 @@ import { isCustom, kindOf } from '../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { showLocation } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
-import { claimKind, findLeftovers, type Leftovers, type PruneOptions } from './leftovers.ts'
+import { claimKind } from './dependents.ts'
+import { findLeftovers, noLeftovers, type PruneOptions } from './leftovers.ts'
+import { pruneLosses } from './losses.ts'
 import { apiExtensions } from './order.ts'
 import { labelOf, ownerLabel } from './ownership.ts'
 import { isClaimOf, podTemplatePath, stringsAt } from './references.ts'
@@ -30,23 +34,41 @@ function waveOf(object: AnyObject): readonly string[] | undefined {
   return find(kindOf(object)) ?? find(podTemplatePath(object) ? 'workload' : 'other')
 }
 
+type Pruning = {
+  readonly deletions: readonly { readonly object: string; readonly loses: readonly Loss[] }[]
+  readonly kept: readonly string[]
+}
+
 /** Deletes objects that we have applied and that are no longer in our files. */
-export function pruned(catalog: Catalog, options: PruneOptions): Resource<readonly string[], ClusterWriter> {
+export function pruned(catalog: Catalog, options: PruneOptions): Resource<Pruning, ClusterWriter> {
   /** From the last probe, whose answer has only their names. */
-  let leftovers: Leftovers = { objects: [], reclaimed: [], provisioner: [] }
+  let leftovers = noLeftovers
   return {
     kind: 'manifests-pruned',
     id: catalog.lab,
+    asksEarly: true,
     probe: {
       of: 'api',
       target: cluster,
       async read(reader: ClusterReader) {
         leftovers = await findLeftovers(reader, catalog, options)
-        const { objects, reclaimed, provisioner } = leftovers
-        return present([...objects, ...reclaimed, ...provisioner].map(object => showRef(refOf(object))))
+        const { objects, reclaimed, provisioner, kept } = leftovers
+        const deletions = [...objects, ...reclaimed, ...provisioner].map(object => ({
+          object: showRef(refOf(object)),
+          loses: objects.includes(object) ? pruneLosses(object, leftovers, catalog) : [],
+        }))
+        return present({ deletions, kept })
       },
     },
-    diff: is => (is.is === 'present' ? is.state : []).map(attribute => ({ attribute, before: 'applied', after: null })),
+    diff: is =>
+      (is.is === 'present' ? is.state.deletions : []).map(({ object, loses }) => ({
+        attribute: object,
+        before: 'applied',
+        after: null,
+        deletes: true,
+        ...(loses.length > 0 && { loses }),
+      })),
+    warnings: is => (is.is === 'present' ? is.state.kept : []),
     async apply(on) {
       const { objects, reclaimed, provisioner } = leftovers
       await deleteInWaves(on, objects)
@@ -58,8 +80,11 @@ export function pruned(catalog: Catalog, options: PruneOptions): Resource<readon
 
 /** Prunes workloads ahead of their turn, unless custom resources may still need them as their controllers. */
 export async function pruneWorkloads(on: ClusterWriter, catalog: Catalog, options: PruneOptions): Promise<void> {
-  const { objects } = await findLeftovers(on, catalog, options)
-  if (!objects.some(isCustom)) await deleteAll(on, objects.filter(podTemplatePath))
+  const leftovers = await findLeftovers(on, catalog, options)
+  const { objects } = leftovers
+  if (objects.some(isCustom)) return
+  await on.consent(objects.flatMap(object => pruneLosses(object, leftovers, catalog)))
+  await deleteAll(on, objects.filter(podTemplatePath))
 }
 
 async function deleteInWaves(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
@@ -77,7 +102,7 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
       if (kindOf(object) === 'StatefulSet') await labelClaims(on, object)
       if (!object.metadata.deletionTimestamp) await on.delete(refOf(object), object.metadata.uid)
       if (kindOf(object) === 'PersistentVolume')
-        on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${locationOf(object)}`)
+        on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${showLocation(object)}`)
     }),
   )
   await awaitGone(on, objects)
@@ -88,13 +113,6 @@ async function labelClaims(on: ClusterWriter, set: AnyObject): Promise<void> {
   for (const claim of await on.list(claimKind, { namespace: set.metadata.namespace }))
     if (isClaimOf(set, refOf(claim)) && labelOf(claim) === undefined)
       await on.patch(refOf(claim), { metadata: { labels: { [ownerLabel]: labelOf(set) } } })
-}
-
-/** `worker1:/srv/raft`, `10.0.0.5:/export/shop`. */
-function locationOf({ spec }: AnyObject): string {
-  const hosts = stringsAt(spec, 'nfs.server', 'nodeAffinity.required.nodeSelectorTerms.matchExpressions.values')
-  const [path = 'its storage system'] = stringsAt(spec, 'nfs.path', 'local.path', 'hostPath.path', 'csi.volumeHandle')
-  return hosts.length > 0 ? `${hosts.join(',')}:${path}` : path
 }
 
 async function awaitGone(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {

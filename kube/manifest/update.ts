@@ -4,6 +4,7 @@ import { isCustom, kindOf } from '../api/kinds.ts'
 import { type AnyObject, keyOf, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { deletesClaims } from './dependents.ts'
 import { configAnnotation } from './desired.ts'
 import type { Difference } from './differences.ts'
 import { withField } from './normalize.ts'
@@ -55,12 +56,7 @@ export function findStalePullPolicies(live: AnyObject, desired: AnyObject): read
 
 /** Nobody knows what an operator deletes along with a custom resource. */
 export const isReplaceable = (live: AnyObject): boolean =>
-  kindOf(live) === 'Secret' ||
-  !(
-    holdsData(live) ||
-    isCustom(live) ||
-    stringsAt(live, 'spec.persistentVolumeClaimRetentionPolicy.whenDeleted')[0] === 'Delete'
-  )
+  kindOf(live) === 'Secret' || !(holdsData(live) || isCustom(live) || deletesClaims(live, 'whenDeleted'))
 
 /** Whether the API would accept these changes without their taking effect. */
 export function needsReplacing(live: AnyObject, desired: AnyObject, changes: readonly Difference[]): boolean {

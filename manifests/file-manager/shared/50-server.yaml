@@ -5,6 +5,10 @@ metadata:
   name: server-deployment
   labels:
     app: server
+<% if (!it.fileManager.claim) { -%>
+  annotations:
+    andamio.dev/data-volumes: files
+<% } -%>
 spec:
   replicas: <%= it.fileManager.replicas %>
   selector:

@@ -1,0 +1,51 @@
+/** Where the cluster keeps files on its hosts: in PersistentVolumes, and in pods. */
+import type { HostLoss, Loss } from '../../engine/report/events.ts'
+import { cluster } from '../api/cluster.ts'
+import { type KubeObject, type PersistentVolume, type Pod, showRef } from '../api/objects.ts'
+
+export const volumeKind = { apiVersion: 'v1', kind: 'PersistentVolume' }
+
+export interface VolumeLocation {
+  /** Names of nodes, or the address of an NFS server. Empty if the volume is tied to none. */
+  readonly hosts: readonly string[]
+  /** Undefined for a volume that is not a folder. */
+  readonly path: string | undefined
+}
+
+export function locateVolume({ spec }: PersistentVolume): VolumeLocation {
+  if (spec.nfs) return { hosts: [spec.nfs.server], path: spec.nfs.path }
+  const terms = spec.nodeAffinity?.required?.nodeSelectorTerms ?? []
+  const rules = terms.flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
+  const hosts = rules.flatMap(({ operator, values = [] }) => (operator === 'In' ? values : []))
+  return { hosts, path: (spec.local ?? spec.hostPath)?.path }
+}
+
+/** `worker1:/srv/raft`, `10.0.0.5:/export/shop`. */
+export function showLocation(object: KubeObject): string {
+  const volume = object as PersistentVolume
+  const { hosts, path = volume.spec.csi?.volumeHandle ?? 'its storage system' } = locateVolume(volume)
+  return hosts.length > 0 ? `${hosts.join(',')}:${path}` : path
+}
+
+/** Users know a volume by its claim. */
+export const showVolume = ({ metadata, spec: { claimRef } }: PersistentVolume): string =>
+  claimRef ? `the volume of claim ${claimRef.namespace}/${claimRef.name}` : `PersistentVolume ${metadata.name}`
+
+export const controllerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ controller }) => controller)
+
+/** One loss for each controller, not for each pod: an evicted pod may be evicted again under another name. */
+export function emptyDirLosses(pods: readonly Pod[], consent: Loss['consent']): readonly HostLoss[] {
+  const nodesByOwner = new Map<string, Set<string>>()
+  for (const pod of pods) {
+    const { nodeName, volumes } = pod.spec
+    if (!nodeName || !volumes?.some(({ emptyDir }) => emptyDir)) continue
+    const owner = showRef({ ...pod.metadata, kind: 'Pod', ...controllerOf(pod) })
+    nodesByOwner.set(owner, (nodesByOwner.get(owner) ?? new Set<string>()).add(nodeName))
+  }
+  return [...nodesByOwner].map(([owner, nodes]) => ({
+    host: cluster.name,
+    what: `the emptyDir volumes of ${owner}`,
+    detail: `on ${[...nodes].sort().join(', ')}`,
+    consent,
+  }))
+}
