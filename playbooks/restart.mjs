@@ -4,10 +4,14 @@ import { playbook } from './lib/playbook.mjs'
 
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
-  summary: 'Replaces all pods of a system at once, on the same cluster and with the same images; their volumes stay.',
-  uses: ['inventory', 'verbose', 'json', 'html'],
+  summary: 'Replaces all pods of a system at once, with the same images. Claims stay; emptyDir volumes are lost.',
+  uses: ['inventory', 'check', 'yes', 'verbose', 'json', 'html'],
   args: [{ name: 'system', help: 'a system that the lab runs: file-manager, raft, or one of yours' }],
-  examples: ['raft                     new pods for the key/value store', 'raft --inventory raft    in another lab'],
+  examples: [
+    'raft                     new pods for the key/value store',
+    'raft --check             which pods and data would go',
+    'raft --inventory raft    in another lab',
+  ],
   exits: [0, 2, 3, 64, 65, 69, 70, 75, 130],
 }
 

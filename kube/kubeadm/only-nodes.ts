@@ -1,9 +1,11 @@
+import type { HostLoss, Loss } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type Node, type ObjectRef, type Pod, refOf } from '../api/objects.ts'
+import { type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { readiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
 import { labLabel } from './config.ts'
 
 /** Nodes that the lab has created and that its inventory no longer lists. Excludes nodes that others have joined. */
@@ -56,16 +58,34 @@ export async function drainNode(api: ClusterWriter, name: string, limitSeconds =
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name }
   const node = await api.get<Node>(ref)
   if (!node) return undefined
+  await api.consent(await findDrainLosses(api, name, 'none'))
   await api.patch(ref, { spec: { unschedulable: true } })
   await api.until(`pods to leave ${name}`, limitSeconds, async () => leave(api, (await api.get<Node>(ref)) ?? node))
   return node
 }
 
+/** What draining or resetting these nodes loses: pods without a controller, and emptyDir volumes. */
+export async function findDrainLosses(
+  reader: ClusterReader,
+  nodes: string | readonly string[],
+  consent: Loss['consent'],
+): Promise<readonly HostLoss[]> {
+  const pods = (await Promise.all([nodes].flat().map(node => listMovable(reader, node)))).flat()
+  const bare = pods.filter(pod => !controllerOf(pod)).map(pod => showRef(refOf(pod)))
+  return [
+    ...bare.map(what => ({ host: cluster.name, what, detail: 'which no controller creates again', consent })),
+    ...emptyDirLosses(pods.filter(controllerOf), consent),
+  ]
+}
+
+const listMovable = async (reader: ClusterReader, node: string): Promise<readonly Pod[]> =>
+  (await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${node}` })).filter(
+    isMovable,
+  )
+
 /** One round: evicts each pod that is still there. */
 async function leave(api: ClusterWriter, node: Node): Promise<true | string> {
-  const name = node.metadata.name
-  const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${name}` })
-  const staying = pods.filter(isMovable)
+  const staying = await listMovable(api, node.metadata.name)
   const alive = readiness(node).ready
   const answers = await Promise.all(
     staying.map(async ({ metadata: { namespace = '', name: pod, deletionTimestamp } }) => {

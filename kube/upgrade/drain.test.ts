@@ -37,7 +37,7 @@ test('names what blocks a drain, and what it deletes', async () => {
       'PodDisruptionBudget n/waits allows no eviction until more of its pods are ready',
       'Pod n/bare has no controller that would recreate it',
     ],
-    losingData: ['Pod n/cache'],
+    losses: [{ host: 'cluster', what: 'the emptyDir volumes of ReplicaSet n/web', detail: 'on a', consent: 'yes' }],
   })
 })
 

@@ -1,3 +1,4 @@
+import type { HostLoss } from '../../engine/report/events.ts'
 import {
   type KubeObject,
   type Node,
@@ -11,16 +12,15 @@ import type { ClusterReader } from '../api/reader.ts'
 import { podStanding } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { drainNode, isMovable } from '../kubeadm/only-nodes.ts'
+import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
 
 export interface DrainObstacles {
   /** Each with its reason. */
   readonly blocking: readonly string[]
-  /** Pods whose emptyDir is lost. */
-  readonly losingData: readonly string[]
+  readonly losses: readonly HostLoss[]
 }
 
 const pods = { apiVersion: 'v1', kind: 'Pod' }
-const controllerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ controller }) => controller)
 
 /**
  * What is in the way of draining these nodes. A budget that only waits for a pod counts unless `isResumed`: then the pod
@@ -31,7 +31,7 @@ export async function findObstacles(
   nodes: readonly string[],
   isResumed: boolean,
 ): Promise<DrainObstacles> {
-  if (nodes.length === 0) return { blocking: [], losingData: [] }
+  if (nodes.length === 0) return { blocking: [], losses: [] }
   const [all, budgets] = await Promise.all([
     api.list<Pod>(pods),
     api.list<PodDisruptionBudget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }),
@@ -48,9 +48,7 @@ export async function findObstacles(
   const bare = evicted.filter(pod => !controllerOf(pod))
   return {
     blocking: [...closed, ...bare.map(pod => `${show('Pod', pod)} has no controller that would recreate it`)],
-    losingData: evicted
-      .filter(({ spec }) => spec.volumes?.some(({ emptyDir }) => emptyDir))
-      .map(pod => show('Pod', pod)),
+    losses: emptyDirLosses(evicted, 'yes'),
   }
 }
 

@@ -1,6 +1,8 @@
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
+import { stopIfFailed } from '../../../engine/play/stop.ts'
+import type { Loss } from '../../../engine/report/events.ts'
 import { present, type Resource } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { type AnyObject, type Pod, refOf } from '../../../kube/api/objects.ts'
@@ -8,6 +10,7 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
 import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { emptyDirLosses } from '../../../kube/nodes/data.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
 
 const title = 'Delete the pods'
@@ -25,11 +28,12 @@ export const deletePods = (name: string): Step => ({
     await playList(run, title, cluster.name, false, async () => [
       { resource: podsDeleted(name, [...owners]), role: 'manifests' },
     ])
+    stopIfFailed(run)
   },
 })
 
-/** The system's pods that were there before this run, by name with their uid. */
-type OldPods = Readonly<Record<string, string>>
+/** The system's pods that were there before this run. */
+type OldPods = { readonly names: readonly string[]; readonly loses: readonly Loss[] }
 
 function podsDeleted(system: string, owners: readonly string[]): Resource<OldPods, ClusterWriter> {
   let old: readonly Pod[] | undefined
@@ -47,11 +51,20 @@ function podsDeleted(system: string, owners: readonly string[]): Resource<OldPod
       target: cluster,
       async read(reader: ClusterReader) {
         const left = await leftOf(reader)
-        return present(Object.fromEntries(left.map(({ metadata }) => [metadata.name, metadata.uid ?? ''])))
+        return present({ names: left.map(({ metadata }) => metadata.name), loses: emptyDirLosses(left, 'none') })
       },
     },
-    diff: is =>
-      Object.keys(is.is === 'present' ? is.state : {}).map(pod => ({ attribute: pod, before: 'running', after: null })),
+    diff(is) {
+      if (is.is === 'absent') return []
+      const { names, loses } = is.state
+      return names.map((attribute, index) => ({
+        attribute,
+        before: 'running',
+        after: null,
+        deletes: true,
+        ...(index === 0 && loses.length > 0 && { loses }),
+      }))
+    },
     async apply(on) {
       for (const pod of await leftOf(on)) await on.delete(refOf(pod), pod.metadata.uid)
       await on.until('the old pods to end', limitSeconds, async () => {

@@ -4,7 +4,7 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { play } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import type { HostLoss } from '../../../engine/report/events.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { isPassing } from '../../../kube/api/errors.ts'
@@ -65,9 +65,9 @@ export const prepareUpgrade = (): Step => ({
     const isResumed = [...etcdMembers, ...members].some(
       host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
     )
-    await checkDrains(run, upgrade, isResumed)
+    const losses = await checkDrains(run, upgrade, isResumed)
     if (members.length === 1) run.emit({ type: 'notice', level: 'info', text: downtime })
-    await confirm(run, upgrade)
+    await confirm(run, upgrade, losses)
     if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
     run.tell(upgradeFact, upgrade)
   },
@@ -82,15 +82,13 @@ async function readFindings(run: Run, etcdMembers: readonly string[]): Promise<F
 }
 
 /** A killed upgrade may have left the API down, which the plays repair before any drain. */
-async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<void> {
+async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<readonly HostLoss[]> {
   const drained = run.hostsIn('cluster').filter(host => host in outdated && isDrained(run.view(sharedTarget), host))
   const api = await run.api(cluster)
-  if (isResumed && api.is !== 'present') return
-  const { blocking, losingData } = await findObstacles(
-    expectPresent(api, 'The cluster').reader,
-    drained,
-    isResumed,
-  ).catch(error => (isResumed && isPassing(error) ? { blocking: [], losingData: [] } : Promise.reject(error)))
+  if (isResumed && api.is !== 'present') return []
+  const { blocking, losses } = await findObstacles(expectPresent(api, 'The cluster').reader, drained, isResumed).catch(
+    error => (isResumed && isPassing(error) ? { blocking: [], losses: [] } : Promise.reject(error)),
+  )
   if (blocking.length > 0)
     throwIf({
       code: 'drain-blocked',
@@ -98,14 +96,13 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
       cause: blocking.join('; '),
       next: 'Delete these objects for the time of the upgrade, or add replicas; up applies those of your manifests again.',
     })
-  if (losingData.length === 0) return
-  const text = `A drain deletes the emptyDir volumes of ${shortened(losingData, 10).join(', ')}.`
-  run.emit({ type: 'notice', level: 'warning', text })
+  return losses
 }
 
-async function confirm(run: Run, { version, outdated }: Upgrade): Promise<void> {
-  if (run.options.check || run.options.yes) return
+async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonly HostLoss[]): Promise<void> {
   const question = `This will upgrade ${Object.keys(outdated).join(', ')} to Kubernetes ${version}. Only a restore can undo it.`
+  if (losses.length > 0) return run.consent(losses, { reason: question })
+  if (run.options.check || run.options.yes) return
   if (await agrees(`${question}\nContinue? (yes/no) `, run.signal)) return
   throw usageError({
     code: 'not-confirmed',
