@@ -20,10 +20,8 @@ const about = {
   exits: [0, 2, 3, 64, 65, 69, 70, 75, 130],
 }
 
-await playbook('down', about, ({ confirmName, uninstall, noSupply, noHosts, noClients, forgetLab }, { extra }) => [
-  ...(extra.uninstall
-    ? [uninstall()]
-    : [confirmName('This removes every host of the lab with all data on them.'), noSupply(), noHosts()]),
+await playbook('down', about, ({ confirmDown, uninstall, noSupply, noHosts, noClients, forgetLab }, { extra }) => [
+  ...(extra.uninstall ? [uninstall()] : [confirmDown(), noSupply(), noHosts()]),
   noClients(),
   forgetLab({ hostsStay: extra.uninstall === true }),
 ])

@@ -15,17 +15,20 @@ export function confirmName(consequence: string): Step {
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
-      if (run.provider.hostsStay) throw hostsStay(run.provider.name)
-      const { name } = run.lab
-      if (!hasHosts(run) && (await keptOf(run)).length === 0) {
-        run.emit({ type: 'notice', level: 'info', text: `There is no lab ${name} on this machine.` })
-        return
-      }
+      if (!(await hasLabToRemove(run))) return
       if (!run.options.check)
         await askName(run, [consequence, ...(await thereIs(run))].join('\n'), 'nothing was removed')
       run.gate.isConfirmed = true
     },
   }
+}
+
+/** Says so if there is none. Throws `hosts-stay` if the provider cannot remove hosts. */
+export async function hasLabToRemove(run: Run): Promise<boolean> {
+  if (run.provider.hostsStay) throw hostsStay(run.provider.name)
+  if (hasHosts(run) || (await keptOf(run)).length > 0) return true
+  run.emit({ type: 'notice', level: 'info', text: `There is no lab ${run.lab.name} on this machine.` })
+  return false
 }
 
 /** Lists the hosts that will be removed and their place, in one line; empty if there are none. */

@@ -1,8 +1,10 @@
+import { existsSync } from 'node:fs'
 import pLimit from 'p-limit'
 import { AndamioError, usageError } from '../errors.ts'
 import { commandFor } from '../inventory/command-for.ts'
+import { labLayout } from '../provider/lab/layout.ts'
 import type { ProviderPlan } from '../provider/provider.ts'
-import type { Failure } from '../report/events.ts'
+import type { Failure, HostLoss } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
 import { playList } from './play-roles.ts'
 import type { Run } from './run.ts'
@@ -31,6 +33,7 @@ export function hosts(): Step {
       for (const text of (await run.provider.leavesAsIs?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
       const own = only(hosts, host => run.takesPart(host))
+      remindOfVanished(run, [...own.keys()])
       await timed(run, this.title, [...own.keys()], async () => {
         await playShared(run, this.title, shared)
         stopIfFailed(run)
@@ -39,6 +42,17 @@ export function hosts(): Step {
       await takeOver(run, [...own.keys()])
     },
   }
+}
+
+/** `down` removes a host's key with it. The data is gone already, so there is nothing to consent to. */
+function remindOfVanished(run: Run, hosts: readonly string[]): void {
+  const layout = labLayout(run.stateFolder)
+  const vanished = hosts.filter(host => run.found.get(host)?.is === 'absent' && existsSync(layout.host(host).hostKey))
+  if (vanished.length === 0) return
+  run.remind(
+    `Missing, although an earlier run began to create them: ${vanished.join(', ')}. They start with empty disks. ` +
+      `If they had data, restore a backup: ${commandFor(run.lab, 'restore', 'FILE')}`,
+  )
 }
 
 /** Ends the run before it creates shared resources if the hosts cannot be created. Reads only. */
@@ -120,6 +134,7 @@ export function noHosts(): Step {
     plays: ['Remove the hosts'],
     async perform(run: Run): Promise<void> {
       run.unlessDone.push(() => run.provider.stillThere?.())
+      await run.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
       const { shared, hosts, last } = run.provider.destroy()
       const own = only(hosts, host => !run.limited || run.takesPart(host))
       await timed(run, this.title, [...own.keys()], async () => {
@@ -132,6 +147,14 @@ export function noHosts(): Step {
     },
   }
 }
+
+export const diskLoss = (host: string, consent: HostLoss['consent']): HostLoss => ({ host, what: 'its disk', consent })
+
+/** The hosts that `noHosts` removes, without those that are known not to exist. */
+export const hostsToRemove = (run: Run): readonly string[] =>
+  [...run.provider.destroy().hosts.keys()].filter(
+    host => (!run.limited || run.takesPart(host)) && run.found.get(host)?.is !== 'absent',
+  )
 
 /** Throws `lab-remains` if the provider still finds anything of the lab. */
 async function refuseRemains(run: Run): Promise<void> {
@@ -166,9 +189,18 @@ export function retiredHosts(run: Run): readonly string[] {
   return [...run.provider.destroy().hosts.keys()].filter(host => !listed.has(host))
 }
 
+/** Lets `work` reach those hosts too. */
+export async function withRetiredHosts<T>(run: Run, work: () => Promise<T>): Promise<T> {
+  const retired = retiredHosts(run)
+  if (retired.length === 0) return work()
+  await run.find(retired)
+  return work().finally(() => run.find())
+}
+
 /** Removes the hosts that are no longer in the inventory. Not for a run under `--limit`. */
 export async function removeRetired(run: Run, title: string): Promise<void> {
   const retired = new Set(retiredHosts(run))
+  await run.consent([...retired].map(host => diskLoss(host, 'yes')))
   const { hosts, last } = run.provider.destroy()
   const own = only(hosts, host => retired.has(host))
   await timed(run, title, [...retired], () => removeOwn(run, title, own, last))

@@ -7,7 +7,7 @@ import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-rol
 import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
-import { exitOf, failureOf, isUnreachable } from './stop.ts'
+import { exitOf, failureOf, isUnreachable, RunStopped } from './stop.ts'
 
 /**
  * Plays all roles of a play on one target and reports every outcome. Never throws: a failure concerns only its host.
@@ -119,8 +119,8 @@ export async function playList(
       },
     )
   } catch (error) {
-    // Interrupts and a lost lease concern the whole run, which ends with them.
-    if (run.signal.aborted || run.lease?.refused) return
+    // Interrupts, a lost lease and a failed backup at the gate concern the whole run, which ends with them.
+    if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
     const failure = locate(failureOf(blameRole(error, culprit)), target, isUnreachable(exit) ? undefined : culprit)

@@ -90,12 +90,12 @@ export class Run implements RunCore {
     if (failure) throw new AndamioError(failure)
   }
 
-  /** Asks the provider for the state of its hosts. */
-  async find(): Promise<void> {
-    this.found = await this.provider.find()
+  /** Asks the provider for the state of its hosts, and `also` of some that have left the inventory. */
+  async find(also?: readonly string[]): Promise<void> {
+    this.found = await this.provider.find(also)
     // A stopped host may come back at another address or port.
     for (const [host, session] of this.#hosts) {
-      if (this.found.get(host)?.is !== 'stopped') continue
+      if (this.found.has(host) && this.found.get(host)?.is !== 'stopped') continue
       this.#hosts.delete(host)
       session.then(({ connection }) => connection.close()).catch(() => undefined)
     }
@@ -338,8 +338,15 @@ export class Run implements RunCore {
 
   async close(): Promise<void> {
     this.ports.close()
+    await this.disconnect()
+  }
+
+  /** Closes all sessions; the next caller opens a new one. */
+  async disconnect(): Promise<void> {
     const hosts = await Promise.allSettled([...this.#hosts.values()])
     const apis = await Promise.allSettled([...this.#apis.values()])
+    this.#hosts.clear()
+    this.#apis.clear()
     await Promise.allSettled([
       ...apis.map(api =>
         api.status === 'fulfilled' && api.value.is === 'present' ? api.value.state.close() : undefined,

@@ -13,6 +13,7 @@ import { askPassphrase } from '../../engine/play/operator-secrets.ts'
 import type { Options } from '../../engine/play/options.ts'
 import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
 import { PlaybookError, playbookFailure } from '../../engine/play/playbook-error.ts'
+import { backupsFact } from '../../engine/play/run.ts'
 import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-parts.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { sudoPassword } from '../../engine/play/sudo-passwords.ts'
@@ -31,6 +32,7 @@ import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
 import { prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../roles/systems/system.ts'
+import { backupsOf } from '../commands/backup/offer.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds } from '../inventory/lab-needs.ts'
@@ -174,7 +176,13 @@ export async function runPlaybook(
         ...(about.quiet ? {} : { unread }),
         leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
         facts: [...labFacts, ...credentialFacts(known)],
-        known: { [systemsFact]: known, [selectedAppFact]: app, [prunedFact]: isPruned, [writesFact]: !options.check },
+        known: {
+          [backupsFact]: ownRoles.hasCluster ? backupsOf : undefined,
+          [systemsFact]: known,
+          [selectedAppFact]: app,
+          [prunedFact]: isPruned,
+          [writesFact]: !options.check,
+        },
         outdated: round?.outdated,
         provider: context => providerFor(context, known),
         connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal, round }),

@@ -9,7 +9,9 @@ import { askToRetire, retire } from './retire.ts'
 
 /** Runs a check of a lab whose cluster has these nodes, and whose inventory has one host, `cp`. */
 function look(nodes: readonly string[], make: () => readonly Step[] = () => [retire()]): Promise<readonly Event[]> {
-  const reader = { list: async () => nodes.map(name => ({ metadata: { name } })) }
+  const reader = {
+    list: async ({ kind }: { kind: string }) => (kind === 'Node' ? nodes : []).map(name => ({ metadata: { name } })),
+  }
   const answering: Step = {
     title: 'a cluster that answers',
     ...{ roles: [], groups: [] },
@@ -63,10 +65,10 @@ it('reports last that a static host is no longer a node and was left unchanged',
   expect(events.at(-2)).toMatchObject({
     type: 'notice',
     text: expect.stringMatching(
-      /^worker3 would be removed from the cluster, .* run kubeadm reset there to prevent that\.$/,
+      /^worker3 would be removed from the cluster, .* run kubeadm reset there to prevent that\. .* the cluster's keys/,
     ),
   })
-  expect(notices(events)).toHaveLength(1)
+  expect(notices(events).slice(0, -1)).toEqual(['Would destroy on worker3: its Node, with the access to its volumes'])
 })
 
 it('reports nothing if every node is listed', async () => {

@@ -1,19 +1,18 @@
-import { usageError } from '../../engine/errors.ts'
-import { agrees } from '../../engine/play/confirm.ts'
 import { removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { stopIfFailed } from '../../engine/play/stop.ts'
+import type { HostLoss } from '../../engine/report/events.ts'
 import type { OtherClients } from '../../engine/resources/nfs-export.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../kube/api/errors.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
-import { onlyNodes, strayNodes } from '../../kube/kubeadm/only-nodes.ts'
+import { findDrainLosses, onlyNodes, strayNodes } from '../../kube/kubeadm/only-nodes.ts'
+import { refuseEmptyExport } from './export-move.ts'
+import { findDiskLosses } from './host-data.ts'
 
 const title = 'Remove what has left the inventory'
-/** What this run may remove, because the user has confirmed it. */
-const agreed = new WeakMap<Run, ReadonlySet<string>>()
 
 /**
  * Asks, before anything is done, whether to remove what the inventory no longer lists: the user need not wait for the
@@ -29,7 +28,9 @@ export function askToRetire(): Step {
       const leaving = [...new Set([...retiredHosts(run), ...(await earlyStrays(run))])]
       if (leaving.length === 0) return
       run.tell('nodes that leave', 'kept' satisfies OtherClients)
-      if (!run.limited) await confirm(run, leaving)
+      if (run.limited) return
+      await refuseEmptyExport(run)
+      await confirm(run, leaving)
     },
   }
 }
@@ -52,6 +53,7 @@ export function retire(after?: Step): Step {
       const nodes = await strays(run).catch(error =>
         run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
       )
+      await refuseEmptyExport(run)
       const hosts = retiredHosts(run)
       if (nodes.length + hosts.length > 0) await confirm(run, [...new Set([...nodes, ...hosts])])
       if (nodes.length > 0) await removeNodes(run)
@@ -67,7 +69,8 @@ export function retire(after?: Step): Step {
 /** The host is no longer a node but does not know it: we cannot reach hosts that the inventory no longer lists. */
 const staysAsItIs = (node: string, check: boolean): string =>
   `${node} ${check ? 'would be' : 'was'} removed from the cluster, and the host itself left unchanged: the inventory no longer ` +
-  'says how to reach it. Its kubelet will register it as a node again at its next start: run kubeadm reset there to prevent that.'
+  'says how to reach it. Its kubelet will register it as a node again at its next start: run kubeadm reset there to prevent that. ' +
+  "If it was a control plane, it still has the cluster's keys: also delete /etc/kubernetes and /var/backups/andamio."
 
 const removeNodes = (run: Run): Promise<void> =>
   playList(run, title, cluster.name, false, async () => [
@@ -94,17 +97,19 @@ const keptNodes = (run: Run): readonly string[] => [
   ...(run.options.check ? surveyOf(run.view(cluster.name)).leavers.map(({ name }) => name) : []),
 ]
 
-async function confirm(run: Run, hosts: readonly string[]): Promise<void> {
-  const leaving = hosts.filter(host => !agreed.get(run)?.has(host))
-  if (run.options.check || run.options.yes || leaving.length === 0) return
-  const question = `The inventory no longer lists ${leaving.join(', ')}. Drain, delete and remove? (yes/no) `
-  if (await agrees(question, run.signal)) {
-    agreed.set(run, new Set(hosts))
-    return
-  }
-  throw usageError({
-    code: 'not-confirmed',
-    message: `${leaving.join(', ')} were not removed`,
-    next: 'List them in the inventory again, or run up again and answer yes.',
+async function confirm(run: Run, leaving: readonly string[]): Promise<void> {
+  const hosts = retiredHosts(run)
+  const nodes = leaving.filter(node => !hosts.includes(node))
+  // The drain itself asks for what an API that does not answer now leaves out.
+  const drains = run
+    .api(cluster)
+    .then(api => (api.is === 'present' ? findDrainLosses(api.state.reader, leaving, 'yes') : []))
+  const [disks, pods] = await Promise.all([findDiskLosses(run, hosts), drains.catch(() => [])])
+  const memberships = nodes.map(
+    (host): HostLoss => ({ host, what: 'its Node', detail: 'with the access to its volumes', consent: 'yes' }),
+  )
+  await run.consent([...disks, ...memberships, ...pods], {
+    reason: `The inventory no longer lists ${leaving.join(', ')}.`,
+    next: 'To keep them, list them again, or give the --inventory that does.',
   })
 }

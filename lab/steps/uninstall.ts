@@ -3,9 +3,11 @@ import { askName } from '../../engine/play/confirm.ts'
 import { inOrder, play } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
+import type { HostLoss } from '../../engine/report/events.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { refuseForeign } from '../../kube/kubeadm/wipe.ts'
 import { noNode, noSoftware } from '../../roles/uninstall/role.ts'
+import { findEtcdLosses, tryRead } from './host-data.ts'
 import { refuseForeignEtcd } from './survey.ts'
 
 /** Asks, then removes what `up` has installed from hosts that existed before the lab. */
@@ -30,10 +32,25 @@ export function uninstall(): Step {
       const checkNode = (host: string) => refuseForeign(run.reach(), host, `Leave it out: --limit 'all,!${host}'.`)
       await Promise.all(run.hostsIn('cluster').map(checkNode))
       await refuseForeignEtcd(run)
-      const consequence = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
-      if (!run.options.check) await askName(run, consequence, 'nothing was removed')
+      const reason = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
+      const losses = await findLosses(run)
+      if (losses.length > 0) await run.consent(losses, { reason, byName: true })
+      else if (!run.options.check) await askName(run, reason, 'nothing was removed')
       if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [noNode] }).perform(run)
       await remove.perform(run)
     },
   }
+}
+
+const remainsScript = 'find /etc/kubernetes /var/lib/etcd /var/lib/containerd -type f -print -quit 2>/dev/null || :'
+
+/** A host that does not answer counts as installed. */
+async function findLosses(run: Run): Promise<readonly HostLoss[]> {
+  const hosts = [...new Set([...run.hostsIn('cluster'), ...run.hostsIn(etcdGroup)])]
+  const remains = await Promise.all(hosts.map(host => tryRead(run, host, remainsScript)))
+  const installed = hosts.filter((_, index) => remains[index] !== '')
+  return [
+    ...installed.map((host): HostLoss => ({ host, what: 'its containers, images and cluster keys', consent: 'yes' })),
+    ...(await findEtcdLosses(run, installed)),
+  ]
 }

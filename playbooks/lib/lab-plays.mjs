@@ -51,7 +51,7 @@ export function clusterPlays(words, restore) {
     words.supply(),
     ...(restore
       ? [...ownRolesFirst, prepareNodes, restore.beforeControlPlane, words.surveyControlPlane()]
-      : [words.surveyControlPlane(), words.prepareUpgrade(), ...ownRolesFirst]),
+      : [words.surveyControlPlane(), words.needExportedData(), words.prepareUpgrade(), ...ownRolesFirst]),
     parallel(
       inOrder(
         play('Export shared storage', {

@@ -9,30 +9,13 @@ import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { parseUsage, type Usage, usageScript } from '../../../kube/backup/folders.ts'
-import { isDataFolder } from '../../../kube/backup/objects.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { localStorage } from '../../../roles/local-storage/role.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
-import { type AnySystem, systemsFact } from '../../../roles/systems/system.ts'
-import { systemsIn } from '../../inventory/lab-systems.ts'
+import { nodeFolders } from '../../steps/host-data.ts'
 
 export interface Volume {
   readonly host: string
   readonly path: string
-}
-
-/** The folders in which a node may keep volumes, also one that has left the inventory. */
-export function nodeFolders(run: Run, host: string): readonly Volume[] {
-  const view = run.view(host)
-  const known = view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
-  const paths = [
-    ...known.flatMap(({ dataFolders = [] }) => dataFolders),
-    ...systemsIn(run).flatMap(({ use: { storage } }) =>
-      storage && !('shared' in storage) ? Object.values(storage) : [],
-    ),
-    ...view.varsOf(localStorage).backup.filter(isDataFolder),
-  ]
-  return [...new Set(paths)].map(path => ({ host, path }))
 }
 
 /** The NFS export, if the lab has a storage host. */

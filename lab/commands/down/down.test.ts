@@ -1,0 +1,97 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import { beforeEach, expect, it, vi } from 'vitest'
+import type { LabHosts } from '../../../engine/inventory/lab.ts'
+import { noHosts } from '../../../engine/play/hosts.ts'
+import { perform } from '../../../engine/play/playbook.ts'
+import { backupsFact } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { htmlReporter } from '../../../engine/report/html/html.ts'
+import { planReporter } from '../../../engine/report/plan.ts'
+import { prettyReporter } from '../../../engine/report/pretty.ts'
+import { operator } from '../../../engine/resource/resource.ts'
+import { task } from '../../../engine/resource/task.ts'
+import { storeProtection } from '../../steps/protect.ts'
+import { backupsOf } from '../backup/offer.ts'
+import { confirmDown } from './down.ts'
+
+let folder: string
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'andamio-down-'))
+  vi.stubEnv('XDG_STATE_HOME', folder)
+  return () => {
+    vi.unstubAllEnvs()
+    rmSync(folder, { recursive: true })
+  }
+})
+
+const names = ['cp1', 'cp2', 'cp3']
+const parts = Array.from({ length: 30 }, (_, i) => ({
+  attribute: `snapshot ${i}`,
+  before: 1,
+  after: null,
+  deletes: true as const,
+}))
+const down = [confirmDown(), noHosts()]
+
+/** Runs steps with `--yes` on three control planes that are stopped. */
+async function run(steps: readonly Step[], lab: Partial<LabHosts> = {}, { check = false, gone = '' } = {}) {
+  const removed: string[] = []
+  const stream = new PassThrough()
+  const removal = (id: string) => task({ kind: 'host', id }, operator, parts, async () => removed.push(id))
+  const exit = await perform(
+    { name: 'down', steps, exclusive: false },
+    {
+      lab: { ...labOf(names, { 'control-plane': names }), ...lab },
+      options: { playbook: 'down', check, forks: 1, yes: true },
+      reporters: [
+        prettyReporter({ stream, tty: false, verbose: false, diff: false }),
+        htmlReporter({ file: join(folder, 'report.html') }),
+        planReporter(join(folder, 'plan.json'), {}, { say: () => undefined, stderr: stream }),
+      ],
+      ...{ warnings: [], command: 'down', known: { [backupsFact]: backupsOf } },
+      provider: async () => ({
+        ...strictProvider(Object.fromEntries(names.map(name => [name, { is: name === gone ? 'absent' : 'stopped' }]))),
+        destroy: () => ({ shared: [], hosts: new Map(names.map(name => [name, [removal(name)]])) }),
+      }),
+      connect: () => () => Promise.reject(new Error('unexpected connection')),
+    },
+  )
+  return { exit, removed, output: String(stream.read()) }
+}
+
+it('lists every deletion, and the losses at the end, in the report and in the plan', async () => {
+  const { exit, removed, output } = await run(down, { selected: ['cp1'] }, { check: true })
+  expect([exit, removed]).toEqual([2, []])
+  expect(output.match(/would delete +cp1 +snapshot/g)).toHaveLength(30)
+  expect(output).toMatch(
+    /would destroy +cp1 +its disk, with any volumes.*\n\nChecked: .* 1 loss of data - newest backup: none/,
+  )
+  expect(readFileSync(join(folder, 'report.html'), 'utf8')).toContain('would destroy</b><td>cp1<td>its disk')
+  expect(JSON.parse(readFileSync(join(folder, 'plan.json'), 'utf8')).losses).toMatchObject([{ host: 'cp1' }])
+})
+
+it.each([
+  [['cp1'], '', undefined],
+  [['cp1'], 'cp1', undefined],
+  [['cp1'], 'cp2', 'the quorum of etcd'],
+  [['cp1', 'cp2'], '', 'the quorum of etcd'],
+  [['cp1', 'cp2'], 'cp3', 'etcd'],
+  [names, '', 'etcd'],
+])('removing %j with "%s" gone destroys %s', async (selected, gone, loss) => {
+  const { output } = await run(down, { selected }, { check: true, gone })
+  expect(/would destroy +cluster +([^,]+)/.exec(output)?.[1]).toBe(loss)
+})
+
+it('stays protected for every inventory and playbook, until a real up with protect: false', async () => {
+  await run([storeProtection()], { protect: true })
+  await run([storeProtection()])
+  await run([storeProtection()], { protect: false }, { check: true })
+  for (const steps of [down, [noHosts()]])
+    expect(await run(steps)).toEqual({ exit: 64, removed: [], output: expect.stringContaining('lab-protected') })
+  await run([storeProtection()], { protect: false })
+  expect(await run(down)).toMatchObject({ exit: 0, removed: names })
+})

@@ -1,0 +1,22 @@
+import { PassThrough } from 'node:stream'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { ask } from '../../engine/play/prompt.ts'
+import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+import { createTerminal } from '../../engine/report/terminal.ts'
+
+it('paints nothing over an open question, and keeps the lines of other hosts for later', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval'] })
+  onTestFinished(() => void vi.useRealTimers())
+  typeAnswers('no')
+  const screen = new PassThrough({ encoding: 'utf8' })
+  const terminal = createTerminal(screen, () => ['a live line'])
+  terminal.say(['before'])
+  const answer = ask('Continue? (yes/no) ', new AbortController().signal)
+  terminal.say(['meanwhile'])
+  vi.advanceTimersByTime(5000)
+  expect(screen.read()).toBe('before\n')
+  await answer
+  vi.advanceTimersByTime(1000)
+  expect(screen.read()).toMatch(/^meanwhile\n.*a live line/s)
+  terminal.finish()
+})

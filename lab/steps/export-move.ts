@@ -1,0 +1,77 @@
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { withRetiredHosts } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { isWithin } from '../../engine/resources/prerequisites.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { cluster } from '../../kube/api/cluster.ts'
+import type { PersistentVolume } from '../../kube/api/objects.ts'
+import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { showVolume } from '../../kube/nodes/data.ts'
+import { manifests } from '../../roles/manifests/role.ts'
+import { nfsServer } from '../../roles/nfs-server/role.ts'
+import { systemsIn } from '../inventory/lab-systems.ts'
+import { isOnHost, listVolumes, tryRead } from './host-data.ts'
+
+/** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
+export const needExportedData = (): Step => ({
+  title: 'Compare the export with the volumes on it',
+  roles: [],
+  groups: [],
+  async perform(run: Run): Promise<void> {
+    if (!surveyOf(run.view(cluster.name)).isNew) await refuseEmptyExport(run)
+  },
+})
+
+/** Throws `export-moved` if the lab's volumes have their files elsewhere, and the inventory's export has none. */
+export async function refuseEmptyExport(run: Run): Promise<void> {
+  const [host] = run.lab.groups.get('storage') ?? []
+  // A restore fills the new export.
+  if (host === undefined || !run.takesPart(host) || run.options.playbook === 'restore') return
+  const { path } = run.view(host).varsOf(nfsServer)
+  const { storagePath } = run.view(cluster.name).varsOf(manifests)
+  const folders = storagePath === nfsServer.vars.path ? [path] : [path, storagePath]
+  const isServed = (volume: PersistentVolume): boolean =>
+    isOnHost(run, volume, host) && folders.some(folder => isWithin(folderOf(volume), folder))
+  const stranded = ((await listVolumes(run)) ?? []).filter(
+    volume => volume.spec.nfs && !isServed(volume) && followsExport(run, volume),
+  )
+  if (stranded.length === 0 || (await hasFiles(run, host, path))) return
+
+  const left: string[] = []
+  await withRetiredHosts(run, async () => {
+    for (const [old, { is }] of run.found)
+      for (const volume of stranded.filter(volume => is !== 'absent' && isOnHost(run, volume, old)))
+        if ((await hasFiles(run, old, folderOf(volume))) !== false)
+          left.push(`${showVolume(volume)} has its files in ${old}:${folderOf(volume)}`)
+  })
+  if (left.length === 0) return
+  const touch = commandFor(run.lab, 'exec', host, '--', sh`mkdir -p ${path} && touch ${`${path}/.keep`}`)
+  throw new AndamioError({
+    code: 'export-moved',
+    message: `The export ${host}:${path} would start empty`,
+    place: run.lab.file,
+    cause: left.join('\n'),
+    next: [
+      "To keep using these files, put the storage host and nfs-server's path back in the inventory.",
+      `To move, first copy them to ${host}:${path} (docs/guides/data.md). To start without them: ${touch}`,
+    ].join('\n'),
+  })
+}
+
+const folderOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
+
+/** Volumes of the provisioner and of systems with shared storage. An app may name any other server. */
+const followsExport = (run: Run, volume: PersistentVolume): boolean =>
+  volume.metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs' ||
+  systemsIn(run)
+    .flatMap(({ use: { storage, manifests = [] } }) => (storage && 'shared' in storage ? manifests : []))
+    .some(folder => ownerOf(run.lab.name, folder) === labelOf(volume))
+
+/** Undefined if the host does not answer. */
+async function hasFiles(run: Run, host: string, path: string): Promise<boolean | undefined> {
+  const first = await tryRead(run, host, sh`[ ! -d ${path} ] || find -H ${path} ! -type d -print -quit`)
+  return first === undefined ? undefined : first !== ''
+}
