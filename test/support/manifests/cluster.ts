@@ -72,7 +72,7 @@ export function viewOfLab(
   return { ...view, lab: { ...view.lab, name }, asked: { ...view.asked, pruneData } }
 }
 
-function resourcesOf(lab: Lab, writes: boolean): readonly AnyResource[] {
+export function resourcesOf(lab: Lab, writes: boolean): readonly AnyResource[] {
   const view = viewOfLab(lab, writes)
   return manifests.resources(view.varsOf(manifests), view) as readonly AnyResource[]
 }

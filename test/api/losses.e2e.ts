@@ -1,0 +1,233 @@
+/** What pruning, updates, restarts and the removal of hosts destroy, on a real control plane with its garbage collector. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, afterEach, expect, test, vi } from 'vitest'
+import { connectLocal } from '../../engine/connection/local.ts'
+import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { playList } from '../../engine/play/play-roles.ts'
+import { Run } from '../../engine/play/run.ts'
+import type { RunOptions } from '../../engine/play/run-parts.ts'
+import { failureOf, RunStopped } from '../../engine/play/stop.ts'
+import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { type AnyObject, refOf } from '../../kube/api/objects.ts'
+import {
+  claim,
+  claimSpec,
+  configMap,
+  crd,
+  deployment,
+  namespace,
+  note,
+  objectOf,
+  podSpec,
+  secret,
+  withMetadata,
+  workload,
+} from '../../kube/manifest/testing/objects.ts'
+import { confirmDown } from '../../lab/commands/down/down.ts'
+import { deletePods } from '../../lab/commands/restart/restart.ts'
+import { systems } from '../../lab/inventory/lab-systems.ts'
+import { refuseEmptyExport } from '../../lab/steps/export-move.ts'
+import { askToRetire } from '../../lab/steps/retire.ts'
+import { systemsFact } from '../../roles/systems/system.ts'
+import { Cluster, type Lab, resourcesOf } from '../support/manifests/cluster.ts'
+import { podsOf, shop, uidOf } from '../support/manifests/trial.ts'
+
+const cluster = await Cluster.start()
+const { api } = cluster
+const { folder } = cluster.controlPlane
+afterEach(async () => {
+  vi.restoreAllMocks()
+  await cluster.up({ pruneData: true })
+})
+afterAll(() => cluster.stop())
+
+interface Setting extends Partial<RunOptions> {
+  readonly lab?: Partial<LabHosts>
+  /** Hosts that exist, although the inventory does not list them. */
+  readonly retired?: Readonly<Record<string, Found>>
+}
+
+const running = (address: string): Found => ({ is: 'running', address, endpoint: sshEndpoint({ address }) })
+
+/** Runs `work` with the real gate. This machine is every host. Returns the run's notices and error codes. */
+async function perform(
+  work: (run: Run) => Promise<void>,
+  { lab, retired = {}, ...options }: Setting = {},
+): Promise<readonly string[]> {
+  const log: string[] = []
+  const hosts = { cp: running('127.0.0.1'), nfs: running('127.0.0.2') }
+  const run = new Run({
+    options: { playbook: 'up', check: false, forks: 1, yes: false, ...options },
+    lab: { ...labOf(['cp', 'nfs'], { 'control-plane': ['cp'], storage: ['nfs'] }), name: 'demo', ...lab },
+    provider: {
+      ...strictProvider({}),
+      find: async also => new Map(Object.entries({ ...hosts, ...(also && retired) })),
+      destroy: () => ({ shared: [], hosts: new Map(Object.keys({ ...hosts, ...retired }).map(host => [host, []])) }),
+    },
+    ...{ stateFolder: folder, signal: new AbortController().signal, known: { [systemsFact]: systems } },
+    connect: async host => connectLocal(host),
+    emit(event) {
+      if (event.type === 'notice') log.push(event.text)
+      if (event.type === 'resource.end' && event.failure) log.push(event.failure.code)
+    },
+  })
+  run.api = async () => present({ reader: api, writerFor: () => api } as never)
+  await run.find()
+  await work(run).catch((error: unknown) => error instanceof RunStopped || log.push(failureOf(error).code))
+  await run.close()
+  return log
+}
+
+function up(lab: Lab, setting: Setting = {}): Promise<readonly string[]> {
+  const list = async () => resourcesOf(lab, !setting.check).map(resource => ({ resource, role: 'manifests' }))
+  return perform(run => playList(run, 'apply', 'cluster', false, list), {
+    pruneData: lab.pruneData ?? false,
+    ...setting,
+  })
+}
+
+const exists = async (object: AnyObject): Promise<boolean> => (await uidOf(cluster, object)) !== undefined
+const unbound = (name: string): AnyObject => claim(name, { storageClassName: '' })
+
+/** Acts as the owner's operator. */
+async function createOwned(owner: AnyObject, object: AnyObject): Promise<void> {
+  const ownerReferences = [{ ...refOf(owner), uid: await uidOf(cluster, owner) }]
+  await api.create(withMetadata(object, { namespace: 'default', ownerReferences }))
+}
+
+test('a custom resource that owns a claim, even indirectly, goes only with --prune-data', async () => {
+  const [db, between, data] = [note('db.test', 'one'), configMap('between'), unbound('data')]
+  await cluster.up(shop(crd('db.test'), db))
+  await createOwned(db, between)
+  await createOwned(between, data)
+  const log = await up({}, { yes: true })
+  expect([await exists(db), await exists(data)]).toEqual([true, true])
+  expect(log).toEqual([expect.stringMatching(/Note default\/one .* stays.* default\/data/)])
+  expect(await up({ pruneData: true })).toContain('Destroying on cluster: PersistentVolumeClaim default/data')
+  expect(await exists(data)).toBe(false)
+})
+
+test('a StatefulSet that deletes its claims stays with its Secret, and names those that scaling deletes', async () => {
+  const set = (replicas: number): AnyObject =>
+    workload('StatefulSet', 'db', {
+      container: { envFrom: [{ secretRef: { name: 'login' } }] },
+      spec: {
+        replicas,
+        persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete', whenScaled: 'Delete' },
+        volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: { ...claimSpec, storageClassName: 'local' } }],
+      },
+    })
+  const login = secret('login', { password: 'secret' })
+  const vars = { volumes: { installed: true } }
+  await cluster.up({ vars })
+  await cluster.up({ ...shop(login, set(2)), vars })
+  expect(await up({ ...shop(login, set(1)), vars }, { check: true })).toEqual([
+    expect.stringContaining('default/data-db-1'),
+  ])
+  await up({ vars })
+  expect([await exists(set(2)), await exists(login)]).toEqual([true, true])
+  expect((await up({ pruneData: true })).join('\n')).toMatch(/default\/data-db-0, with its files in \S+data-db-0/)
+})
+
+test('an object that owns a claim is not replaced', async () => {
+  await cluster.up(shop(deployment('web')))
+  await createOwned(deployment('web'), unbound('uploads'))
+  expect(await up(shop(deployment('web', { labels: { tier: 'new' } })), { yes: true })).toEqual(['manifest-refused'])
+  expect(await exists(unbound('uploads'))).toBe(true)
+})
+
+test('a Namespace names what was made by hand in it, and stays if that cannot be read', async () => {
+  const mine = withMetadata(secret('mine', { key: 'value' }), { namespace: 'shop' })
+  await cluster.up(shop(namespace('shop'), withMetadata(deployment('web'), { namespace: 'shop' })))
+  await api.create(mine)
+  expect(await up({ pruneData: true }, { check: true })).toContain(
+    'Would destroy on cluster: Namespace shop, with Secret shop/mine (not created by andamio)',
+  )
+  const list = api.listMetadata.bind(api)
+  vi.spyOn(api, 'listMetadata').mockImplementation((kind, where) =>
+    where.labelSelector ? list(kind, where) : Promise.reject(new Error('timed out')),
+  )
+  expect(await up({ pruneData: true }, { yes: true })).toEqual(['state-unknown'])
+  expect(await exists(mine)).toBe(true)
+})
+
+test('a terminal is asked before an app goes, but not before one of its objects does', async () => {
+  await cluster.up(shop(configMap('one'), configMap('two')))
+  const questions = typeAnswers('no')
+  expect(await up(shop(configMap('one')))).toEqual([])
+  expect(await up({ vars: { manifests: { folders: ['probe'] } } })).toEqual(['not-confirmed'])
+  expect(questions).toEqual([expect.stringContaining('the installation of shop')])
+  expect([await exists(configMap('one')), await exists(namespace('probe'))]).toEqual([true, false])
+})
+
+test("another variant, a rollout and a restart name the file manager's files", async () => {
+  const variant = (variant: string) => ({ vars: { 'file-manager': { variant } } })
+  const [basic, server] = [variant('basic'), deployment('server-deployment')]
+  const files = [expect.stringContaining('the volume "files" of Deployment default/server-deployment')]
+  await cluster.up(variant('advanced2'))
+  expect(await up(basic)).toEqual([expect.stringContaining('to claim nfs-pvc, whose files stay')])
+  expect(await up(basic)).toEqual([])
+  expect(await up(variant('advanced2'), { check: true })).toEqual(files)
+
+  const [pods, restart] = [await podsOf(cluster, server), deletePods('file-manager').perform]
+  expect(await perform(restart, { lab: basic, check: true })).toEqual([expect.stringContaining('emptyDir volumes')])
+  expect(await perform(restart, { lab: { ...basic, protect: true }, yes: true })).toEqual(['lab-protected'])
+  expect(await podsOf(cluster, server)).toBe(pods)
+
+  await api.patch(refOf(server), { spec: { template: { spec: { enableServiceLinks: true } } } })
+  expect(await up(basic, { check: true })).toEqual(files)
+})
+
+function writeFolder(name: string): string {
+  mkdirSync(join(folder, name))
+  writeFileSync(join(folder, name, 'thesis.txt'), 'x'.repeat(2_500_000))
+  return join(folder, name)
+}
+
+const volume = (name: string, source: object): AnyObject =>
+  objectOf('v1', 'PersistentVolume', name, {
+    spec: {
+      capacity: { storage: '1Gi' },
+      accessModes: ['ReadWriteOnce'],
+      claimRef: { namespace: 'shop', name },
+      ...source,
+    },
+  })
+
+test('a host that leaves names its volumes and bare pods, also without a size', async () => {
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['worker3'] }]
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } }
+  await api.create(volume('db', { local: { path: writeFolder('my db') }, nodeAffinity }))
+  await cluster.up(shop(objectOf('v1', 'Pod', 'bare', { spec: podSpec({ pod: { nodeName: 'worker3' } }) })))
+  const plan = (worker3: Found) => perform(askToRetire().perform, { retired: { worker3 }, check: true })
+  expect(await plan(running('127.0.0.3'))).toEqual([
+    expect.stringContaining('worker3: its disk, with the volume of claim shop/db (3 MB)'),
+    'Would destroy on cluster: Pod default/bare, which no controller creates again',
+  ])
+  expect((await plan({ is: 'stopped' }))[0]).toContain('claim shop/db (size unknown)')
+})
+
+test('the export does not move to an empty folder or host, and down names what is on it', async () => {
+  const path = writeFolder('export')
+  const annotations = { 'pv.kubernetes.io/provisioned-by': 'andamio.dev/nfs' }
+  await api.create(withMetadata(volume('files', { nfs: { server: '127.0.0.2', path } }), { annotations }))
+  function exportFrom(host: string, path: string): Promise<readonly string[]> {
+    const { hosts, groups } = labOf(['cp', 'nfs'], { storage: [host] })
+    return perform(refuseEmptyExport, {
+      lab: { groups, hosts: hosts.map(each => ({ ...each, vars: { 'nfs-server': { path } } })) },
+    })
+  }
+  expect(await exportFrom('nfs', path)).toEqual([])
+  expect(await exportFrom('nfs', join(folder, 'empty'))).toEqual(['export-moved'])
+  expect(await exportFrom('cp', join(folder, 'empty'))).toEqual(['export-moved'])
+  expect(await exportFrom('nfs', writeFolder('copy'))).toEqual([])
+
+  const questions = typeAnswers('yes')
+  expect(await perform(confirmDown().perform, { lab: { selected: ['nfs'] } })).toEqual(['not-confirmed'])
+  expect(questions[0]).toMatch(/^This removes nfs from the lab demo\..*claim shop\/files \(3 MB\)/s)
+})

@@ -1,0 +1,42 @@
+/** On a lab: a protected host stays, and a question on a terminal makes its backup. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { expect, test } from 'vitest'
+import { quote } from '../../engine/shell/quote.ts'
+import { smallHosts } from '../support/lab.ts'
+import { useLab } from '../support/lab-fixture.ts'
+import { project } from '../support/run-playbook.ts'
+
+const lab = useLab()
+
+/** Runs `up` on a terminal of its own, and gives each question the next answer. */
+async function upOnTerminal(...answers: string[]): Promise<{ exit: number; output: string }> {
+  const command = `npx zx playbooks/up.mjs --inventory ${quote(lab.inventory)}`
+  const child = spawn('script', ['-qefc', command, '/dev/null'], { cwd: project, env: { ...process.env, ...lab.env } })
+  let output = ''
+  let answered = 0
+  child.stdout.on('data', chunk => {
+    output += chunk
+    if (output.split('(yes/no)').length - 1 > answered) child.stdin.write(`${answers[answered++] ?? 'no'}\r`)
+  })
+  const [exit] = await once(child, 'close')
+  return { exit, output }
+}
+
+test('a renamed host names its volumes, and the backup that is offered has them', async () => {
+  await lab.on('worker1', 'mkdir -p /srv/volumes/db; echo thesis >/srv/volumes/db/file')
+  const { worker1, ...others } = smallHosts
+  await lab.rewrite({ hosts: { ...others, renamed: worker1 } })
+  const { exit, output } = await upOnTerminal('back up', 'no')
+  expect(output).toMatch(/worker1: its disk, with .*\/srv\/volumes \(1 MB\)/)
+  expect(output).toMatch(/volumes\/worker1\/srv\/volumes.*Newest backup: (just now|\d+ minute)/s)
+  expect(exit).toBe(64)
+  expect(await lab.on('worker1', 'cat /srv/volumes/db/file; rm -r /srv/volumes/db')).toContain('thesis')
+})
+
+test('down --limit names etcd, and protect refuses it', async () => {
+  await lab.extend({ protect: true })
+  const { end } = await lab.run('down', '--limit', 'cp', '--yes')
+  await lab.rewrite()
+  expect(end?.failure).toMatchObject({ code: 'lab-protected', cause: expect.stringContaining('cluster: etcd') })
+})
