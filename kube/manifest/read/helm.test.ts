@@ -19,6 +19,18 @@ test('a chart from a repository needs an exact version', async () => {
 })
 
 describe.runIf(needs('helm'))('Helm', { timeout: 60_000 }, () => {
+  test('templates find the CRDs of crds/ among the capabilities', async () => {
+    const chart = writeFolder({
+      'Chart.yaml': chartFile('db'),
+      'crds/a.yaml': `apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: pools.example.org }
+spec: { group: example.org, names: { kind: Pool }, versions: [{ name: v1 }] }`,
+      'templates/a.yaml': `{{ if .Capabilities.APIVersions.Has "example.org/v1/Pool" }}\n${configMap('a')}{{ end }}`,
+    })
+    expect(summarize(await readChart({ chart, release: 'a' }))).toEqual(['pools.example.org', 'a'])
+  })
+
   test('renders with release, namespace, values and the version of Kubernetes', async () => {
     const chart = writeChart(
       configMap(

@@ -11,7 +11,15 @@ import { versions } from '../../versions.ts'
 import { access, readText } from './files.ts'
 import { findGenerated, withoutGenerated } from './generated.ts'
 import { hashSuffix } from './parse.ts'
-import { failedReading, joinReadings, type Reading, type ReadObject, requireObjects, showPath } from './reading.ts'
+import {
+  failedReading,
+  fieldAt,
+  joinReadings,
+  type Reading,
+  type ReadObject,
+  requireObjects,
+  showPath,
+} from './reading.ts'
 import { cacheFile, findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
 interface ChartReference {
@@ -95,13 +103,19 @@ function readDependencies(chart: string, files: readonly string[]): readonly Dep
     .filter(existsSync)
     .flatMap(file => {
       try {
-        return parseDocument(readText(file), { schema: 'failsafe' }).toJS().dependencies ?? []
+        return parseDocument(readText(file), { schema: 'failsafe', logLevel: 'error' }).toJS().dependencies ?? []
       } catch {
         return []
       }
     })
     .filter(entry => typeof entry?.name === 'string' && typeof entry.repository === 'string' && entry.repository !== '')
 }
+
+/** The folders of the charts that a chart includes with `file://`. */
+export const findSubcharts = (chart: string): readonly string[] =>
+  readDependencies(chart, ['Chart.yaml', 'requirements.yaml'])
+    .filter(({ repository }) => repository.startsWith('file://'))
+    .map(({ repository }) => resolve(chart, repository.slice('file://'.length)))
 
 /** If `charts/` lacks dependencies, returns a copy that has them: `helm dependency build` would write to the folder. */
 async function addDependencies(helm: Helm, chart: string, parents: readonly string[] = []): Promise<string> {
@@ -144,7 +158,18 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
     `--api-versions=${builtIn.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
     ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
   ]
-  return renderCharts(program, args, place)
+  const reading = await renderCharts(program, args, place)
+  // `helm install` creates the CRDs in crds/ before it renders, so templates find them in `.Capabilities`.
+  const served = reading.objects.filter(({ file }) => /(?<!\/templates.*)\/crds\//.test(file)).flatMap(apiVersionsOf)
+  return served.length === 0 ? reading : renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place)
+}
+
+function apiVersionsOf({ object: { kind, spec } }: ReadObject): readonly string[] {
+  if (kind !== 'CustomResourceDefinition') return []
+  return [fieldAt(spec, ['versions']) ?? []]
+    .flat()
+    .map(version => `${fieldAt(spec, ['group'])}/${fieldAt(version, ['name'])}`)
+    .flatMap(apiVersion => [apiVersion, `${apiVersion}/${fieldAt(spec, ['names', 'kind'])}`])
 }
 
 /** Runs Helm, or kustomize with charts, twice: what differs between the two renderings is generated. */

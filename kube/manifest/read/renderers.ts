@@ -6,6 +6,7 @@ import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
+import type { Failure } from '../../../engine/report/events.ts'
 import { askTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
 import { limits, type Reading } from './reading.ts'
@@ -144,9 +145,25 @@ export async function runRenderer(
     message: `${command} ${code === 0 ? `printed more than ${limits.fileBytes / 2 ** 20} MiB` : 'failed'}`,
     place,
     stderr: lastLines(stderr),
-    next: 'Correct the files or the values, and run the command again.',
+    next: adviseOn(stderr),
   })
 }
+
+/** As Go's HTTP client, curl and Git report them. */
+const networkError =
+  /dial tcp|no such host|TLS handshake|x509: |proxyconnect|connection reset|Client\.Timeout|Could not resolve (host|proxy)|Failed to connect|hit \w+ timeout running/
+const networkAdvice =
+  'A download failed. Check the network, your proxy and the address above, and run the command again.'
+
+function adviseOn(stderr: string): string {
+  if (/security; file .* is not in or below/.test(stderr))
+    return "If it may read files above its folder, add `loadRestrictor: LoadRestrictionsNone` to the app's entry."
+  return networkError.test(stderr) ? networkAdvice : 'Correct the files or the values, and run the command again.'
+}
+
+/** Whether the files may be in order, and only a chart, a base or the renderer could not be downloaded. */
+export const isDownloadFailure = ({ code, next }: Failure): boolean =>
+  next === networkAdvice || code === 'tool-missing' || code === 'package-altered'
 
 /** Line numbers in a renderer's output would mislead, so every place is the file that it was rendered from. */
 export function parseRendered(text: string, file: string): Reading {

@@ -136,3 +136,10 @@ describe.runIf(needs('kustomize'))('kustomize', () => {
     })
   })
 })
+
+test.runIf(needs('kustomize'))('a kustomization reads a file above its folder only on request', async () => {
+  const root = writeFolder({ 'a.yaml': configMap('a'), 'lab/kustomization.yaml': 'resources: [../a.yaml]' })
+  const paths = [join(root, 'lab')]
+  expect((await readManifests(paths)).mistakes[0]?.next).toContain('loadRestrictor: LoadRestrictionsNone')
+  expect(summarize(await readManifests(paths, undefined, 'LoadRestrictionsNone'))).toEqual(['a'])
+})

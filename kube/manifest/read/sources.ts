@@ -16,22 +16,34 @@ import { renderCharts } from './helm.ts'
 import { failedReading, joinReadings, type Reading, requireObjects, showPath } from './reading.ts'
 import { findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
+interface Kustomize {
+  readonly progress: Progress | undefined
+  /** The value of its flag `--load-restrictor`. */
+  readonly loadRestrictor: string | undefined
+}
+
 /** Reads files, folders and kustomizations. */
-export async function readManifests(paths: readonly string[], progress?: Progress): Promise<Reading> {
+export async function readManifests(
+  paths: readonly string[],
+  progress?: Progress,
+  loadRestrictor?: string,
+): Promise<Reading> {
   const readings: Reading[] = []
   for (const path of paths)
-    readings.push(requireObjects(await readPath(path, progress).catch(failedReading), showPath(path)))
+    readings.push(
+      requireObjects(await readPath(path, { progress, loadRestrictor }).catch(failedReading), showPath(path)),
+    )
   return joinReadings(readings)
 }
 
-async function readPath(path: string, progress?: Progress): Promise<Reading> {
+async function readPath(path: string, kustomize: Kustomize): Promise<Reading> {
   if (!access(path, entry => statSync(entry)).isDirectory())
     return kustomizationNames.includes(basename(path))
-      ? readKustomization(dirname(path), progress)
+      ? readKustomization(dirname(path), kustomize)
       : readManifestFile(path)
   const type = folderType(path)
-  if (type === 'kustomization') return readKustomization(path, progress)
-  if (type === 'plain') return readFolder(path, progress)
+  if (type === 'kustomization') return readKustomization(path, kustomize)
+  if (type === 'plain') return readFolder(path, kustomize)
   throw usageError({
     code: 'manifest-folder',
     message: 'This folder is a Helm chart',
@@ -40,7 +52,7 @@ async function readPath(path: string, progress?: Progress): Promise<Reading> {
   })
 }
 
-async function readFolder(folder: string, progress?: Progress): Promise<Reading> {
+async function readFolder(folder: string, kustomize: Kustomize): Promise<Reading> {
   const entries = withoutBases(listFolder(folder))
   refuseOverlays(
     folder,
@@ -49,7 +61,7 @@ async function readFolder(folder: string, progress?: Progress): Promise<Reading>
   const readings: Partial<Reading>[] = []
   for (const { type, path } of entries) {
     if (type === 'file') readings.push(readManifestFile(path))
-    else if (type === 'kustomization') readings.push(await readKustomization(path, progress).catch(failedReading))
+    else if (type === 'kustomization') readings.push(await readKustomization(path, kustomize).catch(failedReading))
     else readings.push({ notes: [{ place: showPath(path), message: 'Skipped: a Helm chart; `chart:` installs it' }] })
   }
   return joinReadings(readings)
@@ -67,11 +79,12 @@ function refuseOverlays(folder: string, kustomizations: readonly string[]): void
   })
 }
 
-async function readKustomization(folder: string, progress?: Progress): Promise<Reading> {
+async function readKustomization(folder: string, { progress, loadRestrictor }: Kustomize): Promise<Reading> {
   const files = [folder, ...findBases(folder)].flatMap(path => findKustomizationFile(path) ?? [])
   const place = showPath(files[0] ?? folder)
   const program = await findRenderer('kustomize', progress)
   const args = [program === 'kubectl' ? 'kustomize' : 'build', folder]
+  if (loadRestrictor) args.push(`--load-restrictor=${loadRestrictor}`)
   const hasCharts = files.some(file => /^helmCharts:/m.test(readText(file)))
   if (!hasCharts) return parseRendered(await runRenderer(program, args, place), place)
   const helm = await findRenderer('helm', progress)
