@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
+import { loadImage } from './archive.ts'
 import { buildOptions, withProgress } from './buildah.ts'
 import { compressed } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
@@ -36,25 +37,26 @@ export async function withBuiltImage(
 ): Promise<void> {
   const known = await workshop.cache?.find(context)
   if (known) return use(known)
-  const builder = await findBuilder(buildersFor(context, workshop))
   const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
-  const [prepared, scratch, into] = ['context', 'scratch', 'image'].map(name => join(folder, name)) as [
-    string,
-    string,
-    string,
-  ]
   try {
-    await mkdir(scratch)
-    await prepareContext(context, prepared, workshop)
-    const order = { ...context, context: prepared, scratch, into }
-    await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, workshop) : builder.build(order))
-    const image = await compressed(await readImage(into, context.platform), folder)
+    const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, workshop))
+    const image = await compressed(plain, folder)
     // Without room for a second copy, this lab still gets its image.
     await workshop.cache?.keep(context, image).catch(() => undefined)
     await use(image)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
+}
+
+async function buildImage(context: ImageContext, folder: string, workshop: Workshop): Promise<Image> {
+  const builder = await findBuilder(buildersFor(context, workshop))
+  const [prepared, scratch, into] = [join(folder, 'context'), join(folder, 'scratch'), join(folder, 'image')]
+  await mkdir(scratch)
+  await prepareContext(context, prepared, workshop)
+  const order = { ...context, context: prepared, scratch, into }
+  await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, workshop) : builder.build(order))
+  return readImage(into, context.platform)
 }
 
 /** Only buildah takes base images from folders, without a change of this machine's own images. */
@@ -102,7 +104,7 @@ export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
 
 /** Throws if this machine lacks something that it needs to build those images that are not in the cache. Reads only. */
 export async function needToBuild(contexts: readonly ImageContext[], workshop: Workshop = {}): Promise<void> {
-  const builds = contexts.filter(context => !workshop.cache?.has(context)).flatMap(buildsFor)
+  const builds = contexts.filter(context => !context.saved && !workshop.cache?.has(context)).flatMap(buildsFor)
   for (const candidates of new Set(builds.map(context => buildersFor(context, workshop)))) await findBuilder(candidates)
   for (const context of builds) await context.program?.needs?.(context)
 }

@@ -39,6 +39,23 @@ export function listContext(
   return files.toSorted((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)))
 }
 
+export const isPattern = (source: string): boolean => /[*?[]/.test(source)
+
+/** Whether a source of `COPY` names anything in a folder. `**` and classes such as `[a-z]` are matched generously. */
+export function hasSource(folder: string, source: string): boolean {
+  const [first = '', ...rest] = normalize(`/${source}`).slice(1).split('/')
+  if (first === '' || first === '**') return existsSync(folder)
+  if (!isPattern(first)) return hasSource(join(folder, first), rest.join('/'))
+  const pattern = first.replace(/\[.*?\]|\W/g, sign => (sign === '*' ? '.*' : /^[?[]/.test(sign) ? '.' : `\\${sign}`))
+  try {
+    return readdirSync(folder).some(
+      name => new RegExp(`^${pattern}$`).test(name) && hasSource(join(folder, name), rest.join('/')),
+    )
+  } catch {
+    return false
+  }
+}
+
 /** What every match of a pattern starts with: `src/` for `./src`, `package` for `package*.json`. */
 const fixedPrefix = (pattern: string): string =>
   normalize(`/${pattern}/`)

@@ -1,15 +1,26 @@
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
+import type { SavedImage } from './archive.ts'
 import { madeImage, recipeOf } from './base-images.ts'
 import { listContext } from './context-files.ts'
-import { type BaseImage, contextSources, type ImageBuild, neededStages, readDockerfile } from './dockerfile.ts'
+import {
+  type BaseImage,
+  contextSources,
+  type ImageBuild,
+  neededStages,
+  readDockerfile,
+  traceInputs,
+} from './dockerfile.ts'
 import type { ImageProgram, ImageSource } from './program.ts'
 import { programOf } from './programs.ts'
 
 export type { ImageBuild }
+
+/** Where an image of an app comes from. */
+export type AppImage = ImageBuild | SavedImage
 
 /** A build whose Dockerfile and files have been read. */
 export interface ImageContext extends ImageSource, ImageBuild {
@@ -21,6 +32,8 @@ export interface ImageContext extends ImageSource, ImageBuild {
   readonly files: readonly string[]
   /** Kind of the program that is built into the context before the Dockerfile runs. */
   readonly program?: ImageProgram
+  /** If set, the image is loaded from its archive, and nothing is built. */
+  readonly saved?: SavedImage
 }
 
 /** Increase when the build itself changes: this changes the tag of every image. */
@@ -46,7 +59,12 @@ export function imageContext(path: string, platform: string, folder = join(image
 }
 
 /** Reads and hashes the build of an app's image. As in BuildKit, files that no instruction reads are not part of it. */
-export function buildContext(build: ImageBuild, platform: string): ImageContext {
+export function buildContext(build: AppImage, platform: string): ImageContext {
+  if ('archive' in build) {
+    const { name, archive, config } = build
+    const tag = config.digest.slice('sha256:'.length).slice(0, 16)
+    return { name, tag, platform, saved: build, folder: dirname(archive), dockerfile: '', bases: [], files: [] }
+  }
   const { bases, sources, text } = readBuild(build, platform)
   const options = JSON.stringify([build.target, Object.entries(build.args ?? {}).sort()])
   try {
@@ -74,16 +92,18 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
       next: 'Create it, or correct the name or the paths of the image.',
     })
   const text = readFileSync(dockerfile, 'utf8')
-  const stages = neededStages(readDockerfile(text, dockerfile), dockerfile, platform, args, target)
+  const instructions = readDockerfile(text, dockerfile)
+  const stages = neededStages(instructions, dockerfile, platform, args, target)
   const bases = stages.flatMap(({ images }) => images)
   const sources = stages.flatMap(({ instructions }) => instructions).flatMap(contextSources)
   // ONBUILD instructions of a base image may copy anything.
   const mayInherit = sources.length === 0 || bases.some(({ written }) => written.includes('onbuild'))
-  return { text, bases, sources: mayInherit ? [...sources, '.'] : sources }
+  return { text, bases, sources: mayInherit ? [...sources, '.'] : sources, ...traceInputs(instructions, stages, args) }
 }
 
 /** Absolute paths of all that the tag of a build depends on; only its Dockerfile while the build cannot be read. */
-export function listInputs(build: ImageBuild): readonly string[] {
+export function listInputs(build: AppImage): readonly string[] {
+  if ('archive' in build) return [build.archive]
   try {
     const files = listContext(build, readBuild(build, 'linux/amd64').sources)
     return [build.dockerfile, ...files.filter(affectsTag).map(file => join(build.folder, file))]

@@ -154,7 +154,7 @@ function targetStage(stages: readonly Stage[], target: string | undefined, file:
   })
 }
 
-function readFrom({ text, line }: Instruction, file: string): { image: string; stage: string | undefined } {
+export function readFrom({ text, line }: Instruction, file: string): { image: string; stage: string | undefined } {
   const [image, as, stage, ...more] = splitFlags(text).rest.split(/\s+/)
   if (!image) throw invalidDockerfile(file, line, 'FROM names no image')
   if (more.length > 0 || (as !== undefined && (as.toUpperCase() !== 'AS' || stage === undefined)))
@@ -177,16 +177,84 @@ function inputsOf(instruction: Instruction, file: string): readonly string[] {
 }
 
 /** Paths and patterns that an instruction reads from the build context; `.` if only the build can tell. */
-export function contextSources({ name, text }: Instruction): readonly string[] {
-  const { flags, rest } = splitFlags(text)
+export function contextSources(instruction: Instruction): readonly string[] {
+  const { name, text } = instruction
   const bindsContext = (flag: string) => /^--mount=(?!.*type=(cache|tmpfs|secret|ssh))/.test(flag) && !fromOf(flag)
-  if (name === 'ONBUILD' || (name === 'RUN' && flags.some(bindsContext))) return ['.']
+  if (name === 'ONBUILD' || (name === 'RUN' && splitFlags(text).flags.some(bindsContext))) return ['.']
+  return copiedWords(instruction).map(word => (/[$\\"']/.test(word) ? '.' : word))
+}
+
+const isLocalSource = (word: string): boolean => !/^(<<|\w+:\/\/|git@)/.test(word)
+
+/** What a `COPY` or an `ADD` takes from the build context, as written. */
+function copiedWords({ name, text }: Instruction): readonly string[] {
+  const { flags, rest } = splitFlags(text)
   if (!['COPY', 'ADD'].includes(name) || flags.some(fromOf)) return []
   const words = /^\[\s*"/.test(rest) ? [...rest.matchAll(/"([^"]*)"/g)].map(([, word = '']) => word) : rest.split(/\s+/)
-  return words
-    .slice(0, -1)
-    .filter(word => !/^(<<|\w+:\/\/|git@)/.test(word))
-    .map(word => (/[$\\"']/.test(word) ? '.' : word))
+  return words.slice(0, -1).filter(isLocalSource)
+}
+
+/** A `COPY` or an `ADD` from the build context. */
+export interface Copy {
+  readonly line: number
+  /** With variables replaced; `.` if only the build can tell. */
+  readonly sources: readonly string[]
+}
+
+export interface BuildInputs {
+  readonly copies: readonly Copy[]
+  /** Each `ARG` that has neither a value nor a default. */
+  readonly unsetArgs: readonly { readonly name: string; readonly line: number }[]
+}
+
+/** Follows `ARG` and `ENV` through `stages`, which are some of those in `instructions`. */
+export function traceInputs(
+  instructions: readonly Instruction[],
+  stages: readonly Stage[],
+  args: Readonly<Record<string, string>> = {},
+): BuildInputs {
+  const firstStage = instructions.findIndex(({ name }) => name === 'FROM')
+  const globals: Variables = new Map()
+  const copies: Copy[] = []
+  const unsetArgs: { name: string; line: number }[] = []
+  const trace = (scope: readonly Instruction[], variables: Variables): void => {
+    for (const instruction of scope) {
+      const { line } = instruction
+      for (const [name, written] of readAssignments(instruction)) {
+        if (instruction.name === 'ARG' && name in args) variables.set(name, args[name])
+        else if (written !== undefined) variables.set(name, expandKnown(written, variables))
+        else if (globals.has(name)) variables.set(name, globals.get(name))
+        else if (variables !== globals && !predefinedArg.test(name)) unsetArgs.push({ name, line })
+      }
+      const sources = copiedWords(instruction).map(word => expandKnown(word, variables) ?? '.')
+      if (sources.length > 0) copies.push({ line, sources: sources.filter(isLocalSource) })
+    }
+  }
+  trace(instructions.slice(0, firstStage), globals)
+  for (const stage of stages) trace(stage.instructions, new Map())
+  return { copies, unsetArgs }
+}
+
+/** A value is undefined if only the build can tell it. */
+type Variables = Map<string, string | undefined>
+
+/** Undefined for a word with a variable that may come from the base image or the platform. */
+function expandKnown(word: string, variables: Variables): string | undefined {
+  if ([...word.matchAll(/\$\{?(\w*)/g)].some(([, name = '']) => variables.get(name) === undefined)) return undefined
+  const expanded = expand(word, variables)
+  return /[$\\]/.test(expanded) ? undefined : expanded
+}
+
+const predefinedArg = /^((TARGET|BUILD)(PLATFORM|OS|ARCH|VARIANT)|BUILDKIT_\w+|SOURCE_DATE_EPOCH|\w+_PROXY)$/i
+const assignment = /(\w+)(?:=((?:"[^"]*"|'[^']*'|\S)*))?/g
+
+/** The names that an `ARG` or an `ENV` declares, with their values as written. */
+export function readAssignments({ name, text }: Instruction): readonly (readonly [string, string | undefined])[] {
+  if (name !== 'ARG' && name !== 'ENV') return []
+  const withoutSign = name === 'ENV' ? /^(\w+)\s+(.*)/.exec(text) : null
+  return (withoutSign ? [withoutSign] : [...text.matchAll(assignment)])
+    .map(([, variable = '', value]) => [variable, value] as const)
+    .filter(([, value]) => name === 'ARG' || value !== undefined)
 }
 
 const platformVariables = (platform: string): [string, string][] => {
@@ -200,14 +268,14 @@ const platformVariables = (platform: string): [string, string][] => {
 
 /** Sets the variables of an `ARG`: to the given value, or else to their default. */
 function declare(variables: Map<string, string>, text: string, args: Readonly<Record<string, string>>): void {
-  for (const [, name = '', standard] of text.matchAll(/(\w+)(?:=((?:"[^"]*"|'[^']*'|\S)*))?/g)) {
+  for (const [, name = '', standard] of text.matchAll(assignment)) {
     const value = args[name] ?? (standard && expand(standard, variables))
     if (value !== undefined) variables.set(name, value)
   }
 }
 
 /** Removes quotes and replaces `$NAME`, `${NAME}`, `${NAME:-default}` and `${NAME:+other}`, the innermost first. */
-function expand(word: string, variables: ReadonlyMap<string, string>): string {
+function expand(word: string, variables: ReadonlyMap<string, string | undefined>): string {
   const expanded = word.replace(
     /\$(?:(\w+)|\{(\w+)(?:(:?)([-+?])([^${}]*))?\})/g,
     (_, plain, braced, colon, sign, other) => {

@@ -39,7 +39,7 @@ export function image(
     },
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
     async apply(on) {
-      if (await buildInLab?.()) return
+      if (!context.saved && (await buildInLab?.())) return
       await withBuiltImage(context, built => push(on, context, built, place), workshop?.value)
     },
   }
