@@ -1,24 +1,25 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command, Option } from 'commander'
-import { parseDocument, stringify } from 'yaml'
+import { type Document, parseDocument } from 'yaml'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
-import { stateFolder } from '../engine/play/folders.ts'
+import { parseInventory } from '../engine/inventory/parse.ts'
+import { labsFolder } from '../engine/play/folders.ts'
+import { listKeys } from '../engine/play/lab-record.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
 import { cannotBe } from '../engine/provider/local/preflight.ts'
-import { counted } from '../engine/report/text.ts'
+import type { AnyObject } from '../kube/api/objects.ts'
 import { isFolder } from '../kube/images/context.ts'
-import { failedReading } from '../kube/manifest/read/reading.ts'
+import { showPath } from '../kube/manifest/read/reading.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
-import { noManifests, readObjects, writeDeployment, writePath } from '../roles/apps/app.ts'
-import { checkBuild, discoverImages } from '../roles/apps/builds.ts'
-import { type FoundDockerfile, findContext, findDockerfiles } from '../roles/apps/dockerfiles.ts'
-import { findDeployments } from '../roles/apps/project.ts'
-import { type Container, containersIn, keyFor } from '../roles/systems/images.ts'
+import { findWorkerSize } from '../lab/inventory/lab-requests.ts'
+import { findDockerfiles } from '../roles/apps/dockerfiles.ts'
+import { section } from '../roles/apps/entry-text.ts'
+import { draftEntries } from '../roles/apps/init/entries.ts'
 import { asProgram } from './program.ts'
 
 const about = {
@@ -40,112 +41,101 @@ export function initProgram(args: readonly string[]): Promise<number> {
   // As a plain `up` chooses.
   const usual = cannotBe() === undefined ? 'local' : 'docker'
   const program = quietly(new Command(calledAs('init')))
-    .description("Writes an inventory that runs a project: it finds the project's manifests and Dockerfiles.")
+    .description(
+      "Writes an inventory that runs a project: it finds the project's manifests and Dockerfiles, or converts its Compose file.",
+    )
     .argument('[folder]', 'the project', '.')
     .addOption(new Option('--from <inventory>', 'take the hosts of this inventory').choices(shipped).default(usual))
+    .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
   return asProgram(program, about, args, async () => {
-    const { from, out } = program.opts<{ from: string; out: string }>()
+    const { from, out, compose } = program.opts<{ from: string; out: string; compose?: true }>()
     const root = resolve(program.args[0] ?? '.')
     if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Name the project's folder." })
     if (existsSync(out))
       throw usageError({ message: `${out} exists already`, next: 'Delete it, or name another file with --out.' })
-    const name = nameAfter(root)
-    const entry = await writeEntry(name, root, dirname(resolve(out)))
-    const apps = ['apps:', `  ${name}:`, ...entry.map(line => `    ${line}`), ''].join('\n')
-    try {
-      writeFileSync(out, writeLab(from, name) + apps, { flag: 'wx' })
-    } catch (error) {
-      throw fileUnwritable(out, error)
-    }
-    const lab = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
-    console.log(`Wrote ${out}, with the hosts of the inventory ${from} and this app:\n\n${apps}`)
-    console.log(`See the plan:  ${commandFor(lab, 'up', '--check')}\nRun it:        ${commandFor(lab, 'up')}`)
+    const name = nameApp(basename(root), 17)
+    const project = { root, name, nameApp, dockerfiles: findDockerfiles(root), progress: console.error }
+    const {
+      lines,
+      objects,
+      warnings,
+      files = new Map<string, string>(),
+      forwards = [],
+    } = await draftEntries(project, dirname(resolve(out)), compose)
+    const inventory = readShipped(from)
+    const size = sizeWorkers(inventory, objects)
+    const lab = reserveLabName(name, resolve(out), ['lab', ...shipped])
+    inventory.set('lab', lab)
+    const apps = `${section('apps', lines).join('\n')}\n`
+    writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
+
+    const asked = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
+    console.log(`Wrote ${out}: the lab ${lab}, with the hosts of the inventory ${from} and\n\n${apps}`)
+    if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
+    if (size) console.log(`The workers get ${size}, so that the app's pods fit.`)
+    for (const warning of warnings) console.error(`warning: ${warning}`)
+    console.log(`See the plan:  ${commandFor(asked, 'up', '--check')}\nRun it:        ${commandFor(asked, 'up')}`)
+    if (forwards.length > 0) console.log(`On localhost:  ${commandFor(asked, 'forward', ...forwards)}`)
     return exitCode.done
   })
 }
 
-/** A name for both the lab and the app, with room for a number after it. */
-function nameAfter(folder: string): string {
-  const plain = basename(folder).normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
+/** A valid name of an app, cut after a word. The default length leaves room for a number. */
+function nameApp(text: string, length = 36): string {
+  const plain = text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
   const dashed = plain.replace(/[^a-z0-9]+/g, '-').replace(/^[^a-z]+/, '')
-  const name = /^.{0,16}[^-](?=-|$)/.exec(dashed)?.[0] ?? (dashed.slice(0, 17) || 'app')
+  const name = new RegExp(`^.{0,${length - 1}}[^-](?=-|$)`).exec(dashed)?.[0] ?? (dashed.slice(0, length) || 'app')
   return isReservedName(name) ? `${name}-app` : name
 }
 
-/** A shipped inventory without its sample application, and with a name that no lab of this user has. */
-function writeLab(from: string, name: string): string {
-  const text = readFileSync(join(inventories, `${from}.yaml`), 'utf8')
+/** A shipped inventory without its sample application. */
+function readShipped(name: string): Document {
+  const text = readFileSync(join(inventories, `${name}.yaml`), 'utf8')
   const document = parseDocument(
     text.replace(/^(#.*\n)+/, '# The fields of `apps`: node_modules/andamio/docs/guides/apps.md\n'),
   )
-  let lab = name
-  for (let number = 2; lab === 'lab' || existsSync(stateFolder(lab)); number++) lab = `${name}-${number}`
-  document.set('lab', lab)
   if (document.hasIn(['vars', 'file-manager'])) document.deleteIn(['vars', 'file-manager'])
   if (Object.keys(document.toJS().vars ?? {}).length === 0) document.delete('vars')
-  return document.toString({ lineWidth: 0 })
+  return document
 }
 
-/** The lines of the app's entry. Of several candidates the likeliest is chosen, and the others are comments. */
-async function writeEntry(name: string, root: string, base: string): Promise<readonly string[]> {
-  const { choices, skipped } = findDeployments(root)
-  const [chosen, ...others] = choices
-  if (!chosen) throw noManifests(root)
-  const { objects, mistakes } = await readObjects(name, chosen, console.error)
-  if (mistakes.length > 0)
-    console.error(`The manifests have ${counted(mistakes.length, 'mistake')}: the plan lists them.`)
-  return [
-    `folder: ${writePath(root, base)}`,
-    writeDeployment(chosen, base),
-    ...others.map(other => `# or ${writeDeployment(other, base)}`),
-    ...skipped.map(path => `# left out: ${writePath(path, base)}`),
-    ...writeImages(
-      objects.flatMap(({ object }) => containersIn(object)),
-      root,
-      base,
-    ),
-  ]
+/** Enlarges the workers until the pods fit. Returns the changed fields as text. */
+function sizeWorkers(inventory: Document, objects: readonly AnyObject[]): string {
+  if (inventory.get('provider') === 'static') return ''
+  const lab = parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
+  const fields = Object.entries(findWorkerSize(lab, objects))
+  for (const [host, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts))
+    if (groups.includes('workers')) for (const [field, value] of fields) inventory.setIn(['hosts', host, field], value)
+  return fields.map(field => field.join(': ')).join(', ')
 }
 
-const scalar = (text: string): string => (/^[\w./-]+$/.test(text) ? stringify(text).trim() : JSON.stringify(text))
-
-function writeImages(containers: readonly Container[], root: string, base: string): readonly string[] {
-  const found = discoverImages(root, containers)
-  const builds: string[] = []
-  const comments: string[] = []
-  const pull: string[] = []
-  for (const [key, files] of found) {
-    const lines = files.flatMap(file => {
-      try {
-        return writeBuild(key, file, root, base)
-      } catch (error) {
-        for (const { message, cause } of failedReading(error).mistakes)
-          comments.push(`# cannot build ${writePath(file.path, base)}: ${cause ?? message}`)
-        return []
-      }
-    })
-    builds.push(...lines.map((line, index) => (index === 0 ? `  ${line}` : `  # or ${line}`)))
-    // A name without an account is in no registry: the plan then says what its build lacks.
-    if (lines.length === 0 && /^[\w.-]+\//.test(key)) pull.push(key)
+/** A name that no lab of this user has, and that `init` has given to no other inventory, whose lab may not exist yet. */
+function reserveLabName(name: string, inventory: string, shipped: readonly string[]): string {
+  const folder = `${labsFolder()}-names`
+  mkdirSync(folder, { recursive: true, mode: 0o700 })
+  const taken = [...shipped, ...listKeys().map(key => key.split('.')[0])]
+  for (let number = 1; ; number++) {
+    const suffix = number === 1 ? '' : `-${number}`
+    const lab = name.slice(0, 20 - suffix.length) + suffix
+    if (taken.includes(lab)) continue
+    const reservation = join(folder, lab)
+    if (!existsSync(reservation)) writeFileSync(reservation, inventory, { flag: 'wx' })
+    if (readFileSync(reservation, 'utf8') === inventory) return lab
   }
-  const matched = [...found.values()].flat().map(({ path }) => path)
-  const unused = findDockerfiles(root).filter(({ path }) => !matched.includes(path))
-  const pulled = new Set(containers.map(({ image }) => image).filter(image => !keyFor(image, [...found.keys()])))
-  return [
-    ...(builds.length > 0 ? ['images:', ...builds] : []),
-    ...comments,
-    ...(pull.length > 0 ? [`pull: [${pull.map(scalar).join(', ')}]`] : []),
-    ...(pulled.size > 0
-      ? [`# pulled, without a Dockerfile here: ${[...pulled].map(image => image.trim()).join(', ')}`]
-      : []),
-    ...unused.map(({ path }) => `# fits no image: ${writePath(path, base)}`),
-  ]
 }
 
-function writeBuild(key: string, file: FoundDockerfile, root: string, base: string): string {
-  const folder = findContext(file, root)
-  checkBuild(key, { name: key, folder, dockerfile: file.path })
-  const [context, dockerfile] = [writePath(folder, base), scalar(relative(folder, file.path))]
-  return `${scalar(key)}: ${dockerfile === 'Dockerfile' ? context : `{ context: ${context}, dockerfile: ${dockerfile} }`}`
+/** Writes all of these new files, or none. */
+function writeAll(files: ReadonlyMap<string, string>): void {
+  const written: string[] = []
+  for (const [file, text] of files) {
+    try {
+      mkdirSync(dirname(file), { recursive: true })
+      writeFileSync(file, text, { flag: 'wx' })
+      written.push(file)
+    } catch (error) {
+      for (const path of written) rmSync(path)
+      throw fileUnwritable(file, error)
+    }
+  }
 }

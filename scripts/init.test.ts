@@ -1,31 +1,184 @@
-import { readFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { parse } from 'yaml'
+import { stateFolder } from '../engine/play/folders.ts'
+import { needs } from '../engine/testing/needs.ts'
+import { saveImages } from '../kube/images/testing/saved.ts'
+import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
-import { emptyImage, pod, writeProject } from '../roles/apps/testing/project.ts'
+import { emptyImage, type Files, manifest, pod, writeProject } from '../roles/apps/testing/project.ts'
 import { initProgram } from './init-program.ts'
 
-it('init writes an inventory that up accepts, with the other candidates, and overwrites nothing', async () => {
+vi.setConfig({ testTimeout: 60_000 })
+
+beforeEach(() => {
+  vi.stubEnv('XDG_STATE_HOME', join(useEmptyCache(), 'state'))
   vi.spyOn(console, 'log').mockReturnValue()
+  vi.spyOn(console, 'error').mockReturnValue()
   vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  onTestFinished(() => void vi.restoreAllMocks())
-  const folder = writeProject({
+  return () => void vi.restoreAllMocks()
+})
+
+async function init(project: Files | string, from = 'local', ...flags: readonly string[]) {
+  const folder = typeof project === 'string' ? project : writeProject(project)
+  const file = join(folder, `${from}.yaml`)
+  const exit = await initProgram([folder, '--from', from, '--out', file, ...flags])
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  const homes = { XDG_STATE_HOME: join(folder, '../state'), XDG_CACHE_HOME: join(folder, '../cache') }
+  const plan = () => inProcess('up', ['-i', file, '--check', '-v'], homes)
+  return {
+    folder,
+    file,
+    exit,
+    text,
+    plan,
+    inventory: parse(text),
+    warnings: vi.mocked(console.error).mock.calls.join(),
+  }
+}
+
+function deployment(container: object, replicas = 1): string {
+  const labels = { app: 'web' }
+  const template = { metadata: { labels }, spec: { containers: [{ name: 'web', image: 'nginx', ...container }] } }
+  return manifest('Deployment', 'web', { spec: { replicas, selector: { matchLabels: labels }, template } }, 'apps/v1')
+}
+
+it('init writes an inventory that up accepts, with the other candidates, and overwrites nothing', async () => {
+  const { folder, exit, text, plan } = await init({
     'k8s/aws/pod.yaml': pod('ana/web'),
     'k8s/dev/pod.yaml': pod('$HUB/web'),
     'web/Dockerfile': emptyImage,
     'web/Dockerfile.dev': emptyImage,
   })
-  const args = [folder, '--from', 'local', '--out', join(folder, 'lab.yaml')]
-  expect([await initProgram(args), await initProgram(args)]).toEqual([0, 64])
-  expect(readFileSync(join(folder, 'lab.yaml'), 'utf8')).toContain(`
+  expect([exit, (await init(folder)).exit]).toEqual([0, 64])
+  expect(text).toContain(`
     manifests: ./k8s/dev
     # or manifests: ./k8s/aws
     images:
       "$HUB/web": ./web
       # or "$HUB/web": { context: ./web, dockerfile: Dockerfile.dev }
 `)
-  const homes = { XDG_STATE_HOME: join(folder, '../state'), XDG_CACHE_HOME: join(folder, '../cache') }
-  const { exit, stdout } = await inProcess('up', ['-i', join(folder, 'lab.yaml'), '--check', '-v'], homes)
-  expect(stdout).toContain('registry.lab.internal/shop-web')
-  expect(exit).toBe(2)
+  expect(await plan()).toMatchObject({ exit: 2, stdout: expect.stringContaining('registry.lab.internal/shop-web') })
+})
+
+it('no two inventories get one lab name, even before their first up', async () => {
+  const files = { 'pod.yaml': pod('redis') }
+  mkdirSync(stateFolder('shop-2'), { recursive: true })
+  const [first, second] = [await init(files), await init(files)]
+  rmSync(first.file)
+  expect([first, second, await init(first.folder)].map(({ inventory }) => inventory.lab)).toEqual([
+    'shop',
+    'shop-3',
+    'shop',
+  ])
+})
+
+it('writes declared targets and arguments, but not those for development', async () => {
+  const { inventory } = await init({
+    'pod.yaml': pod('ana/shop:1', 'ana/jobs:1', 'ana/shop-seed'),
+    Dockerfile: 'FROM scratch AS dev\nFROM scratch AS seed\nFROM scratch AS migrate\nFROM scratch AS web\nARG API',
+    'compose.dev.yaml': 'services: { a: { image: "ana/shop:1", build: { target: dev } } }',
+    'compose.yaml': `services:
+      a: { image: "ana/shop:1", build: { target: web, args: { API: "\${API:-/api}" } } }
+      b: { image: "ana/jobs:1", build: { target: migrate } }`,
+  })
+  expect(inventory.apps.shop.images).toEqual({
+    'ana/shop': { context: '.', args: { API: '/api' } },
+    'ana/jobs': { context: '.', target: 'migrate' },
+    'ana/shop-seed': { context: '.', target: 'seed' },
+  })
+})
+
+it('does not turn to a pull when a jar is missing', async () => {
+  const { inventory, warnings } = await init({
+    'k8s/a.yaml': pod('ana/shop'),
+    Dockerfile: 'FROM java\nCOPY target/a.jar /',
+  })
+  expect(inventory.apps.shop).toEqual({ folder: '.', manifests: './k8s', images: { 'ana/shop': '.' } })
+  expect(warnings).toContain('Run Maven')
+})
+
+it('sizes the workers for the app', async () => {
+  const { folder, inventory, plan } = await init({
+    'a.yaml': deployment({ resources: { limits: { cpu: '500m', memory: '1Gi' } } }, 6),
+  })
+  expect(inventory.hosts).toMatchObject({ cp: { cpus: 1 }, worker1: { cpus: 2 }, worker3: { cpus: 2 } })
+  expect((await plan()).exit).toBe(2)
+  expect((await init(folder, 'ec2')).inventory.hosts['worker[1:3]'].type).toBe('t3.medium')
+})
+
+it('writes the Ingress field, and the files of what the manifests lack', async () => {
+  const env = [{ name: 'A', valueFrom: { secretKeyRef: { name: 'login', key: 'PASSWORD' } } }]
+  const { inventory } = await init({
+    'k8s/web.yaml': deployment({
+      env,
+      envFrom: [{ configMapRef: { name: 'settings' } }, { secretRef: { name: 'unknown' } }],
+    }),
+    'k8s/ingress.yaml': manifest('Ingress', 'web', { spec: { ingressClassName: 'nginx' } }, 'networking.k8s.io/v1'),
+    'README.md': 'kubectl create configmap settings --from-env-file=web.env',
+    ...{ '.env': 'PASSWORD=a', '.env.example': 'PASSWORD=', 'web.env': 'B=b' },
+  })
+  const { secrets, configMaps, ingress } = inventory.apps.shop
+  expect([secrets, configMaps, ingress]).toEqual([{ login: './.env' }, { settings: './web.env' }, 'nginx'])
+})
+
+it.each([
+  ['amd64', 2, 'registry.lab.internal/shop-web'],
+  ['arm64', 64, 'an image for linux/arm64, and the nodes need linux/amd64'],
+])('an archive for %s in the entry gives the plan the status %i', async (architecture, status, text) => {
+  const { folder, file, plan } = await init({ 'pod.yaml': pod('web') })
+  writeFileSync(join(folder, 'web.tar'), saveImages(['web:1'], architecture))
+  appendFileSync(file, '    images: { web: { archive: web.tar } }\n')
+  const { exit, stdout, stderr } = await plan()
+  expect([exit, stdout + stderr]).toEqual([status, expect.stringContaining(text)])
+})
+
+describe.runIf(needs('helm'))('charts', () => {
+  const chart = (name: string, image: string, more = ''): Files => ({
+    [`helm/${name}/Chart.yaml`]: `apiVersion: v2\nname: ${name}\nversion: 1.0.0\n${more}`,
+    [`helm/${name}/templates/pod.yaml`]: pod(image).replace('main', '{{ .Release.Name }}'),
+  })
+
+  it('the application wins over an add-on, and each of its charts gets an entry', async () => {
+    const charts = { ...chart('db', 'postgres'), ...chart('web', 'shop'), ...chart('web-v2', 'shop') }
+    const { inventory } = await init({ 'k8s/a.yaml': configMap('a'), ...charts, Dockerfile: emptyImage })
+    expect(inventory.apps).toEqual({ db: { chart: './helm/db' }, web: { chart: './helm/web', images: { shop: '.' } } })
+  })
+
+  it('a failed download is no verdict on the files', async () => {
+    const { url, close } = await serveFiles('.')
+    close()
+    const dependencies = `dependencies: [{ name: db, version: 1.0.0, repository: "${url}" }]`
+    const { text, warnings, plan } = await init({ ...chart('web', 'shop', dependencies), Dockerfile: emptyImage })
+    expect(text).not.toContain('fits no image')
+    expect(warnings).toContain('a download failed')
+    const { stdout, stderr } = await plan()
+    expect(stdout + stderr).toContain('Check the network')
+  })
+})
+
+describe.runIf(needs('docker-compose'))('a project with a Compose file', () => {
+  const files = {
+    'compose.yaml': 'services: { web: { build: ., ports: ["80"], env_file: .env, volumes: ["./conf:/etc/web"] } }',
+    ...{ Dockerfile: emptyImage, '.env': 'A=a', 'conf/a/b.conf': 'b' },
+  }
+
+  it('gets manifests once, and the same entry each time', async () => {
+    const { folder, inventory, plan } = await init(files)
+    expect(await plan()).toMatchObject({ exit: 2, stdout: expect.stringContaining('Secret default/env') })
+    appendFileSync(join(folder, 'k8s/web.yaml'), '# edited\n')
+    expect((await init(folder, 'docker')).inventory.apps).toEqual(inventory.apps)
+    expect(readFileSync(join(folder, 'k8s/web.yaml'), 'utf8')).toContain('# edited')
+  })
+
+  it('is converted on request if it has other manifests', async () => {
+    const { folder, warnings } = await init({ ...files, 'lesson/pod.yaml': pod('nginx') })
+    expect(warnings).toContain('init --compose')
+    expect((await init(folder, 'docker', '--compose')).inventory.apps.shop.manifests).toBe('./k8s')
+  })
+
+  it('keeps a folder k8s that has other files', async () => {
+    expect(await init({ ...files, 'k8s/web.yaml': '# draft' })).toMatchObject({ exit: 64, text: '' })
+  })
 })

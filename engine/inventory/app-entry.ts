@@ -3,13 +3,15 @@ export interface AppEntry {
   /** Searched for what the other fields leave open. */
   readonly folder?: string | undefined
   readonly manifests?: readonly string[] | undefined
+  /** The flag of kustomize. */
+  readonly loadRestrictor?: string | undefined
   readonly chart?: string | undefined
   readonly repository?: string | undefined
   readonly version?: string | undefined
   readonly values?: Readonly<Record<string, unknown>> | undefined
   readonly valuesFiles?: readonly string[] | undefined
   readonly namespace?: string | undefined
-  readonly images?: Readonly<Record<string, ImageEntry>> | undefined
+  readonly images?: Readonly<Record<string, ImageEntry | ArchiveEntry>> | undefined
   /** Images that are not built, even if the folder has a Dockerfile for them. */
   readonly pull?: readonly string[] | undefined
   readonly requires?: readonly string[] | undefined
@@ -36,4 +38,9 @@ export interface ImageEntry {
   readonly dockerfile?: string
   readonly target?: string
   readonly args?: Readonly<Record<string, string>>
+}
+
+/** An image from `docker save`. */
+export interface ArchiveEntry {
+  readonly archive: string
 }

@@ -1,4 +1,5 @@
 import * as z from 'zod'
+import type { ArchiveEntry, ImageEntry } from './app-entry.ts'
 import { listOf, oneOf, only } from './provider-fields.ts'
 
 const text = (what: string) => z.string({ error: what }).min(1, { error: what })
@@ -19,12 +20,17 @@ const argument = z
 
 const image = orText(
   context => ({ context }),
-  only('a build context, or { context, dockerfile, target, args }', {
-    context: path,
+  only('a build context, { context, dockerfile, target, args }, or { archive }', {
+    archive: path.exactOptional(),
+    context: path.exactOptional(),
     dockerfile: path.exactOptional(),
     target: text('the name of a stage').exactOptional(),
     args: z.record(z.string(), argument, { error: 'build arguments, `NAME: value`' }).exactOptional(),
-  }),
+  })
+    .refine(({ archive, ...build }) => (archive ? Object.keys(build).length === 0 : build.context), {
+      error: 'a build with its `context`, or only an `archive`',
+    })
+    .transform(entry => entry as ImageEntry | ArchiveEntry),
 )
 
 const label = 'a name of lower-case letters, digits and dashes'
@@ -46,6 +52,7 @@ const dataEntries = <Shape extends z.ZodRawShape>(fields: Shape) =>
 const app = only('a folder, or { manifests, images, ... }', {
   folder: path.optional(),
   manifests: paths.optional(),
+  loadRestrictor: oneOf(['LoadRestrictionsRootOnly', 'LoadRestrictionsNone']).optional(),
   chart: text('the path or the name of a chart').optional(),
   repository: text('the URL of a chart repository').optional(),
   version: text('a version, such as 1.2.3').optional(),

@@ -5,12 +5,14 @@ import type { Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { installHere } from '../../engine/provider/local/preflight.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
+import { refuseOtherPlatform } from '../../kube/images/archive.ts'
 import { needToBuild } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
-import { buildsInLab, imagesForLab } from '../../roles/images/role.ts'
+import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
+import { systemsOf } from '../../roles/systems/system.ts'
 import { workshopOf } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
@@ -27,6 +29,7 @@ export function imageBuilder(): Step {
     groups: [],
     async perform(run: Run): Promise<void> {
       await findPlatform(run)
+      refuseForeignArchives(run)
       if (buildsInLab(run.view(sharedTarget))) return run.tell(builderFact, buildInLab(run))
       const images = imagesToBuild(run)
       const against = await whyNotBuilt(run, images)
@@ -42,6 +45,13 @@ export function imageBuilder(): Step {
       await needToBuild(images, workshopOf(run))
     },
   }
+}
+
+function refuseForeignArchives(run: Run): void {
+  if (!run.lab.apps) return
+  const view = run.view(sharedTarget)
+  for (const image of systemsOf(view).flatMap(({ use }) => Object.values(use.builds ?? {})))
+    if ('archive' in image) refuseOtherPlatform(image, platformOf(view))
 }
 
 /** Needs root. */

@@ -14,7 +14,9 @@ async function read(files: Files, entry: AppEntry = { folder: '.' }) {
   return {
     ...app,
     objects: documents.map(({ object }) => object),
-    builds: Object.entries(builds).map(([key, build]) => `${key} ${short(build.dockerfile)} ${short(build.folder)}`),
+    builds: Object.entries(builds).map(([key, build]) =>
+      'archive' in build ? key : `${key} ${short(build.dockerfile)} ${short(build.folder)}`,
+    ),
     watched: [...new Set(app.listFiles().map(short))].sort(),
   }
 }

@@ -1,13 +1,13 @@
 /** Turns the entries of an inventory's `apps` into systems. */
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
-import { dirname, relative, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { counted } from '../../engine/report/text.ts'
 import { refOf } from '../../kube/api/objects.ts'
-import { type ImageBuild, isFolder, listInputs } from '../../kube/images/context.ts'
+import { type AppImage, isFolder, listInputs } from '../../kube/images/context.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
 import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
 import {
@@ -22,6 +22,7 @@ import { readManifests } from '../../kube/manifest/read/sources.ts'
 import type { AnySystem } from '../systems/system.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
+import { writeDeployment, writePath } from './entry-text.ts'
 import { fitToPlatform } from './platform.ts'
 import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
 import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
@@ -90,7 +91,8 @@ async function readApp(
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
     const objects = await supplyObjects(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
-    return { name, entry, findings, documents: objects, builds: planBuilds(name, entry, objects, findings) }
+    const builds = await planBuilds({ name, entry, base }, objects, findings, progress)
+    return { name, entry, findings, documents: objects, builds }
   } catch (error) {
     findings.mistakes.push(...failedReading(error).mistakes)
     return { name, entry, findings, documents: [], builds: {} }
@@ -101,7 +103,7 @@ async function readApp(
 export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<Reading> {
   const { chart, manifests = [] } = entry
   const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
-  return joinReadings([rendered, await readManifests(manifests, progress)])
+  return joinReadings([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
 }
 
 const resolverIn = (base: string) => (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
@@ -116,7 +118,10 @@ function resolvePaths(entry: AppEntry, base: string): AppEntry {
     chart: chart && (repository || chart.includes('://') ? chart : absolute(chart)),
     valuesFiles: valuesFiles?.map(absolute),
     images: Object.fromEntries(
-      Object.entries(images).map(([key, image]) => [key, { ...image, context: absolute(image.context) }]),
+      Object.entries(images).map(([key, image]) => [
+        key,
+        'archive' in image ? { archive: absolute(image.archive) } : { ...image, context: absolute(image.context) },
+      ]),
     ),
   }
 }
@@ -134,7 +139,7 @@ export const noManifests = (folder: string) =>
     code: 'app-invalid',
     message: 'The folder has no manifests, kustomization or chart',
     place: showPath(folder),
-    cause: 'Hidden folders, node_modules and vendor are not searched. A Compose file is not a manifest.',
+    cause: 'Hidden folders, node_modules and vendor are not searched. `init` converts a Compose file.',
     next: 'Name another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
   })
 
@@ -156,19 +161,7 @@ function chooseDeployment(folder: string, base: string, { place, notes }: Findin
   return first
 }
 
-/** A path as YAML for an inventory in `base`. */
-export function writePath(path: string, base: string): string {
-  const written = relative(base, path).replace(/^(?!\.\.(\/|$))(?=.)/, './') || '.'
-  return /^[\w./+-]+$/.test(written) ? written : JSON.stringify(written)
-}
-
-export function writeDeployment(choice: Deployment, base: string): string {
-  if ('chart' in choice) return `chart: ${writePath(choice.chart, base)}`
-  const paths = choice.manifests.map(path => writePath(path, base))
-  return `manifests: ${paths.length === 1 ? paths[0] : `[${paths.join(', ')}]`}`
-}
-
-function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry, builds: readonly ImageBuild[]) {
+function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry, builds: readonly AppImage[]) {
   const sources = [...manifests, ...valuesFiles, ...[folder, chart].filter(path => path !== undefined)]
   const ofSource = (path: string): readonly string[] => {
     if (!isFolder(path)) return [path]

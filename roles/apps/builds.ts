@@ -1,12 +1,18 @@
 /** Decides which images of an app are built, and from what. */
-import { basename, resolve } from 'node:path'
+import { statSync } from 'node:fs'
+import { readFile, writeFile } from 'node:fs/promises'
+import { basename, join, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
-import type { AppEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
+import type { AppEntry, ArchiveEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import { type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
+import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/images/archive.ts'
+import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
+import { hasSource } from '../../kube/images/context-files.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
+import { access } from '../../kube/manifest/read/files.ts'
 import { failedReading, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
-import { type Container, containersIn, keyFor, repositoryOf } from '../systems/images.ts'
+import { cacheFile, type Progress } from '../../kube/manifest/read/renderers.ts'
+import { type Container, containersIn, imageUsesIn, keyFor, repositoryOf } from '../systems/images.ts'
 import {
   type FoundDockerfile,
   findContext,
@@ -15,79 +21,136 @@ import {
   matchDockerfiles,
   missingSources,
 } from './dockerfiles.ts'
+import { writeImage } from './entry-text.ts'
 import type { Findings } from './project.ts'
+import { accountOf, byLikelihood, groupByKey, type Proposal, proposeBuilds } from './proposals.ts'
 
-/** The candidates for each image that the entry leaves open, the likeliest first, by its key under `images:`. */
-export function discoverImages(
-  root: string,
-  containers: readonly Container[],
-  decided: readonly string[] = [],
-): ReadonlyMap<string, readonly FoundDockerfile[]> {
-  const matches = matchDockerfiles(containers, findDockerfiles(root))
-  const open = [...matches].filter(([image]) => keyFor(image, decided) === undefined)
-  return new Map(
-    open.map(([image, files]) => {
-      // Some projects keep all their images in one repository: ana/shop:web, ana/shop:api.
-      const tags = containers.map(other => other.image).filter(other => repositoryOf(other) === repositoryOf(image))
-      const needsTag = tags.some(other => matches.get(other)?.[0] !== files[0] || keyFor(other, decided))
-      return [needsTag ? image : repositoryOf(image), files.toSorted(byLikelihood)]
-    }),
-  )
+interface AppSource {
+  readonly name: string
+  /** With absolute paths. */
+  readonly entry: AppEntry
+  /** The folder of the inventory. */
+  readonly base: string
 }
 
-/** A copy of the project may lie inside it. */
-const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): number =>
-  +one.isVariant - +other.isVariant || one.path.split('/').length - other.path.split('/').length
-
-/** Throws if `docker build` would fail before it runs anything. */
-export function checkBuild(key: string, build: ImageBuild): void {
-  const { folder, dockerfile } = build
-  const refuse = (message: string, place: string) =>
-    usageError({
-      code: 'image-folder',
-      message,
-      place: showPath(place),
-      next: `Create it, set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\`.`,
-    })
-  if (!isFolder(folder)) throw refuse(`The build context of ${key} is not a folder`, folder)
-  const missing = missingSources(readBuild(build, 'linux/amd64').sources, folder)
-  if (missing.length > 0)
-    throw refuse(`The Dockerfile copies ${missing.join(', ')}, which its context ${showPath(folder)} lacks`, dockerfile)
-}
-
-/** The builds of an app whose entry has absolute paths, by the names that its objects have for the images. */
-export function planBuilds(
-  app: string,
-  { folder, images = {}, pull = [] }: AppEntry,
+/** The builds and archives of an app, by the names that its objects have for the images. */
+export async function planBuilds(
+  app: AppSource,
   documents: readonly ReadObject[],
   findings: Findings,
-): Readonly<Record<string, ImageBuild>> {
+  progress?: Progress,
+): Promise<Readonly<Record<string, AppImage>>> {
+  const { folder = '', images = {}, pull = [] } = app.entry
   const containers = documents.flatMap(({ object }) => containersIn(object))
   const isComplete = findings.mistakes.length === 0
-  const found = folder === undefined ? [] : [...discoverImages(folder, containers, [...Object.keys(images), ...pull])]
-  const builds: Record<string, ImageBuild> = {}
-  const add = (key: string, choose: () => ImageEntry): void => {
+  const dockerfiles = folder ? findDockerfiles(folder) : []
+  const found = groupByKey(matchDockerfiles(containers, dockerfiles), containers, [...Object.keys(images), ...pull])
+  const discover = (key: string): ImageEntry => {
+    const file = chooseDockerfile(key, found.get(key)?.toSorted(byLikelihood) ?? [], findings)
+    return { context: findContext(file, folder), dockerfile: file.path }
+  }
+  const keys = [...Object.keys(images), ...found.keys()]
+  const builds: Record<string, AppImage> = {}
+  for (const key of keys) {
     try {
-      const { context, dockerfile = 'Dockerfile', ...options } = choose()
-      const name = repositoryName(basename(key).startsWith(app) ? basename(key) : `${app}-${basename(key)}`)
-      const build = { name, folder: context, dockerfile: resolve(context, dockerfile), ...options }
+      const name = repositoryName(basename(key).startsWith(app.name) ? basename(key) : `${app.name}-${basename(key)}`)
+      const image = images[key] ?? discover(key)
+      if ('archive' in image) {
+        builds[key] = { name, ...image, ...(await findInArchive(key, image, progress)) }
+        findings.notes.push(`loads ${key} from ${showPath(image.archive)}`)
+        continue
+      }
+      const build = toBuild(name, image)
       builds[key] = build
-      checkBuild(key, build)
-      findings.notes.push(`builds ${key} from ${showPath(build.dockerfile)} in ${showPath(context)}`)
+      findings.warnings.push(...checkBuild(key, build))
+      findings.notes.push(describeBuild(key, build))
     } catch (error) {
       findings.mistakes.push(...failedReading(error).mistakes)
     }
   }
-  for (const [key, image] of Object.entries(images)) add(key, () => image)
-  for (const [key, files] of found)
-    add(key, () => {
-      const file = chooseDockerfile(key, files, findings)
-      return { context: findContext(file, folder ?? ''), dockerfile: file.path }
-    })
-  const keys = [...Object.keys(images), ...found.map(([key]) => key)]
-  if (isComplete) for (const key of keys) checkUse(key, keys, containers, findings)
-  checkPulled(documents, keys, pull, findings)
+  const uses = documents.flatMap(({ object }) => imageUsesIn(object))
+  const proposals = proposeBuilds(folder, uses, dockerfiles)
+  const hasWarned = checkPulled(app, documents, keys, proposals, findings)
+  if (!isComplete) return builds
+  for (const key of keys) checkUse(key, keys, uses, findings)
+  findings.warnings.push(...findDroppedOptions(app, builds, proposals))
+  const [unused] = dockerfiles
+  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned)
+    findings.warnings.push(
+      `nothing is built, although the project has ${showPath(unused.path)}. Check that these are the app's manifests; if so, add pull: []`,
+    )
   return builds
+}
+
+export const toBuild = (name: string, { context, dockerfile = 'Dockerfile', ...options }: ImageEntry): ImageBuild => ({
+  name,
+  folder: context,
+  dockerfile: resolve(context, dockerfile),
+  ...options,
+})
+
+const describeBuild = (key: string, { dockerfile, folder, target }: ImageBuild): string =>
+  `builds ${key} from ${showPath(dockerfile)} in ${showPath(folder)}${target ? `, stage ${target}` : ''}`
+
+/** Throws if `docker build` would fail before it runs anything. Returns warnings. */
+export function checkBuild(key: string, build: ImageBuild): readonly string[] {
+  const { folder, dockerfile } = build
+  const otherwise = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead.`
+  const refuse = (message: string, place: string, first = 'Create it') =>
+    usageError({ code: 'image-folder', message, place, next: `${first}, or ${otherwise}` })
+  if (!isFolder(folder)) throw refuse(`The build context of ${key} is not a folder`, showPath(folder))
+  const { copies, unsetArgs, text } = readBuild(build, 'linux/amd64')
+  const at = (line: number) => `${showPath(dockerfile)}:${line}`
+  const missing = copies.flatMap(({ sources, line }) => missingSources(sources, folder).map(path => ({ path, line })))
+  if (missing[0])
+    throw refuse(
+      `The Dockerfile copies ${missing.map(({ path }) => path).join(', ')}, which its context ${showPath(folder)} lacks`,
+      at(missing[0].line),
+      adviseBuildTool(missing[0].path),
+    )
+  return [
+    ...copies
+      .filter(({ sources }) => sources.length > 0 && !sources.some(source => hasSource(folder, source)))
+      .map(({ sources, line }) => {
+        const advice = adviseBuildTool(sources.join(' ')) ?? 'Create such a file, or remove the line'
+        return `${at(line)}: nothing in ${showPath(folder)} matches ${sources.join(', ')}, so the build may fail. ${advice}`
+      }),
+    ...unsetArgs
+      .filter(
+        ({ name }) => !new RegExp(`\\$\\{${name}:?[-+]|^\\s*LABEL\\b(.|\\\\\\r?\\n)*\\$\\{?${name}\\b`, 'm').test(text),
+      )
+      .map(
+        ({ name, line }) =>
+          `${at(line)}: ARG ${name} has no value. Add args: { ${name}: VALUE } to the image ${key}; "" leaves it empty`,
+      ),
+  ]
+}
+
+/** Where build tools put their output by default. */
+const outputs = [
+  [/(^|\/)target\/(?!release|debug)/, 'Maven (mvn package)'],
+  [/(^|\/)build\/libs\//, 'Gradle (./gradlew build)'],
+  [/(^|\/)(dist|build)(\/|$)/, "the project's build, such as npm run build,"],
+] as const
+
+function adviseBuildTool(source: string): string | undefined {
+  const tool = outputs.find(([output]) => output.test(source))?.[1]
+  return tool && `Run ${tool} first`
+}
+
+/** An archive is read again only when it has changed. */
+async function findInArchive(key: string, { archive }: ArchiveEntry, progress?: Progress): Promise<ArchivedImage> {
+  const { dev, ino, size, ctimeMs } = access(archive, path => statSync(path))
+  const index = await cacheFile(`archives/${dev}-${ino}-${size}-${ctimeMs}.json`, async scratch => {
+    progress?.(`Reading ${showPath(archive)}`)
+    await writeFile(join(scratch, 'index'), JSON.stringify(await scanArchive(archive)))
+    return join(scratch, 'index')
+  })
+  const all = JSON.parse(await readFile(index, 'utf8')) as readonly ArchivedImage[]
+  const [image, another] = all.length === 1 ? all : all.filter(({ tags }) => tags.some(tag => keyFor(tag, [key])))
+  if (image && !another) return image
+  const names = all.flatMap(({ tags }) => tags).join(', ')
+  throw invalidArchive(archive, `${image ? 'several' : 'none'} of its images (${names}) are called ${key}`)
 }
 
 /** A plain `Dockerfile` wins over its variants, as it does for `docker build`. */
@@ -116,30 +179,67 @@ function checkUse(key: string, keys: readonly string[], containers: readonly Con
     )
 }
 
-/** Reports the images that nothing builds, and those among them that no node can pull. */
+type Proposals = ReadonlyMap<string, readonly Proposal[]>
+
+/** Builds whose entries say nothing of a target or of arguments that the project declares. */
+function findDroppedOptions(
+  { base }: AppSource,
+  builds: Readonly<Record<string, AppImage>>,
+  proposals: Proposals,
+): readonly string[] {
+  return [...proposals].flatMap(([image, candidates]) => {
+    const key = keyFor(image, Object.keys(builds)) ?? ''
+    const build = builds[key]
+    if (!build || 'archive' in build || build.target || build.args) return []
+    const proposal = candidates.find(({ dockerfile }) => dockerfile === build.dockerfile)
+    if (!proposal?.target && !proposal?.args) return []
+    const dropped = [proposal.target ? `the target ${proposal.target}` : [], Object.keys(proposal.args ?? {})].flat()
+    const fix = writeImage(key, { ...proposal, context: build.folder }, base)
+    return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to keep it so`
+  })
+}
+
+/**
+ * Reports the images that nothing builds, and among them those that look like the project's own or that no node can
+ * pull. Returns whether there is such an image.
+ */
 function checkPulled(
+  { entry: { pull = [] }, base }: AppSource,
   documents: readonly ReadObject[],
   built: readonly string[],
-  pull: readonly string[],
+  proposals: Proposals,
   { mistakes, warnings, notes }: Findings,
-): void {
-  const pulled = new Map(
-    documents.flatMap(({ object, place }) =>
-      containersIn(object).flatMap(({ image }) => (keyFor(image, built) ? [] : [[image, place] as const])),
-    ),
-  )
-  if (pulled.size > 0) notes.push(`pulls ${[...pulled.keys()].join(', ')}`)
-  for (const [image, place] of pulled) {
-    if (keyFor(image, pull)) continue
-    const fix = `images: { ${JSON.stringify(repositoryOf(image))}: FOLDER }`
+): boolean {
+  const pulled = documents
+    .flatMap(({ object, place }) => imageUsesIn(object).map(use => ({ ...use, place })))
+    .filter(({ image }) => !keyFor(image, built))
+  if (pulled.length > 0) notes.push(`pulls ${[...new Set(pulled.map(({ image }) => image))].join(', ')}`)
+  const reported = new Set<string>()
+  for (const { place, ...use } of pulled) {
+    const { image } = use
+    if (keyFor(image, pull) || reported.has(image)) continue
+    const [proposal] = proposals.get(image) ?? []
+    const key = JSON.stringify(repositoryOf(image))
+    const fix = `images: { ${proposal ? writeImage(repositoryOf(image), proposal, base) : `${key}: FOLDER`} }`
+    const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
     if (completeName(image) === undefined)
       mistakes.push({
         code: 'app-invalid',
-        message: `${JSON.stringify(image)} is not the name of an image, and no Dockerfile was found for it`,
+        message: `${JSON.stringify(image)} is not the name of an image, and nothing builds it`,
         place,
         next: `Correct the name, or say where it is built: ${fix}`,
       })
-    else if (/^([^/]*$|localhost\b|127\.)/.test(image) && !isWellKnown(image))
-      warnings.push(`${place}: nothing builds ${image}. Unless a registry has it, add ${fix}`)
+    else if (sign) warnings.push(`${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`)
+    else continue
+    reported.add(image)
   }
+  return reported.size > 0
+}
+
+function findSignOfOwnImage({ image, imagePullPolicy }: Container, built: readonly string[]): string | undefined {
+  if (isWellKnown(image)) return undefined
+  if (imagePullPolicy === 'Never') return 'its imagePullPolicy is Never'
+  if (/^([^/]*$|localhost\b|127\.)/.test(image)) return 'it has the name of a local image'
+  const sibling = built.find(key => accountOf(key) === accountOf(image))
+  return sibling && `it has the account of ${sibling}`
 }

@@ -6,25 +6,48 @@ import { parseAllDocuments } from 'yaml'
 import { fieldAt } from '../../kube/manifest/read/reading.ts'
 import { listProject } from './project.ts'
 
-/** Targets and arguments are not taken: they are usually for development, or come from variables. */
 export interface DeclaredBuild {
   readonly dockerfile: string
   readonly context: string
   readonly image: string | undefined
   readonly service?: string
+  /** The file that declares it. */
+  readonly file: string
+  readonly target: string | undefined
+  /** Without those whose values come from the environment. */
+  readonly args: Readonly<Record<string, string>>
   /** From a command, whose working directory is assumed to be the project's. */
   readonly isGuess?: true
 }
 
 /** `files` are those of the project, without hidden folders. */
 export function findDeclaredBuilds(root: string, files: readonly string[]): readonly DeclaredBuild[] {
-  const workflows = listProject(join(root, '.github/workflows'))
-  const scripts = files.filter(file => /(\.sh|\/(readme[^/]*|makefile|jenkinsfile|\.gitlab-ci\.yml))$/i.test(file))
   return [
     ...files.filter(file => /(compose|skaffold)[^/]*\.ya?ml$/.test(file)).flatMap(readCompose),
-    ...workflows.flatMap(file => readBuildActions(file, root)),
-    ...[...workflows, ...scripts].flatMap(file => readBuildCommands(file, root)),
+    ...listWorkflows(root).flatMap(file => readBuildActions(file, root)),
+    ...findCommands(root, files, /\b(?:docker|podman)(?: buildx| image)? build/).flatMap(command =>
+      readBuildCommand(command, root),
+    ),
   ]
+}
+
+const listWorkflows = (root: string): readonly string[] => listProject(join(root, '.github/workflows'))
+
+interface Command {
+  readonly file: string
+  readonly args: readonly string[]
+}
+
+/** The commands in a project's workflows, scripts and READMEs that begin with `start`, with the words after that. */
+export function findCommands(root: string, files: readonly string[], start: RegExp): readonly Command[] {
+  const scripts = files.filter(file => /(\.sh|\/(readme[^/]*|makefile|jenkinsfile|\.gitlab-ci\.yml))$/i.test(file))
+  return [...listWorkflows(root), ...scripts].flatMap(file => {
+    const text = readHint(file)
+      .replace(/\\\r?\n/g, ' ')
+      .replace(/\$\{\{.*?\}\}/g, '$variable')
+    const commands = text.matchAll(new RegExp(`${start.source} ([^\n;&|>\`#]+)`, 'g'))
+    return [...commands].map(([, words = '']) => ({ file, args: words.replace(/["']/g, '').trim().split(/\s+/) }))
+  })
 }
 
 function textAt(value: unknown, ...path: string[]): string | undefined {
@@ -33,6 +56,20 @@ function textAt(value: unknown, ...path: string[]): string | undefined {
 }
 
 const itemsAt = (value: unknown, ...path: string[]): readonly unknown[] => Object.values(fieldAt(value, path) ?? {})
+
+/** Replaces `${NAME:-default}` by its default. Undefined if the value needs a variable. */
+function constantOf(value: unknown): string | undefined {
+  if (value === undefined || typeof value === 'object') return undefined
+  const text = String(value).replace(/\$\{\w+:?-([^${}]*)\}/g, '$1')
+  return /\$|\{\{|</.test(text) ? undefined : text
+}
+
+/** `args` is a mapping, or a list of `NAME=value`. */
+function readOptions(file: string, target: unknown, args: unknown): Pick<DeclaredBuild, 'file' | 'target' | 'args'> {
+  const pairs = Array.isArray(args) ? args.map(arg => String(arg).trim().split(/=(.*)/s)) : Object.entries(args ?? {})
+  const constants = pairs.map(([name, value]) => [name, constantOf(value)]).filter(([, value]) => value !== undefined)
+  return { file, target: constantOf(target) || undefined, args: Object.fromEntries(constants) }
+}
 
 /** A Compose file or a skaffold.yaml. */
 function readCompose(file: string): readonly DeclaredBuild[] {
@@ -46,10 +83,12 @@ function readCompose(file: string): readonly DeclaredBuild[] {
       .map(([service, entry]) => ({
         service,
         image: textAt(entry, 'image'),
+        ...readOptions(file, textAt(entry, 'build', 'target'), fieldAt(entry, ['build', 'args'])),
         ...locate(textAt(entry, 'build') ?? textAt(entry, 'build', 'context'), textAt(entry, 'build', 'dockerfile')),
       })),
     ...itemsAt(document, 'build', 'artifacts').map(artifact => ({
       image: textAt(artifact, 'image'),
+      ...readOptions(file, textAt(artifact, 'docker', 'target'), fieldAt(artifact, ['docker', 'buildArgs'])),
       ...locate(textAt(artifact, 'context'), textAt(artifact, 'docker', 'dockerfile')),
     })),
   ])
@@ -69,6 +108,7 @@ function readBuildActions(workflow: string, root: string): readonly DeclaredBuil
     .flatMap(step =>
       (textAt(step, 'with', 'tags') ?? '').split(/[,\n]/).map(image => ({
         image: image.trim(),
+        ...readOptions(workflow, textAt(step, 'with', 'target'), textAt(step, 'with', 'build-args')?.split('\n')),
         ...locateFrom(root, textAt(step, 'with', 'context'), textAt(step, 'with', 'file')),
       })),
     )
@@ -80,20 +120,13 @@ const buildOptions = {
   ...{ 'build-arg': valued, target: valued, platform: valued, label: valued, network: valued, 'cache-from': valued },
 } as const
 
-function readBuildCommands(file: string, root: string): readonly DeclaredBuild[] {
-  const text = readHint(file)
-    .replace(/\\\r?\n/g, ' ')
-    .replace(/\$\{\{.*?\}\}/g, 'variable')
-  return [...text.matchAll(/\b(?:docker|podman)(?: buildx| image)? build ([^\n;&|>`#]+)/g)].flatMap(
-    ([, words = '']) => {
-      const args = words.replace(/["']/g, '').trim().split(/\s+/)
-      const { values, positionals } = parseArgs({ args, options: buildOptions, strict: false })
-      const place = locateFrom(root, positionals[0], values.file?.map(String)[0])
-      // `docker build .` usually follows a `cd`.
-      if (dirname(place.dockerfile) === root) return []
-      return (values.tag ?? []).map(image => ({ image: String(image), ...place, isGuess: true as const }))
-    },
-  )
+function readBuildCommand({ file, args }: Command, root: string): readonly DeclaredBuild[] {
+  const { values, positionals } = parseArgs({ args: [...args], options: buildOptions, strict: false })
+  const place = locateFrom(root, positionals[0], values.file?.map(String)[0])
+  // `docker build .` usually follows a `cd`.
+  if (dirname(place.dockerfile) === root) return []
+  const options = readOptions(file, values.target?.[0], values['build-arg'])
+  return (values.tag ?? []).map(image => ({ image: String(image), ...place, ...options, isGuess: true as const }))
 }
 
 const mostHintBytes = 2 ** 20

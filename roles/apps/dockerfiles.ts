@@ -1,7 +1,7 @@
 /** Finds the Dockerfiles of a project, and the images of its manifests that they build. */
-import { existsSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { readBuild } from '../../kube/images/context.ts'
+import { type ImageBuild, readBuild } from '../../kube/images/context.ts'
+import { hasSource, isPattern } from '../../kube/images/context-files.ts'
 import { type Container, repositoryOf } from '../systems/images.ts'
 import { type DeclaredBuild, findDeclaredBuilds } from './declared-builds.ts'
 import { isInside, listProject } from './project.ts'
@@ -14,6 +14,8 @@ export interface FoundDockerfile {
   readonly isVariant: boolean
   readonly declared: readonly DeclaredBuild[]
 }
+
+export type BuildOptions = Pick<ImageBuild, 'target' | 'args'>
 
 const dockerfileName = /^(?:(.+)\.)?(?:docker|container)file(?:[._-](.+))?$/i
 const notDockerfile = /\.(dockerignore|md|txt|bak|orig|swp|png|jpe?g|[jt]s|go|py|j2|tpl|template)$|~$|^\./i
@@ -79,7 +81,7 @@ const synonyms: Readonly<Record<string, string>> = {
 }
 
 /** How well a Dockerfile fits the image of a container; 0 if it does not. */
-function score({ name, declared }: FoundDockerfile, container: Container): number {
+export function score({ name, declared }: Pick<FoundDockerfile, 'name' | 'declared'>, container: Container): number {
   const repository = repositoryOf(container.image)
   if (declared.some(({ image, isGuess }) => !isGuess && image === container.image)) return 70
   if (isWellKnown(container.image)) return 0
@@ -104,7 +106,10 @@ function score({ name, declared }: FoundDockerfile, container: Container): numbe
   return byName + (namesakes.length > 0 ? 5 : 0)
 }
 
-/** The Dockerfiles that fit each image best. Images without any are left out. */
+/**
+ * The Dockerfiles that fit each image best. Images without any are left out. What existing entries build depends on
+ * this, so new rules belong in proposals.ts.
+ */
 export function matchDockerfiles(
   containers: readonly Container[],
   dockerfiles: readonly FoundDockerfile[],
@@ -132,9 +137,15 @@ export function matchDockerfiles(
   return matches
 }
 
-/** The paths that a Dockerfile copies and that are not in this folder. A pattern needs only the folder that it is in. */
-export const missingSources = (sources: readonly string[], folder: string): readonly string[] =>
-  sources.filter(source => !existsSync(join(folder, join('/', source.replace(/[^/]*[*?[].*/, '')))))
+/** The sources of one `COPY` that fail it with every builder. A pattern needs its folder, unless another source exists. */
+export function missingSources(sources: readonly string[], folder: string): readonly string[] {
+  const missing = sources.filter(source => !hasSource(folder, source))
+  return missing.filter(
+    source =>
+      !isPattern(source) ||
+      (missing.length === sources.length && !hasSource(folder, source.replace(/[^/]*[*?[].*/, ''))),
+  )
+}
 
 /** Files that a command needs: after `COPY . .` nothing else says which folder is meant. */
 const filesOfCommands = {
@@ -145,8 +156,12 @@ const filesOfCommands = {
 }
 
 /** The first folder that has what the Dockerfile needs: a declared one, its own, one above it, or one beside it. */
-export function findContext({ path, name, declared }: FoundDockerfile, root: string): string {
-  const { sources, text } = readBuild({ name, folder: root, dockerfile: path }, 'linux/amd64')
+export function findContext(
+  { path, name, declared }: FoundDockerfile,
+  root: string,
+  options: BuildOptions = {},
+): string {
+  const { copies, text } = readBuild({ ...options, name, folder: root, dockerfile: path }, 'linux/amd64')
   const own = dirname(path)
   const folders = declared.map(({ context }) => context).filter(context => isInside(context, root))
   for (let folder = own; folder !== root; folder = dirname(folder)) folders.push(folder)
@@ -158,7 +173,9 @@ export function findContext({ path, name, declared }: FoundDockerfile, root: str
     isApart && command.test(text) ? file : [],
   )
   const costs = folders.map(
-    folder => missingSources(sources, folder).length * 10 + missingSources(implied, folder).length,
+    folder =>
+      copies.flatMap(({ sources }) => missingSources(sources, folder)).length * 10 +
+      missingSources(implied, folder).length,
   )
   return folders[costs.indexOf(Math.min(...costs))] ?? root
 }

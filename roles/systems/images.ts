@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { buildContext, type ImageContext, imageContext, isFolder, repositoryName } from '../../kube/images/context.ts'
+import { completeName } from '../../kube/images/dockerfile.ts'
 import { type AnySystem, ownFolder, type UsedSystem } from './system.ts'
 
 export interface SystemImage {
@@ -76,11 +77,12 @@ export function imagesOfSystem(
     return reference
   }
   const keys = own ? [...Object.keys(own.use.builds ?? {}), ...plainlyNamed(own)] : []
+  const usesIn = own?.use.builds ? imageUsesIn : containersIn
   /** Returns the object with built images in place of the names that it has for them. */
   function replace(object: AnyObject): AnyObject {
-    if (!containersIn(object).some(container => keyFor(container.image, keys))) return object
+    if (!usesIn(object).some(container => keyFor(container.image, keys))) return object
     const copy = structuredClone(object)
-    for (const container of containersIn(copy)) {
+    for (const container of usesIn(copy)) {
       const key = keyFor(container.image, keys)
       if (key === undefined) continue
       container.image = image(key)
@@ -117,6 +119,20 @@ export function containersIn(value: unknown): readonly Container[] {
       ? inner.filter(container => typeof container?.image === 'string')
       : containersIn(inner),
   )
+}
+
+/** Containers, and fields such as `spec.image` of a custom resource, from which its operator makes a container. */
+export function imageUsesIn(object: AnyObject): readonly Container[] {
+  const isCustom = /\..*(?<!\.k8s\.io)\//.test(object.apiVersion)
+  return isCustom ? [...new Set([...containersIn(object), ...imageFieldsIn(object.spec)])] : containersIn(object)
+}
+
+function imageFieldsIn(value: unknown): readonly Container[] {
+  if (value === null || typeof value !== 'object') return []
+  // Without a tag or a digest, the operator may append one from another field.
+  const { image } = value as { readonly image?: unknown }
+  const isReference = typeof image === 'string' && /:[^/]+$/.test(image) && completeName(image) !== undefined
+  return [...(isReference ? [value as Container] : []), ...Object.values(value).flatMap(imageFieldsIn)]
 }
 
 const withoutHub = (image: string): string => image.replace(/^(index\.)?docker\.io\//, '').replace(/^library\//, '')

@@ -7,7 +7,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import type { ImageBuild } from '../../kube/images/context.ts'
+import type { AppImage } from '../../kube/images/context.ts'
 import type { ReadObject } from '../../kube/manifest/read/reading.ts'
 
 type Vars = Readonly<Record<string, Var>>
@@ -19,7 +19,7 @@ export interface Use {
   /** Folders in manifests/, applied in this order. */
   readonly manifests?: readonly string[]
   /** Of an app: its images, by the names that its objects have for them. */
-  readonly builds?: Readonly<Record<string, ImageBuild>>
+  readonly builds?: Readonly<Record<string, AppImage>>
   /** Of an app: its objects, which are not templates. */
   readonly documents?: readonly ReadObject[]
   /** Of an app: the namespace of objects that name none. */

@@ -1,0 +1,83 @@
+/** Converts the `image` or the `build` of a Compose service, and adds the mounted folders that its image lacks. */
+import { isAbsolute, join, relative, resolve } from 'node:path'
+import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { isFolder, readBuild } from '../../../kube/images/context.ts'
+import { showPath } from '../../../kube/manifest/read/reading.ts'
+import { isInside } from '../project.ts'
+import { type Mount, placeholders, type Service } from './config.ts'
+import { unescapeDollars } from './container.ts'
+import type { Scope } from './scope.ts'
+
+/** A service may run the image that another one builds. */
+function findBuild({ project, service }: Scope): Service['build'] {
+  const withoutLatest = (image = '') => image.replace(/:latest$/, '')
+  const isBuilder = (other: Service) => other.build && withoutLatest(other.image) === withoutLatest(service.image)
+  return service.build ?? Object.values(project.services).find(isBuilder)?.build
+}
+
+/** The text of the service's Dockerfile, and the absolute paths that it copies. Undefined without a valid one. */
+export function readRecipe(scope: Scope): { text: string; copied: readonly string[] } | undefined {
+  const build = findBuild(scope)
+  if (!build) return undefined
+  const { context: folder, dockerfile = 'Dockerfile' } = build
+  try {
+    const { text, copies } = readBuild(
+      { name: scope.name, folder, dockerfile: resolve(folder, dockerfile) },
+      'linux/amd64',
+    )
+    return { text, copied: copies.flatMap(({ sources }) => sources.map(path => join(folder, path))) }
+  } catch {
+    // The check of the build says what is wrong.
+    return undefined
+  }
+}
+
+/** Whether a mount puts sources over their copies in the image, as for development. */
+export function isSourceMount({ type, source = '' }: Mount, scope: Scope): boolean {
+  const folders = type === 'bind' && isFolder(source) ? (readRecipe(scope)?.copied.filter(isFolder) ?? []) : []
+  return folders.some(folder => isInside(source, folder) || isInside(folder, source))
+}
+
+/** Undefined for an image that is pulled. */
+export function convertBuild(scope: Scope): ImageEntry | undefined {
+  const { service, warn } = scope
+  const build = findBuild(scope)
+  if (!build) return undefined
+  const { context, dockerfile = 'Dockerfile', target } = build
+  if (!isAbsolute(context)) warn(`clone ${context}, and name that folder under \`images:\``)
+  const isForDevelopment =
+    /dev|debug|^(base|builder|build)$/i.test(target ?? '') &&
+    service.volumes?.some(mount => isSourceMount(mount, scope))
+  if (isForDevelopment) warn(`the last stage is built, because the target ${target} runs mounted sources`)
+  const args = Object.entries(build.args ?? {}).flatMap(([arg, value]) => {
+    if (!value?.match(placeholders)) return value === null ? [] : [[arg, unescapeDollars(value)]]
+    warn(`the build argument ${arg} comes from a variable, and may be secret: add it to the image's \`args\` yourself`)
+    return []
+  })
+  return { context, dockerfile, ...(target && !isForDevelopment && { target }), args: Object.fromEntries(args) }
+}
+
+/** A new Dockerfile for the service's image with these mounts copied in; undefined if none can be. */
+export function extendImage(
+  scope: Scope,
+  build: ImageEntry | undefined,
+  mounts: readonly Mount[],
+): { build: ImageEntry; text: string } | undefined {
+  const { root, name, service, warn } = scope
+  const recipe = build ? readRecipe(scope) : { text: `FROM ${service.image}`, copied: [] }
+  const context = build && recipe?.copied.length !== 0 ? build.context : root
+  const dockerfile = join(root, 'k8s', `${name}.Dockerfile`)
+  const copies = mounts.flatMap(({ source = '', target }) => {
+    if (!recipe || !isInside(source, context)) {
+      warn(`${target} is not mounted: make the Dockerfile copy ${showPath(source)} there`)
+      return []
+    }
+    warn(
+      `${showPath(dockerfile)} copies ${showPath(source)} into the image; what is written to ${target} goes with the pod`,
+    )
+    return `COPY ${JSON.stringify([relative(context, source) || '.', target])}`
+  })
+  if (!recipe || copies.length === 0) return undefined
+  const lines = [recipe.text.trimEnd(), ...(build?.target ? [`FROM ${build.target}`] : []), ...copies, '']
+  return { build: { context, dockerfile, args: build?.args ?? {} }, text: lines.join('\n') }
+}

@@ -1,0 +1,150 @@
+/** Converts what a Compose service mounts: data into claims, and files into ConfigMaps and Secrets. */
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { basename, extname, join, relative, resolve } from 'node:path'
+import type { Container, Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
+import { quote } from '../../../engine/shell/quote.ts'
+import { isFolder } from '../../../kube/images/context.ts'
+import { showPath } from '../../../kube/manifest/read/reading.ts'
+import { isInside, listProject } from '../project.ts'
+import type { Mount } from './config.ts'
+import { compact, mebibytesOf } from './container.ts'
+import { isSourceMount, readRecipe } from './image.ts'
+import { renameHosts } from './network.ts'
+import { Names, type Scope } from './scope.ts'
+
+/** A volume, or why there is none. */
+type Outcome = (Omit<Volume, 'name'> & { readonly subPath?: string | undefined }) | string | undefined
+
+/** For files that a ConfigMap cannot stand for: it is flat, small and read-only. */
+const intoImage = Symbol('into the image')
+
+export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: VolumeMount[]; copied: Mount[] } {
+  const { service, project } = scope
+  const names = new Names()
+  const volumes = new Map<string, Volume>()
+  const volumeMounts: VolumeMount[] = []
+  const add = (target: string, outcome: Outcome, readOnly?: boolean): void => {
+    if (typeof outcome === 'string') scope.warn(`${target} is not mounted: ${outcome}`)
+    if (typeof outcome !== 'object') return
+    const { subPath, ...source } = outcome
+    const name = names.of(source.persistentVolumeClaim?.claimName ?? target, basename(target))
+    volumes.set(name, { name, ...source })
+    volumeMounts.push(compact<VolumeMount>({ name, mountPath: target, subPath, readOnly }))
+  }
+  const copied: Mount[] = []
+  for (const mount of service.volumes ?? []) {
+    const outcome = convertMount(mount, scope)
+    if (outcome === intoImage) copied.push(mount)
+    else add(mount.target, outcome, mount.read_only)
+  }
+  for (const tmpfs of service.tmpfs ?? []) add(tmpfs.replace(/:.*/, ''), inMemory)
+  if (service.shm_size) add('/dev/shm', { emptyDir: { medium: 'Memory', sizeLimit: mebibytesOf(service.shm_size) } })
+  for (const [field, folder] of [
+    ['secrets', '/run/secrets'],
+    ['configs', '/'],
+  ] as const)
+    for (const { source, target = source } of service[field] ?? []) {
+      const file = project[field]?.[source]?.file
+      add(
+        resolve(folder, target),
+        file ? mountFile(file, scope, field === 'secrets') : `only ${field} with a \`file\` are carried over`,
+      )
+    }
+  return { volumes: [...volumes.values()], volumeMounts, copied }
+}
+
+const inMemory = { emptyDir: { medium: 'Memory' } }
+
+function convertMount(mount: Mount, scope: Scope): Outcome | typeof intoImage {
+  const { type, source, target, volume } = mount
+  if (type === 'tmpfs') return inMemory
+  // Such a volume only shields the image's packages from mounted sources. A claim would hide them.
+  if (scope.service.build && /\/(node_modules|\.?venv|vendor)\/?$/.test(target)) return undefined
+  if (type === 'bind') return convertBind(mount, scope)
+  if (type !== 'volume') return `mounts of the type ${type} are not carried over`
+  if (!source) return 'the volume has no name, so what is written there goes with the pod'
+  const { external, driver_opts } = scope.project.volumes?.[source] ?? {}
+  if (external || driver_opts) scope.warn(`the volume ${source} becomes a new, empty claim`)
+  return { persistentVolumeClaim: { claimName: scope.claim(source) }, subPath: volume?.subpath }
+}
+
+const dataFolder =
+  /^\/(var\/lib\/[^/]+|var\/(log|opt)(\/.*)?|(data|bitnami)(\/.*)?)\/?$|(data|\b(uploads?|logs?|storage|media))\/?$/
+
+/** Docker fills a new volume with what the image has at its place. For a built image, an init container does that. */
+export function seedVolumes(scope: Scope, image: string, mounts: readonly VolumeMount[]): readonly Container[] {
+  const { volumes = [] } = scope.service
+  const recipe = readRecipe(scope)
+  const seeded = mounts.filter(({ mountPath }) =>
+    volumes.some(({ type, target }) => type === 'volume' && target === mountPath && !dataFolder.test(target)),
+  )
+  if (!recipe || seeded.length === 0) return []
+  if (/^\s*FROM .*(scratch|distroless|chiseled|chainguard)/im.test(recipe.text)) {
+    scope.warn("its volumes start without the image's files, because the image has no shell to copy them")
+    return []
+  }
+  const script = seeded.map(({ mountPath }, index) => {
+    const [from, to] = [quote(mountPath), `/volumes/${index}`]
+    return `if [ -d ${from} ] && [ -z "$(ls -A ${to})" ]; then cp -R ${from}/. ${to}; fi\n`
+  })
+  const volumeMounts = seeded.map(({ readOnly: _, ...mount }, index) => ({ ...mount, mountPath: `/volumes/${index}` }))
+  return [{ name: 'fill-volumes', image, command: ['sh', '-ec', script.join('')], volumeMounts }]
+}
+
+function convertBind(mount: Mount, scope: Scope): Outcome | typeof intoImage {
+  const { source = '', target, read_only } = mount
+  if (/(docker|podman)\.sock$/.test(source))
+    return 'nodes run containerd and have no Docker socket, so whatever needs it will not work'
+  const isData = !read_only && dataFolder.test(target)
+  if (!isInside(source, scope.root) && !isData) return `${source} is outside of the project`
+  if (existsSync(source) ? !isFolder(source) : /^\.(?!d$)/.test(extname(`x${basename(target)}`)) && !isData) {
+    const isWritten = !read_only && /\.(db|sqlite3?|log)$/.test(source)
+    return isWritten || !fitsConfigMap([source]) ? intoImage : mountFile(source, scope)
+  }
+  if (isData || listProject(source).every(file => basename(file).startsWith('.git'))) {
+    scope.warn(`${target} is on a claim, which starts empty and is not synchronized with ${showPath(source)}`)
+    return { persistentVolumeClaim: { claimName: scope.claim(source) } }
+  }
+  if (isSourceMount(mount, scope))
+    return `the image has its own copy of ${showPath(source)}, and what is written there goes with the pod`
+  const paths = readdirSync(source).map(name => join(source, name))
+  const isFlat = paths.every(path => !isFolder(path) && keyOf(path) === basename(path))
+  const isOnlyRead = read_only || /^\/(etc|docker-entrypoint)/.test(target) || /cert|ssl|tls|secret/.test(target)
+  return isFlat && isOnlyRead && fitsConfigMap(paths) ? mountFiles(source, paths, [source], scope) : intoImage
+}
+
+const keyOf = (file: string): string => basename(file).replace(/[^\w.-]/g, '_')
+
+const fitsConfigMap = (paths: readonly string[]): boolean =>
+  paths.filter(existsSync).reduce((bytes, path) => bytes + statSync(path).size, 0) < 2 ** 20
+
+function mountFile(file: string, scope: Scope, isSecret = false): Outcome {
+  if (!existsSync(file)) scope.warn(`create ${showPath(file)}`)
+  const key = keyOf(file)
+  return {
+    ...mountFiles(file, [file], key === basename(file) ? [file] : { [key]: file }, scope, isSecret),
+    subPath: key,
+  }
+}
+
+/** `files` is what the entry gets for the files at `paths`, which are `source` or in it. */
+function mountFiles(
+  source: string,
+  paths: readonly string[],
+  files: readonly string[] | Readonly<Record<string, string>>,
+  scope: Scope,
+  isSecret = false,
+): Omit<Volume, 'name'> {
+  const present = paths.filter(path => statSync(path, { throwIfNoEntry: false })?.isFile())
+  for (const path of scope.renamed.size > 0 ? present : []) {
+    const line = readFileSync(path, 'utf8')
+      .split('\n')
+      .findIndex(text => renameHosts(text, scope) !== text)
+    if (line >= 0) scope.warn(`use the new host name in ${showPath(path)}:${line + 1}`)
+  }
+  const mode = present.some(path => statSync(path).mode & 0o100) && { defaultMode: 0o755 }
+  const confidential = /\.(env|key|pem|p12|jks)\b|secret|passw|credential/i
+  return isSecret || paths.some(path => confidential.test(relative(scope.root, path)))
+    ? { secret: { secretName: scope.supply('secrets', source, { files }), ...mode } }
+    : { configMap: { name: scope.supply('configMaps', source, { files }), ...mode } }
+}

@@ -1,0 +1,114 @@
+/** Converts the names and ports of a Compose service into Services, and `depends_on` into waits for them. */
+import type { Container, ServiceSpec } from 'kubernetes-types/core/v1.js'
+import type { ComposeProject, Port, Service } from './config.ts'
+import type { Scope } from './scope.ts'
+
+/** The other names under which containers reach a service. */
+export function listAliases({ services }: ComposeProject, key: string): readonly string[] {
+  const { container_name, hostname, networks = {} } = services[key] ?? {}
+  const links = Object.values(services).flatMap(({ links = [] }) => links.map(link => link.split(':')))
+  const aliases = [
+    ...[container_name, hostname, ...links.map(([target, alias]) => (target === key ? alias : undefined))],
+    ...Object.values(networks).flatMap(network => network?.aliases ?? []),
+  ]
+  return [...new Set(aliases.flatMap(alias => (alias && !services[alias] ? alias : [])))]
+}
+
+/** A service that is meant to end. */
+export function isJob({ services }: ComposeProject, key: string): boolean {
+  const { restart, ports, expose, healthcheck, command, entrypoint } = services[key] ?? {}
+  const conditions = Object.values(services).flatMap(({ depends_on }) => depends_on?.[key]?.condition ?? [])
+  const runsOnce = restart === 'no' && Boolean(command ?? entrypoint) && !ports && !expose && !healthcheck
+  return conditions.includes('service_completed_successfully') || (runsOnce && conditions.length === 0)
+}
+
+/**
+ * Under Compose every port of a container can be reached, and only a headless Service does the same. An own image with
+ * declared ports gets a stable address instead: its pod is replaced at each edit, and nginx resolves a name only once.
+ */
+export const isHeadless = (service: Service): boolean => !service.build || listPorts(service).length === 0
+
+function listPorts({ ports = [], expose = [] }: Service): readonly Port[] {
+  const exposed = expose.flatMap(text => {
+    const [, first = '1', last = first, protocol = 'tcp'] = /(\d+)(?:-(\d+))?(?:\/(\w+))?$/.exec(text) ?? []
+    return Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => ({
+      target: Number(first) + at,
+      protocol,
+    }))
+  })
+  return [...ports, ...exposed]
+}
+
+function toServicePorts(ports: readonly Port[]): NonNullable<ServiceSpec['ports']> {
+  const byName = new Map(ports.map(port => [`${port.protocol}-${port.target}`, port]))
+  return [...byName].map(([name, { target, protocol }]) => ({
+    name,
+    port: target,
+    ...(protocol !== 'tcp' && { protocol: protocol.toUpperCase() }),
+  }))
+}
+
+/** The ports of a service that others have in their settings, as in `API=http://api:9000`. */
+function findUsedPorts({ project, key }: Scope): readonly Port[] {
+  const settings = JSON.stringify(Object.values(project.services).map(other => [other.environment, other.command]))
+  const names = [key, ...listAliases(project, key)]
+  return [...settings.matchAll(/([\w.-]+):([1-9]\d{1,4})(?![\w@])/g)]
+    .filter(([, host = '', port]) => names.includes(host) && Number(port) < 2 ** 16)
+    .map(([, , port]) => ({ target: Number(port), protocol: 'tcp' }))
+}
+
+export function convertNetwork(scope: Scope): {
+  services: ReadonlyMap<string, ServiceSpec>
+  forwards: readonly string[]
+} {
+  const { project, service, key, name, hosts, renamed } = scope
+  const { ports: published = [] } = service
+  const selector = { app: name }
+  const ports = toServicePorts([...listPorts(service), ...findUsedPorts(scope)])
+  const inner = { ...(isHeadless(service) && { clusterIP: 'None' }), selector, ...(ports.length > 0 && { ports }) }
+  const aliases = listAliases(project, key).filter(alias => !renamed.has(alias))
+  const services = new Map<string, ServiceSpec>([key, ...aliases].map(host => [hosts.of(host.toLowerCase()), inner]))
+  const isLocal = ({ host_ip = '' }: Port) => /^(127\.|::1$)/.test(host_ip)
+  const forwards = [false, true].flatMap(local => {
+    const group = published.filter(port => isLocal(port) === local)
+    if (group.length === 0) return []
+    const outer = { ...(!local && { type: 'NodePort' }), selector, ports: toServicePorts(group) }
+    const isWhole = !isHeadless(service) && outer.ports.length === ports.length
+    const outerName = isWhole ? name : hosts.of(`${name} ${local ? 'local' : 'published'}`)
+    services.set(outerName, outer)
+    return group
+      .filter(port => port.protocol === 'tcp' && /^[1-9]\d*$/.test(port.published ?? ''))
+      .map(
+        ({ published, target }) =>
+          `${Number(published) < 1024 ? Number(published) + 8000 : published}:default/${outerName}:${target}`,
+      )
+  })
+  return { services, forwards }
+}
+
+/** Replaces forbidden names where a value clearly uses them as host names. */
+export function renameHosts(value: string, { renamed }: Scope, variable = ''): string {
+  if (/HOST|SERVER|ADDR/i.test(variable) && renamed.has(value)) return renamed.get(value) ?? value
+  const host =
+    /(?<=\/\/|@|\b(?:host|server)=)[\w.-]+(?![\w.-]|[^/\s,;]*@)|(?<![\w./-])[\w.-]+(?=:[\d«][^/\s,@]*([/\s,]|$))/gi
+  return value.replace(host, name => renamed.get(name) ?? name)
+}
+
+/** An init container that waits for the services in `depends_on`. A Service leads only to pods that are ready. */
+export function convertDependencies({ project, service, hosts, warn }: Scope): readonly Container[] {
+  const waits = Object.entries(service.depends_on ?? {}).flatMap(([key, { condition }]) => {
+    const [other, name] = [project.services[key], hosts.of(key.toLowerCase())]
+    if (!other || (other.deploy?.replicas ?? other.scale) === 0) return []
+    const port = listPorts(other).find(({ protocol }) => protocol === 'tcp')?.target
+    const wait = (test: string) => `until ${test} >/dev/null; do echo waiting for ${name}; sleep 2; done\n`
+    if (isJob(project, key))
+      warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails before`)
+    else if (isHeadless(other)) return wait(`nslookup -type=a ${name}.$NAMESPACE.svc.cluster.local`)
+    else if (condition === 'service_healthy' && port) return wait(`nc -w 2 ${name} ${port} -e true`)
+    return []
+  })
+  const env = [{ name: 'NAMESPACE', valueFrom: { fieldRef: { fieldPath: 'metadata.namespace' } } }]
+  return waits.length === 0
+    ? []
+    : [{ name: 'depends-on', image: 'busybox:1.37', command: ['sh', '-c', waits.join('')], env }]
+}

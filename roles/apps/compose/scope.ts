@@ -1,0 +1,46 @@
+/** What the parts of a conversion share. */
+import type { DataEntry } from '../../../engine/inventory/app-entry.ts'
+import type { ComposeProject, Service } from './config.ts'
+
+/** Gives things valid names that differ from each other; the same thing always gets the same one. */
+export class Names {
+  readonly #names = new Map<string, string>()
+
+  of(thing: string, wanted = thing): string {
+    const known = this.#names.get(thing)
+    if (known) return known
+    const dashed = wanted
+      .toLowerCase()
+      .replace(/[^a-z0-9-]+/g, '-')
+      .slice(0, 50)
+      .replace(/^-+|-+$/g, '')
+    const label = /^[a-z]/.test(dashed) ? dashed : `x${dashed}`
+    const taken = new Set(this.#names.values())
+    let name = label
+    for (let number = 2; taken.has(name); number++) name = `${label}-${number}`
+    this.#names.set(thing, name)
+    return name
+  }
+}
+
+/** One service, while it is converted. */
+export interface Scope {
+  readonly project: ComposeProject
+  /** The folder of the project. */
+  readonly root: string
+  readonly service: Service
+  /** Its name in the Compose file. */
+  readonly key: string
+  /** Its name in Kubernetes. */
+  readonly name: string
+  /** Of Services. */
+  readonly hosts: Names
+  /** Each host name that Kubernetes forbids, with the name of its Service. */
+  readonly renamed: ReadonlyMap<string, string>
+  /** Adds an object to the entry, and returns its name, which is made from `path`. */
+  supply(field: 'secrets' | 'configMaps', path: string, entry: DataEntry): string
+  /** Adds a PersistentVolumeClaim for a volume or a folder, and returns its name. */
+  claim(source: string): string
+  /** Names something that is not carried over, or that works differently. */
+  warn(text: string): void
+}
