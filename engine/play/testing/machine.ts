@@ -27,6 +27,7 @@ import { forgetLab } from '../forget-lab.ts'
 import { hosts, noHosts } from '../hosts.ts'
 import { type PlaybookContext, perform } from '../playbook.ts'
 import type { Run } from '../run.ts'
+import type { RunOptions } from '../run-parts.ts'
 import type { Step } from '../step.ts'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
@@ -42,7 +43,9 @@ export const readTree = (folder: string): Record<string, string> =>
       .map(path => [path, readFileSync(join(folder, path), 'latin1')]),
   )
 
-type More = Partial<Pick<PlaybookContext, 'recover'>> & { readonly check?: boolean; readonly yes?: boolean }
+interface More extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check' | 'yes' | 'pruneData'>> {
+  onEvent?(): void
+}
 
 /**
  * An operator's machine for one test, with the real providers. Their programs are stand-ins, EC2 is where the
@@ -86,7 +89,8 @@ export class TestMachine {
     return this.run('down', lab, [noHosts(), forgetLab({ hostsStay: lab.provider === 'static' })], more)
   }
 
-  async run(name: string, lab: LabHosts, steps: readonly Step[], { check = false, yes = true, ...more }: More = {}) {
+  async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
+    const { check = false, yes = true, pruneData = false, onEvent, ...context } = more
     const events: Event[] = []
     let folder = ''
     const noteFolder = stepOf(run => {
@@ -95,10 +99,11 @@ export class TestMachine {
     const exit = await perform(
       { name, steps: [noteFolder, ...steps], exclusive: true },
       {
-        ...{ lab, options: { playbook: name, check, yes, forks: 5 }, warnings: [], command: name, ...more },
-        reporters: [{ on: event => void events.push(event), close: async () => undefined }],
+        ...{ lab, options: { playbook: name, check, yes, pruneData, forks: 5 }, warnings: [], command: name },
+        reporters: [{ on: event => events.push(event) && onEvent?.(), close: async () => undefined }],
         provider: context => this.#provider(context),
         connect: () => () => Promise.reject(new Error('unexpected connection to a host')),
+        ...context,
       },
     )
     const changes = events.flatMap(one =>
@@ -108,7 +113,7 @@ export class TestMachine {
       one.type === 'notice' && one.level === 'warning' && !one.loss ? one.text : [],
     )
     const [failure] = events.flatMap(one => ('failure' in one && one.failure) || [])
-    return { exit, failure, folder, changes, warnings: [...new Set(warnings)] }
+    return { exit, events, failure, folder, changes, warnings: [...new Set(warnings)] }
   }
 
   async #provider(context: ProviderContext): Promise<Provider> {
@@ -157,7 +162,7 @@ const callOf =
     return { ...rest, stdout: Buffer.from(stdout) }
   }
 
-function withoutBoot(context: ProviderContext, path: string): Provider {
+export function withoutBoot(context: ProviderContext, path: string): Provider {
   const images = new Map(context.lab.hosts.map(({ name }) => [name, { path, flavour: 'base' as const }]))
   const { foresee: _, another: __, ...provider } = localProvider(context, { kernel: '', images })
   const isFile = ({ kind }: AnyResource): boolean => /-(key|disk)$/.test(kind)
