@@ -272,7 +272,7 @@ const priceWords = (cost: ForeseenCost): string => `${foreseenWords(cost)}, ${en
 /** Explains why unknown entries in a plan are harmless. */
 const unmet =
   'No host with this image was set up yet, so some entries are unknown until a host exists. The first up finds them out. From ' +
-  'then on --check knows them (docs/guides/ec2.md, "What is not proved").'
+  'then on --check knows them (docs/guides/ec2.md, "Limits").'
 
 function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsData: readonly string[]) {
   return hours === undefined
