@@ -135,9 +135,13 @@ function reloadWhereNeeded({ unit, file }: UnitWish, state: UnitState | undefine
 esac`
 }
 
+/** Exit status of systemctl for a unit that does not run and whose file is invalid. */
+const notLoaded = 5
+
 /** Stops a unit, and removes its file and its marker. Fails if the unit is in use. */
 export const unitRemoval = (unit: string, path: string): string => sh`
-systemctl disable --no-reload --now -- ${unit}
+systemctl disable --no-reload -- ${unit}
+systemctl stop -- ${unit} || [ $? = ${notLoaded} ]
 rm -f -- ${path} ${markerOf(unit)}
 systemctl daemon-reload
 systemctl reset-failed -- ${unit} 2>/dev/null || :`
