@@ -114,7 +114,7 @@ describe('public bug reports', () => {
     ],
     [
       'ansible#75538, an alias',
-      `ln -s c.service /lib/systemd/system/alias.service; ${unit('c.service', wanted)}; systemctl enable --now c`,
+      `${unit('c.service', `${wanted}Alias=alias.service`)}; systemctl enable --now c`,
       r.systemdUnit({ name: 'alias', enabled: false, running: false }),
       '! systemctl is-enabled c && ! systemctl is-active c',
     ],

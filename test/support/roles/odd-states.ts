@@ -168,7 +168,7 @@ export const oddities: readonly (readonly [name: string, chance: number, script:
   ['immutable', 0.08, 'chattr +i $(realpath $f)', 'path-read-only'],
 ]
 
-export const unlock: string = 'chattr -fi $f $f.target /srv/odd/source || :; umount $f || :'
+export const unlock: string = 'chattr -fi $f $f.target /srv/odd/source || :; umount $f $f.target || :'
 
 /** Accounts and packages have an entry each. Of an ACL, it leaves out the entries that are the mode. */
 const snapshotProgram = `import hashlib, json, os, re, stat, struct
