@@ -122,6 +122,11 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [withPod({ serviceAccountName: 'default' })],
   ],
   ['Role default/init', [binding, objectOf('v1', 'ServiceAccount', 'init')], jobThatMay('get')],
+  [
+    'Remove `clusterIP`',
+    [web, serviceWith({ clusterIP: '10.0.0.12' })],
+    [web, serviceWith({ clusterIP: '10.100.0.12' })],
+  ],
   ['Did you mean web?', [web, autoscaler('wep', 1)], [web, autoscaler('web', 1)]],
   [
     'Service default/web, which no file',

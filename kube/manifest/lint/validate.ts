@@ -1,8 +1,11 @@
 /** Finds what the API server would refuse. No message quotes a value of a Secret. */
+import { isIPv4 } from 'node:net'
 import { type OutputUnit, type Schema, validate } from '@cfworker/json-schema'
+import { overlaps } from '../../../engine/provider/lab/subnet.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { kindOf } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'
+import { serviceSubnet } from '../../nodes/pod-network.ts'
 import type { Declared } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
 import { type FieldPath, fieldAt } from '../read/reading.ts'
@@ -135,10 +138,13 @@ function* checkPod(workload: AnyObject): Iterable<Problem> {
     ...stringsAt(pod.value, 'volumes.name'),
     ...stringsAt(workload, 'spec.volumeClaimTemplates.metadata.name'),
   ]
+  if (valuesAt(pod.value, 'containers').length === 0)
+    yield [[...pod.path, 'containers'], 'is empty', 'Add a container.']
   const names = new Set<unknown>()
   for (const container of containerFields(workload)) {
     const { value, path } = container
-    if (!fieldAt(value, ['image'])) yield [[...path, 'image'], 'is missing', 'Add `image: NAME`.']
+    for (const field of ['name', 'image'])
+      if (!fieldAt(value, [field])) yield [[...path, field], 'is missing', `Add \`${field}: NAME\`.`]
     if (names.has(fieldAt(value, ['name'])))
       yield [[...path, 'name'], 'is the name of another container', 'Rename one of them.']
     names.add(fieldAt(value, ['name']))
@@ -205,6 +211,14 @@ const rules: Readonly<Record<string, (object: AnyObject) => Iterable<Problem>>> 
     const { type, clusterIP, clusterIPs } = mappingAt(service, 'spec')
     if (ports.length === 0 && type !== 'ExternalName' && clusterIP !== 'None' && !clusterIPs)
       yield [['spec', 'ports'], 'is missing', 'Add `ports: [{ port: NUMBER }]`, or `clusterIP: None`.']
+    // A Service that was exported from another cluster has an address of that one.
+    if (isIPv4(String(clusterIP)) && !overlaps(`${clusterIP}/32`, serviceSubnet))
+      yield [
+        ['spec', 'clusterIP'],
+        `is outside the service network, ${serviceSubnet}`,
+        'Remove `clusterIP` and `clusterIPs`.',
+        'doubtful',
+      ]
     for (const { value, path } of ports) {
       const nodePort = Number(fieldAt(value, ['nodePort']) ?? 0)
       if (ports.length > 1 && !fieldAt(value, ['name']))
@@ -214,6 +228,11 @@ const rules: Readonly<Record<string, (object: AnyObject) => Iterable<Problem>>> 
       else if (nodePort && (nodePort < 30000 || nodePort > 32767))
         yield [[...path, 'nodePort'], 'is outside the default range', 'Use a port from 30000 to 32767.', 'doubtful']
     }
+  },
+  *ClusterRoleBinding(binding) {
+    for (const { value, path } of fieldsAt([rootOf(binding)], 'subjects'))
+      if (fieldAt(value, ['kind']) === 'ServiceAccount' && !fieldAt(value, ['namespace']))
+        yield [[...path, 'namespace'], 'is missing', "Add the ServiceAccount's `namespace`."]
   },
   *PersistentVolumeClaim(claim) {
     if (valuesAt(claim, 'spec.accessModes').length === 0)

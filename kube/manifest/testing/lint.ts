@@ -60,6 +60,15 @@ export const invalidObjects: readonly (readonly [string, AnyObject])[] = [
   ['Did you mean `command`?', withContainer({ comand: ['x'] })],
   ['spec.template.spec has such a field', withContainer({ volumes: [] })],
   ['spec.template.spec.containers has such a field', withPod({ env: [] })],
+  ['containers[0].name is missing', withContainer({ name: '' })],
+  ['containers is empty', withPod({ containers: [] })],
+  [
+    'subjects[0].namespace is missing',
+    objectOf('rbac.authorization.k8s.io/v1', 'ClusterRoleBinding', 'web', {
+      roleRef: { kind: 'ClusterRole', name: 'view' },
+      subjects: [{ kind: 'ServiceAccount', name: 'default' }],
+    }),
+  ],
   ['env must be a list', withContainer({ env: { A: 'b' } })],
   ['containerPort must be a whole number', withContainer({ ports: [{ containerPort: '80' }] })],
   ['containerPort is missing', withContainer({ ports: [{ name: 'web' }] })],
