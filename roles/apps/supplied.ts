@@ -69,7 +69,7 @@ export async function supplyObjects(
         findings.mistakes.push(...failedReading(error).mistakes)
       })
       if (!data) continue
-      if (kind === 'Secret') maskInLogs(data, documents)
+      if (kind === 'Secret') maskInLogs(data, JSON.stringify([documents, place, resolve('.')]))
       const isNamesake = ({ object }: ReadObject) => kindOf(object) === kind && object.metadata.name === name
       const users = documents.filter(({ object }) =>
         listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name),
@@ -112,14 +112,13 @@ function withData(
 
 /**
  * Plans and diffs never show a Secret's data, but a failing pod may log it. An env file also has values such as `true` or
- * `postgres`, and masking those would garble the names of objects.
+ * `postgres`, and masking those would garble the names of objects and files.
  */
-function maskInLogs(data: ReadonlyMap<string, Buffer>, documents: readonly ReadObject[]): void {
-  const manifests = JSON.stringify(documents)
+function maskInLogs(data: ReadonlyMap<string, Buffer>, publicText: string): void {
   for (const [key, bytes] of data) {
     const value = bytes.toString().trim()
     const shortest = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
-    if (value.length >= shortest && isUtf8(bytes) && !manifests.includes(value)) new Secret(value).reveal()
+    if (value.length >= shortest && isUtf8(bytes) && !publicText.includes(value)) new Secret(value).reveal()
   }
 }
 
