@@ -1,0 +1,144 @@
+/** The real Traefik, with the arguments and rights of the system `ingress`, serves Ingress objects written for nginx. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createServer, get, type IncomingMessage } from 'node:http'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { beforeAll, expect, test } from 'vitest'
+import { parse, stringify } from 'yaml'
+import type { RoleView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Notice } from '../../engine/report/events.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
+import { ingress, objectOf, service, textOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
+import { tryRoute } from '../../lab/steps/app-addresses.ts'
+import { appAddresses } from '../../lab/steps/apps.ts'
+import { readApps } from '../../roles/apps/app.ts'
+import { manifestObjects } from '../../roles/manifests/role.ts'
+import { Cluster, viewOfLab } from '../support/manifests/cluster.ts'
+
+suiteNeeds('traefik')
+
+/** In the test's network namespace, all of 10.0.0.0/8 is local. */
+const podAddress = '10.244.0.9'
+const ports = { http: 8000, https: 8443 }
+const connectToNode = async (_: string, hostPort: number) =>
+  connect(hostPort === 80 ? ports.http : ports.https, '127.0.0.1')
+
+const annotated = (object: AnyObject, annotations: Readonly<Record<string, string>>) =>
+  withMetadata(object, {
+    annotations: Object.fromEntries(
+      Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]),
+    ),
+  })
+
+const files = {
+  shop: [
+    service('web'),
+    objectOf('discovery.k8s.io/v1', 'EndpointSlice', 'web', {
+      metadata: { name: 'web', labels: { 'kubernetes.io/service-name': 'web' } },
+      addressType: 'IPv4',
+      endpoints: [{ addresses: [podAddress], conditions: { ready: true, serving: true } }],
+      ports: [{ port: 8080 }],
+    }),
+    ingress('plain', { spec: { ingressClassName: 'nginx' } }),
+    annotated(ingress('pattern', { path: '/?(.*)' }), { 'use-regex': 'true' }),
+    annotated(ingress('rewrite', { path: '/api(/|$)(.*)' }), { 'use-regex': 'true', 'rewrite-target': '/$2' }),
+    annotated(ingress('implied', { path: '/api/(.*)' }), { 'rewrite-target': '/$1' }),
+    annotated(ingress('root'), { 'rewrite-target': '/' }),
+    annotated(ingress('snippet'), { 'configuration-snippet': 'gzip on;' }),
+    ingress('secure', { spec: { tls: [{ hosts: ['secure.test'], secretName: 'absent' }] } }),
+  ],
+  old: [ingress('old'), annotated(ingress('lost', { path: '/(.*)' }), { 'use-regex': 'true' })],
+}
+
+let cluster: Cluster
+let view: RoleView
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ controllers: false })
+  const { folder, kubeconfig } = cluster.controlPlane
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), textOf(content))
+  const entries = { shop: { manifests: ['shop'], ingress: 'nginx' }, old: { manifests: ['old'] } } as const
+  const apps = await readApps({ apps: entries, file: join(folder, 'lab.yaml'), groups: new Map() })
+  const systems = apps.map(({ system }) => system)
+  expect(JSON.stringify(manifestObjects(viewOfLab({ systems: systems.slice(1) })))).not.toMatch(
+    /ingressnginx|configmaps/,
+  )
+  view = viewOfLab({ systems })
+  const objects = manifestObjects(view)
+  for (const object of objects) await cluster.api.apply(object)
+
+  const config = parse(readFileSync(kubeconfig, 'utf8'))
+  config.users[0].user = {
+    token: (await cluster.api.createToken({ namespace: 'ingress', name: 'traefik' }, 3600)).token,
+  }
+  const KUBECONFIG = join(folder, 'traefik.conf')
+  writeFileSync(KUBECONFIG, stringify(config))
+  const args = stringsAt({ objects }, 'objects.spec.template.spec.containers.args').filter(
+    arg => !arg.includes('providers.file'),
+  )
+  const traefik = spawn('traefik', args, { env: { PATH: process.env.PATH, KUBECONFIG }, stdio: 'inherit' })
+  const pod = createServer((request, response) => response.end(request.url)).listen(8080, podAddress)
+  return async () => {
+    traefik.kill('SIGKILL')
+    pod.close()
+    await cluster.stop()
+  }
+})
+
+/** The status, with the target of a redirection or else the path that the pod got. */
+async function fetchPage(address: string): Promise<string> {
+  const { host, pathname, search } = new URL(`http://${address}`)
+  const request = get({ host: '127.0.0.1', port: ports.http, path: pathname + search, headers: { host } })
+  const [response] = (await once(request, 'response')) as [IncomingMessage]
+  const body = await text(response)
+  return `${response.statusCode} ${response.headers.location ?? body}`
+}
+
+test('an Ingress without `tls` answers on plain HTTP, and on HTTPS', async () => {
+  await expect.poll(() => fetchPage('plain.test/'), { timeout: 60_000 }).toBe('200 /')
+  expect(await tryRoute(() => connectToNode('', 443), { scheme: 'https', host: 'plain.test' }, 0)).toMatchObject({
+    text: '200 OK',
+  })
+})
+
+test.each([
+  ['pattern.test/a/b', '200 /a/b'],
+  ['rewrite.test/api/notes?page=2', '200 /notes?page=2'],
+  ['rewrite.test/api', '200 /'],
+  ['implied.test/api/notes', '200 /notes'],
+  ['root.test/style.css', '200 /style.css'],
+  ['snippet.test/', '200 /'],
+  ['secure.test/a', '308 https://secure.test/a'],
+  ['old.test/a', '301 https://old.test/a'],
+])('http://%s: %s', async (address, answer) => expect(await fetchPage(address)).toBe(answer))
+
+test('the addresses that `up` prints answer, except a pattern without `ingress: nginx`', async () => {
+  const printed = { info: '', warning: '' }
+  await appAddresses().perform({
+    options: {},
+    lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
+    counts: new Map([['cluster', { changed: 1 }]]),
+    view: () => view,
+    api: async () => present({ reader: cluster.api }),
+    ports: { connect: connectToNode, isDirect: async () => true, addressOf: () => '10.55.0.12' },
+    emit({ level, text }: Notice) {
+      printed[level] += `${text}\n`
+    },
+  } as unknown as Run)
+  expect(printed.info).toContain('http://rewrite.test/api, with `10.55.0.12 rewrite.test` in /etc/hosts (200 OK)')
+  expect(printed.info.match(/\(200 OK\)/g), printed.info).toHaveLength(8)
+  expect(printed.warning).toMatch(/^old: GET https:\/\/lost.test failed: 404 Not Found\n.*\n$/)
+})
+
+test('a default backend answers on plain HTTP', async () => {
+  const spec = { ingressClassName: 'traefik-nginx', defaultBackend: { service: { name: 'web', port: { number: 80 } } } }
+  await cluster.api.apply(objectOf('networking.k8s.io/v1', 'Ingress', 'rest', { spec }))
+  await expect.poll(() => fetchPage('any.test/a'), { timeout: 10_000 }).toBe('200 /a')
+})
