@@ -1,13 +1,14 @@
+import type { HostLoss } from '../../engine/report/events.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import type { JointProbe } from '../../engine/resource/probe.ts'
 import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { type Pod, refOf } from '../api/objects.ts'
+import { type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { addons } from '../kubeadm/addons.ts'
 import { configScript, nodePaths, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
 import { type KubeadmJoin, kubeadmJoin, type Worker } from '../kubeadm/join.ts'
-import { drainNode } from '../kubeadm/only-nodes.ts'
+import { drainNode, findDrainLosses } from '../kubeadm/only-nodes.ts'
 import { expectPresent, type NodesWriter, nodes, onNodes } from '../nodes/target.ts'
 import {
   copyEtcdData,
@@ -25,38 +26,62 @@ import type { Survey } from './survey.ts'
 
 const paths = nodePaths()
 
+/** With what its drain loses. */
+type Leaver = EtcdMember & { readonly loses?: readonly Readonly<HostLoss>[] }
+
 /**
  * Removes the members of etcd that the survey has found to be leaving, with their nodes if etcd is stacked. The dead go
  * first, which makes the quorum smaller; a living one is drained, and removed while it runs.
  */
-export function onlyMembers(lab: string, survey: Survey): Resource<readonly EtcdMember[], NodesWriter> {
+export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leaver[], NodesWriter> {
   const { members: staying, leavers } = survey.etcd ?? survey
+  const isDrained = ({ name, isHealthy }: EtcdMember): boolean => !survey.etcd && isHealthy && name !== ''
   return {
     kind: 'etcd-members',
     id: lab,
     probe: onNodes(async reader => {
       const etcd = await readMembers(reader, staying)
-      return etcd.is === 'present'
-        ? present(etcd.state.filter(({ id }) => leavers.some(leaver => leaver.id === id)))
-        : etcd
+      if (etcd.is !== 'present') return etcd
+      const leaving = etcd.state.filter(({ id }) => leavers.some(leaver => leaver.id === id)).map(async (member): Promise<Leaver> => {
+        if (!isDrained(member)) return member
+        return { ...member, loses: await findDrainLosses(expectPresent(await reader.api(), 'The cluster'), member.name, 'none') }
+      })
+      return present(await Promise.all(leaving))
     }),
     diff: is =>
       (is.is === 'present' ? is.state : []).map(member => ({
         attribute: nameOf(member),
         before: 'member',
         after: null,
+        ...(member.loses?.length ? { loses: member.loses } : {}),
       })),
     async apply(on, is) {
       const api = survey.etcd ? undefined : await on.apiWriter()
       await saveSnapshot(on, (await findHealthyMember(on, staying)).shell.host)
       const leaving = expectPresent(is, 'etcd').toSorted((a, b) => Number(a.isHealthy) - Number(b.isHealthy))
       for (const member of leaving) {
-        if (api && member.isHealthy && member.name !== '') await drainNode(api, member.name)
-        const { shell, self } = await findHealthyMember(on, staying)
-        await removeMember(shell, member, self)
+        const remove = async (): Promise<void> => {
+          const { shell, self } = await findHealthyMember(on, staying)
+          await removeMember(shell, member, self)
+        }
+        await (api && isDrained(member) ? drainAndRemove(api, member.name, remove) : remove())
         if (member.name !== '') await api?.delete({ apiVersion: 'v1', kind: 'Node', name: member.name })
       }
     },
+  }
+}
+
+/** If either fails, the node takes pods again, unless it was cordoned before. */
+async function drainAndRemove(api: ClusterWriter, name: string, remove: () => Promise<void>): Promise<void> {
+  const ref = { apiVersion: 'v1', kind: 'Node', name }
+  const before = await api.get<Node>(ref)
+  try {
+    await drainNode(api, name)
+    await remove()
+  } catch (error) {
+    // The first error is the one to report.
+    if (!before?.spec.unschedulable) await api.patch(ref, { spec: { unschedulable: null } }).catch(() => undefined)
+    throw error
   }
 }
 

@@ -65,10 +65,11 @@ export async function resetNode(on: HostShell, paths: NodePaths): Promise<void> 
   await on.run(resetScript(paths), { what: 'kubeadm reset', timeoutSeconds: 300 })
 }
 
-/** A copy of etcd's data is of no use without them. */
-export const copyKeysScript = ({ kubernetes }: NodePaths): string => sh`
+/** Copies the keys and etcd's data, as far as the host has them. */
+export const copyClusterScript = (paths: NodePaths): string => sh`
 aside=/var/backups/andamio/before-reset-$(date -u +%Y%m%dT%H%M%SZ)
-if [ -e ${kubernetes}/pki/ca.key ]; then mkdir -p -m 0700 "$aside"; cp -a ${kubernetes} "$aside"; fi`
+if [ -e ${paths.kubernetes}/pki/ca.key ]; then mkdir -p -m 0700 "$aside"; cp -a ${paths.kubernetes} "$aside"; fi
+if [ -e ${paths.etcdMember} ]; then ${raw(snapshotScript(paths))}; fi`
 
 /**
  * Copies etcd's data and prints the path of the copy. A running etcd is stopped (SIGSTOP) during the copy, which is

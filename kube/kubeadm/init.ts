@@ -16,7 +16,7 @@ import {
   resolveSettings,
   type WantedSettings,
 } from './config.ts'
-import { copyKeysScript, initScript, resetNode, restoreObjectsScript, snapshotScript } from './init-scripts.ts'
+import { copyClusterScript, initScript, resetNode, restoreObjectsScript } from './init-scripts.ts'
 import { reportProgress } from './progress.ts'
 import { lostCluster } from './wipe.ts'
 
@@ -110,10 +110,8 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
     const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
-    if (foreign(evidence)) {
-      const script = `${copyKeysScript(paths)}\n${evidence.etcdMember ? snapshotScript(paths) : ''}`
-      await on.run(script, { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
-    } else if (!mayReset(evidence)) return
+    if (foreign(evidence)) await on.run(copyClusterScript(paths), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+    else if (!mayReset(evidence)) return
     await resetNode(on, paths)
   }
 }

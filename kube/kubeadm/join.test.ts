@@ -70,6 +70,20 @@ test("the hash of the CA is the same as OpenSSL's hash of its public key", () =>
   expect(caHash(authority.certificate)).toBe(`sha256:${sum}`)
 })
 
+const losses = [{ host: 'cluster', what: 'Pod default/bare', consent: 'none' }] as const
+const busy = { ...member, node: { ...node, losses } }
+
+test.each<[string, Worker, readonly string[]]>([
+  ['a change of role', { ...busy, controlPlane: true }, ['none']],
+  ['a lost kubelet.conf', { ...busy, kubeletConf: false }, ['none']],
+  ['another cluster', { ...busy, ca: 'another' }, ['take-over']],
+  ['a stopped kubelet', { ...busy, kubelet: 'inactive' }, []],
+  ['a new machine', { ...busy, machineId: 'new' }, []],
+])('the diff declares what is lost after %s', (_, worker, consents) => {
+  const diff = kubeadmJoin({ ...wish, takeOver: true }).diff(present(worker), never)
+  expect(diff.flatMap(({ loses = [] }) => loses.map(({ consent }) => consent))).toEqual(consents)
+})
+
 const root = useNodeRoot()
 
 describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {

@@ -1,7 +1,7 @@
 import { randomInt, X509Certificate } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
-import type { Change, Failure } from '../../engine/report/events.ts'
+import type { Change, Failure, HostLoss } from '../../engine/report/events.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import type { ApiProbe, HostProbe, JointProbe } from '../../engine/resource/probe.ts'
@@ -24,8 +24,9 @@ import {
   nodePaths,
   patchesScript,
 } from './config.ts'
-import { resetNode } from './init-scripts.ts'
-import { drainNode } from './only-nodes.ts'
+import { copyClusterScript, resetNode } from './init-scripts.ts'
+import { controlPlaneRole } from './cluster-parts.ts'
+import { drainNode, findDrainLosses } from './only-nodes.ts'
 import { reportProgress } from './progress.ts'
 
 export interface KubeadmJoin {
@@ -68,7 +69,7 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
   const probe: JointProbe<Worker> = {
     of: 'both',
     host: joinEvidence(),
-    api: nodeEvidence(host),
+    api: nodeEvidence(host, desired.controlPlane !== undefined),
     combine: judgeWorker,
   }
   return {
@@ -79,7 +80,7 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
       if (is.is === 'absent') return [{ attribute: 'node', before: null, after: 'ready' }]
       const { controlPlane } = is.state
       if (isMember(is.state) || !hasJoined(is.state)) return differences(is.state)
-      return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane }]
+      return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane, ...lossesOf(is.state) }]
     },
     refuse(is) {
       if (is.is === 'absent') return findForeignAddress(desired)
@@ -93,6 +94,7 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
         if (is.state.kubelet !== 'active') await on.run('systemctl restart kubelet', { what: 'restart the kubelet' })
         if (is.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
       } else {
+        if (is.is === 'present' && hasPods(is.state)) await api.consent(await findDrainLosses(api, host, 'none'))
         await desired.controlPlane?.leave(on)
         if (is.is === 'present') await clear(on, api, is.state)
         await join(on, api, desired)
@@ -108,6 +110,14 @@ const isOther = ({ node, machineId }: Worker): boolean => node !== null && node.
 const hasJoined = (worker: Worker): boolean =>
   worker.kubeletConf && worker.node !== null && !isOther(worker) && !isForeign(worker)
 
+/** A new machine has none to lose, and a restored Node keeps its pods. */
+const hasPods = (worker: Worker): boolean => worker.node !== null && !isOther(worker) && worker.node.why !== restored
+
+const lossesOf = (worker: Worker): Pick<Change, 'loses'> =>
+  hasPods(worker) && worker.node?.losses?.length ? { loses: worker.node.losses } : {}
+
+const lostNode = { what: 'its node of another cluster', detail: 'with its pods and any member of etcd', consent: 'take-over' } as const
+
 /** Combines the state of the host with that of the API. */
 export function judgeWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvidence>): Answer<Worker> {
   if (onHost.is !== 'present') return onHost
@@ -119,10 +129,10 @@ export function judgeWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEviden
 
 function differences(worker: Worker): readonly Change[] {
   const { kubelet, node } = worker
-  if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one' }]
+  if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one', loses: [lostNode] }]
   if (isOther(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
   if (!hasJoined(worker))
-    return [{ attribute: 'node', before: node ? 'without its kubelet' : 'joined by half', after: 'ready' }]
+    return [{ attribute: 'node', before: node ? 'without its kubelet' : 'joined by half', after: 'ready', ...lossesOf(worker) }]
   const changes: Change[] = []
   if (kubelet !== 'active') changes.push({ attribute: 'kubelet', before: kubelet, after: 'active' })
   if (!node?.ready) changes.push({ attribute: 'node', before: 'not ready', after: 'ready' })
@@ -133,6 +143,7 @@ function differences(worker: Worker): readonly Change[] {
 
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
   if (worker.node && hasJoined(worker)) await drainNode(api, on.host)
+  if (isForeign(worker) && worker.controlPlane) await on.run(copyClusterScript(nodePaths()), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
   if (worker.controlPlane) await on.run(sh`rm -f ${nodePaths().encryption}`, { what: "remove the Secrets' key" })
   // A restored Node keeps its labels, taints and pods.
@@ -356,8 +367,9 @@ type NodeEvidence = {
     readonly machineId: string
     readonly ready: boolean
     readonly why: string
-    /** Cordoned. */
     readonly cordoned: boolean
+    /** What a new join would lose. Read only for a node that is not ready or changes its role, to save a round trip. */
+    readonly losses?: readonly Readonly<HostLoss>[]
   } | null
 }
 
@@ -391,12 +403,15 @@ const joinEvidence = (paths: NodePaths = nodePaths()): HostProbe<JoinEvidence> =
   parse: output => present(readJoinEvidence(output)),
 })
 
-const nodeEvidence = (name: string): ApiProbe<NodeEvidence, ClusterReader> => ({
+const nodeEvidence = (name: string, isControlPlane: boolean): ApiProbe<NodeEvidence, ClusterReader> => ({
   of: 'api',
   target: cluster,
   async read(reader) {
     const node = await reader.get<Node>({ apiVersion: 'v1', kind: 'Node', name })
-    return present({ ca: fingerprint(reader.ca), node: node ? seen(node) : null })
+    const ca = fingerprint(reader.ca)
+    if (!node) return present({ ca, node: null })
+    const stays = readiness(node).ready && (node.metadata.labels?.[controlPlaneRole] !== undefined) === isControlPlane
+    return present({ ca, node: { ...seen(node), losses: stays ? [] : await findDrainLosses(reader, name, 'none') } })
   },
 })
 
