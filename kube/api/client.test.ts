@@ -33,7 +33,7 @@ test('with failsFast, only the first request to a closed port is retried', async
   const reader = new ClusterReader(new ApiClient(closed, undefined, undefined, { failsFast: true }))
   const send = vi.spyOn(closed, 'send')
   for (const attempts of [5, 6]) {
-    await expect(reader.get(node)).rejects.toMatchObject({ failure: { code: 'api-unreachable' } })
+    await expect(reader.get(node)).rejects.toMatchObject({ failure: { code: 'cluster-unreachable' } })
     expect(send).toHaveBeenCalledTimes(attempts)
   }
 })
