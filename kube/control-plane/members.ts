@@ -42,10 +42,15 @@ export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leav
     probe: onNodes(async reader => {
       const etcd = await readMembers(reader, staying)
       if (etcd.is !== 'present') return etcd
-      const leaving = etcd.state.filter(({ id }) => leavers.some(leaver => leaver.id === id)).map(async (member): Promise<Leaver> => {
-        if (!isDrained(member)) return member
-        return { ...member, loses: await findDrainLosses(expectPresent(await reader.api(), 'The cluster'), member.name, 'none') }
-      })
+      const leaving = etcd.state
+        .filter(({ id }) => leavers.some(leaver => leaver.id === id))
+        .map(async (member): Promise<Leaver> => {
+          if (!isDrained(member)) return member
+          return {
+            ...member,
+            loses: await findDrainLosses(expectPresent(await reader.api(), 'The cluster'), member.name, 'none'),
+          }
+        })
       return present(await Promise.all(leaving))
     }),
     diff: is =>

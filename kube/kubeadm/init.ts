@@ -110,7 +110,8 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
     const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
-    if (foreign(evidence)) await on.run(copyClusterScript(paths), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+    if (foreign(evidence))
+      await on.run(copyClusterScript(paths), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
     else if (!mayReset(evidence)) return
     await resetNode(on, paths)
   }

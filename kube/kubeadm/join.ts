@@ -15,6 +15,7 @@ import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { readiness, restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { controlPlaneRole } from './cluster-parts.ts'
 import {
   findForeignAddress,
   ignoreKernelCheckScript,
@@ -25,7 +26,6 @@ import {
   patchesScript,
 } from './config.ts'
 import { copyClusterScript, resetNode } from './init-scripts.ts'
-import { controlPlaneRole } from './cluster-parts.ts'
 import { drainNode, findDrainLosses } from './only-nodes.ts'
 import { reportProgress } from './progress.ts'
 
@@ -116,7 +116,11 @@ const hasPods = (worker: Worker): boolean => worker.node !== null && !isOther(wo
 const lossesOf = (worker: Worker): Pick<Change, 'loses'> =>
   hasPods(worker) && worker.node?.losses?.length ? { loses: worker.node.losses } : {}
 
-const lostNode = { what: 'its node of another cluster', detail: 'with its pods and any member of etcd', consent: 'take-over' } as const
+const lostNode = {
+  what: 'its node of another cluster',
+  detail: 'with its pods and any member of etcd',
+  consent: 'take-over',
+} as const
 
 /** Combines the state of the host with that of the API. */
 export function judgeWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvidence>): Answer<Worker> {
@@ -132,7 +136,14 @@ function differences(worker: Worker): readonly Change[] {
   if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one', loses: [lostNode] }]
   if (isOther(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
   if (!hasJoined(worker))
-    return [{ attribute: 'node', before: node ? 'without its kubelet' : 'joined by half', after: 'ready', ...lossesOf(worker) }]
+    return [
+      {
+        attribute: 'node',
+        before: node ? 'without its kubelet' : 'joined by half',
+        after: 'ready',
+        ...lossesOf(worker),
+      },
+    ]
   const changes: Change[] = []
   if (kubelet !== 'active') changes.push({ attribute: 'kubelet', before: kubelet, after: 'active' })
   if (!node?.ready) changes.push({ attribute: 'node', before: 'not ready', after: 'ready' })
@@ -143,7 +154,8 @@ function differences(worker: Worker): readonly Change[] {
 
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
   if (worker.node && hasJoined(worker)) await drainNode(api, on.host)
-  if (isForeign(worker) && worker.controlPlane) await on.run(copyClusterScript(nodePaths()), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+  if (isForeign(worker) && worker.controlPlane)
+    await on.run(copyClusterScript(nodePaths()), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
   if (worker.controlPlane) await on.run(sh`rm -f ${nodePaths().encryption}`, { what: "remove the Secrets' key" })
   // A restored Node keeps its labels, taints and pods.
