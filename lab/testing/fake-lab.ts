@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { onTestFinished } from 'vitest'
+import { LossGate } from '../../engine/play/loss-gate.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
@@ -175,7 +176,7 @@ export class FakeLab {
     }
     const reminders: string[] = []
     const changed = new Set<string>()
-    return {
+    const run = {
       ...{
         lab: labOf([...this.found.keys()], this.#groups),
         found: this.found,
@@ -192,5 +193,7 @@ export class FakeLab {
       apiWriter: async () => undefined,
       reach: () => ({ readOn: this.#readOn.bind(this), waiting: () => undefined }),
     } as unknown as Run
+    const gate = new LossGate(run, () => undefined)
+    return Object.assign(run, { gate, consent: gate.consent.bind(gate) })
   }
 }
