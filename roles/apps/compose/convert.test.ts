@@ -109,7 +109,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
 
   test('a forbidden name is replaced where it is a host name', async () => {
     const environment = { DB_HOST: 'my_db', DB_NAME: 'my_db', PEER: 'my_db:1', URL: 'pg://my_db:1x@my_db:5432/my_db' }
-    const image = 'postgres'
+    const image = 'nginx'
     const { containerOf, specs, warnings } = await convert({ my_db: { image }, 'my-db': { image, environment } })
     expect(containerOf('my-db').env?.map(({ value }) => value)).toEqual([
       'my-db-2',
@@ -135,6 +135,12 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     expect(images.get('site')).toMatchObject({ context: root, dockerfile: join(root, 'k8s/site.Dockerfile') })
     const command = ['sh', '-ec', expect.stringContaining('cp -R /opt/cache/. /volumes/0')]
     expect(podOf('site').initContainers).toMatchObject([{ image: 'site', command, volumeMounts: [{ name: 'cache' }] }])
+  })
+
+  test('a database keeps its data in a claim, or gets a warning', async () => {
+    const { specs, warnings } = await convert({ a: { image: 'mongo', volumes: ['/data/db'] }, b: { image: 'mysql:8' } })
+    expect(specs).toHaveProperty(['PersistentVolumeClaim a-data-db'])
+    expect(warnings).toEqual([expect.stringMatching(/^b: .*data is lost/)])
   })
 
   test('files become ConfigMaps and Secrets, and the rest is named', async () => {

@@ -50,8 +50,13 @@ export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: 
         file ? mountFile(file, scope, field === 'secrets') : `only ${field} with a \`file\` are carried over`,
       )
     }
+  if (database.test(service.image ?? '') && ![...volumes.values()].some(volume => volume.persistentVolumeClaim))
+    scope.warn('the database has no volume, so its data is lost at each restart of its pod: give it one')
   return { volumes: [...volumes.values()], volumeMounts, copied }
 }
+
+/** Their images declare a `VOLUME`, which Compose keeps across restarts and Kubernetes does not. */
+const database = /(^|\/)(postgres|postgis|mysql|mariadb|mongo|couchdb|cassandra|neo4j|influxdb)(:|@|$)/
 
 const inMemory = { emptyDir: { medium: 'Memory' } }
 
@@ -62,6 +67,8 @@ function convertMount(mount: Mount, scope: Scope): Outcome | typeof intoImage {
   if (scope.service.build && /\/(node_modules|\.?venv|vendor)\/?$/.test(target)) return undefined
   if (type === 'bind') return convertBind(mount, scope)
   if (type !== 'volume') return `mounts of the type ${type} are not carried over`
+  if (!source && dataFolder.test(target))
+    return { persistentVolumeClaim: { claimName: scope.claim(`${scope.name}${target}`) } }
   if (!source) return 'the volume has no name, so what is written there goes with the pod'
   const { external, driver_opts } = scope.project.volumes?.[source] ?? {}
   if (external || driver_opts) scope.warn(`the volume ${source} becomes a new, empty claim`)
