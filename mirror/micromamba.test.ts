@@ -3,6 +3,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { serve } from '../engine/connection/testing/http.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { findMicromamba } from './micromamba.ts'
 
@@ -11,7 +12,7 @@ test('a download is used only if it has the pinned checksum', async () => {
   onTestFinished(() => rm(scratch, { recursive: true }))
   const work = { scratch, run: async () => '', progress: () => undefined, signal: new AbortController().signal }
   const program = '#!/bin/sh\necho 2.9.0\n'
-  const url = `data:;base64,${btoa(program)}`
+  const url = await serve((_, response) => response.end(program))
   await expect(findMicromamba(work, { url, digest: sha256('another') })).rejects.toMatchObject({
     failure: { code: 'package-altered' },
   })

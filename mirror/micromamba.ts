@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTimeout } from '../engine/connection/failures.ts'
+import { httpGet } from '../engine/connection/http-get.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import type { StepWork } from './step.ts'
@@ -35,7 +36,7 @@ export async function findMicromamba(work: Work, { url, digest } = release): Pro
 }
 
 async function download(url: string, signal: AbortSignal): Promise<Buffer> {
-  const response = await fetch(url, { signal: withTimeout(signal, 300_000) })
+  const response = await httpGet(url, withTimeout(signal, 300_000))
   if (!response.ok) throw new Error(`HTTP status ${response.status}`)
-  return Buffer.from(await response.arrayBuffer())
+  return response.body
 }

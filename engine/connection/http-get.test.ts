@@ -18,7 +18,12 @@ const get = (path: string, signal = new AbortController().signal) =>
   httpGet(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, signal)
 
 test('follows redirects, as pkgs.k8s.io sends them, but not for ever', async () => {
-  expect(await get('/moved')).toEqual({ status: 200, ok: true, body: Buffer.from('a key') })
+  expect(await get('/moved')).toEqual({
+    status: 200,
+    ok: true,
+    headers: expect.any(Object),
+    body: Buffer.from('a key'),
+  })
   await expect(get('/loop')).rejects.toThrow('redirects more than 10 times')
 })
 

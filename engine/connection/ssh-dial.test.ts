@@ -1,7 +1,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
-import { expect, it, test } from 'vitest'
-import { inTurnAt, sshSocket } from './ssh-dial.ts'
+import { expect, it, onTestFinished, test, vi } from 'vitest'
+import type { SshEndpoint } from './connection.ts'
+import { dialFailure, inTurnAt, sshSocket } from './ssh-dial.ts'
 
 test('at most ten concurrent logins at one sshd; those at others do not wait for them', async () => {
   const begun: string[] = []
@@ -47,4 +48,15 @@ it('sends everything that is written in one tick together, and without delay', a
   expect(came).toBe('one.two.')
   peer.end()
   server.close()
+})
+
+it.each([
+  ['darwin', '192.168.64.2', 'Local Network'],
+  ['darwin', '203.0.113.7', 'sshd listens'],
+  ['linux', '192.168.64.2', 'sshd listens'],
+] as const)('on %s, no route to %s advises: %s', (platform, address, advice) => {
+  const spy = vi.spyOn(process, 'platform', 'get').mockReturnValue(platform)
+  onTestFinished(() => spy.mockRestore())
+  const error = dialFailure({ code: 'EHOSTUNREACH' }, 'cp', { user: 'ubuntu', address, port: 22 } as SshEndpoint)
+  expect(error).toMatchObject({ failure: { next: expect.stringContaining(advice) } })
 })

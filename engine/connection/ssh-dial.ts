@@ -215,7 +215,7 @@ interface Met {
  * Describes a failed attempt. Returns p-retry's `AbortError` if a retry cannot help: a refused host key or login, an
  * unknown name, no common algorithm.
  */
-function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, met: Met = {}): Error {
+export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, met: Met = {}): Error {
   if (error instanceof AndamioError) return new AbortError(error)
   const { code, level, message } = error as Ssh2Error
   const { check, greeting = '' } = met
@@ -226,6 +226,8 @@ function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, met: M
   if (said !== '' && !said.startsWith('SSH-'))
     return unreachable(host, `it answers ${JSON.stringify(firstLine(said))} instead of an ssh handshake`, { place })
   const reason = passing.get(code ?? '')
+  if (code === 'EHOSTUNREACH' && process.platform === 'darwin' && privateAddress.test(endpoint.address))
+    return unreachable(host, `${reason} (${code})`, { place, next: allowLocalNetwork })
   if (reason !== undefined) return unreachable(host, `${reason} (${code})`, { place })
   if (level === 'client-timeout') return unreachable(host, 'it does not answer: no ssh handshake in time', { place })
   if (level === 'handshake' && check && /host key (format|algorithm)/i.test(message))
@@ -234,6 +236,10 @@ function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, met: M
   if (level === 'handshake') return new AbortError(unreachable(host, message, { place }))
   return unreachable(host, message, { place })
 }
+
+const privateAddress = /^(10|192\.168|172\.(1[6-9]|2\d|3[01]))\./
+const allowLocalNetwork =
+  'If the host is up, macOS blocks the connection: allow your terminal or editor in System Settings > Privacy & Security > Local Network, and restart it.'
 
 const unknownName = ({ address }: SshEndpoint): string => `the name ${address} cannot be resolved here (ENOTFOUND)`
 const nameIt =

@@ -1,5 +1,6 @@
-import * as https from 'node:https'
 import * as z from 'zod'
+import { withTimeout } from '../../engine/connection/failures.ts'
+import { httpGet } from '../../engine/connection/http-get.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
 
 export interface Login {
@@ -54,7 +55,7 @@ export class Authorization {
   /** Authorization header of a request; undefined until the registry has asked for authentication. */
   async header(repository: string): Promise<string | undefined> {
     if (!this.#challenge) return undefined
-    if (this.#challenge.scheme === 'basic') return this.#basic()
+    if (this.#challenge.scheme === 'basic') return basicAuthorization(this.#login)
     const token = await this.#tokenFor(repository, this.#challenge)
     token.uses++
     return `Bearer ${token.text}`
@@ -65,25 +66,19 @@ export class Authorization {
    * that the token lacks, or it refuses a token that it accepted before.
    */
   learn(repository: string, wwwAuthenticate = ''): boolean {
-    const challenges = challengesIn(wwwAuthenticate)
     if (!this.#challenge) {
-      this.#challenge = preferred(challenges)
+      this.#challenge = parseChallenge(wwwAuthenticate)
       return this.#challenge !== undefined
     }
     if (this.#challenge.scheme === 'basic') return false
     const refused = this.#tokens.get(repository)
     this.#tokens.delete(repository)
     const known = this.#moreScopes.get(repository) ?? new Set()
-    const more = challenges
+    const more = challengesIn(wwwAuthenticate)
       .flatMap(({ scope }) => scope?.split(' ').filter(Boolean) ?? [])
       .filter(scope => !known.has(scope) && !covers(repository, scope))
     this.#moreScopes.set(repository, new Set([...known, ...more]))
     return more.length > 0 || (refused?.uses ?? 0) > 1
-  }
-
-  #basic(): string {
-    const { user, password } = this.#login
-    return `Basic ${Buffer.from(`${user}:${password.reveal()}`).toString('base64')}`
   }
 
   async #tokenFor(repository: string, { realm, service }: Extract<Challenge, { scheme: 'bearer' }>): Promise<Token> {
@@ -94,37 +89,29 @@ export class Authorization {
     url.searchParams.set('account', this.#login.user)
     const scopes = [...(repository === '' ? [] : [ownScope(repository)]), ...(this.#moreScopes.get(repository) ?? [])]
     for (const scope of scopes) url.searchParams.append('scope', scope)
-    const given = answer.parse(JSON.parse(await this.#fetch(url)))
-    const text = given.token ?? given.access_token
-    if (text === undefined) throw new Error(`${realm.host} gave no token`)
-    const token = { text, until: performance.now() + (given.expires_in - marginSeconds) * 1000, uses: 0 }
+    const { text, seconds } = parseToken(await this.#fetch(url), realm)
+    const token = { text, until: performance.now() + (seconds - marginSeconds) * 1000, uses: 0 }
     this.#tokens.set(repository, token)
     return token
   }
 
-  #fetch(url: URL): Promise<string> {
-    const options = {
-      headers: { authorization: this.#basic() },
-      ...(this.#ca && { ca: this.#ca }),
-      agent: false,
-    } as const
-    return new Promise((resolve, reject) => {
-      const call = https.get(url, { ...options, timeout: silenceSeconds * 1000 }, reply => {
-        const parts: Buffer[] = []
-        reply.on('data', (part: Buffer) => parts.push(part))
-        reply.on('error', reject)
-        reply.on('end', () => {
-          const [status = 0, text] = [reply.statusCode, Buffer.concat(parts).toString()]
-          if (status === 200) resolve(text)
-          else if (status === 429 || status >= 500)
-            reject(new Error(`${url.host} gave no token: it answered ${status}`))
-          else reject(new LoginRefused(`${url.host} gives no token for this account: it answered ${status}`))
-        })
-      })
-      call.on('timeout', () => call.destroy(new Error(`${url.host} did not answer for ${silenceSeconds} s`)))
-      call.on('error', reject)
-    })
+  async #fetch(url: URL): Promise<string> {
+    const options = { authorization: basicAuthorization(this.#login), ca: this.#ca }
+    const { status, body } = await httpGet(url.href, withTimeout(undefined, silenceSeconds * 1000), options)
+    if (status === 200) return body.toString()
+    if (status === 429 || status >= 500) throw new Error(`${url.host} gave no token: it answered ${status}`)
+    throw new LoginRefused(`${url.host} gives no token for this account: it answered ${status}`)
   }
+}
+
+export const basicAuthorization = ({ user, password }: Login): string =>
+  `Basic ${Buffer.from(`${user}:${password.reveal()}`).toString('base64')}`
+
+export function parseToken(body: string, realm: URL): { readonly text: string; readonly seconds: number } {
+  const given = answer.parse(JSON.parse(body))
+  const text = given.token ?? given.access_token
+  if (text === undefined) throw new Error(`${realm.host} gave no token`)
+  return { text, seconds: given.expires_in }
 }
 
 /** The account or its password is refused: a retry would not help. */
@@ -170,7 +157,8 @@ function challengesIn(header: string): readonly Asked[] {
 }
 
 /** Prefers tokens to passwords. The password is only sent to realms with TLS. */
-function preferred(challenges: readonly Asked[]): Challenge | undefined {
+export function parseChallenge(wwwAuthenticate: string): Challenge | undefined {
+  const challenges = challengesIn(wwwAuthenticate)
   for (const { scheme, realm = '', service } of challenges) {
     if (scheme !== 'bearer' || !URL.canParse(realm)) continue
     const url = new URL(realm)

@@ -18,6 +18,8 @@ interface RegistryEndpoint {
   readonly login?: Login
   /** Opens a stream to it, if this machine cannot reach it directly. */
   readonly tunnel?: Tunnel | undefined
+  /** For a registry outside the lab. */
+  readonly proxyAgent?: http.Agent | undefined
 }
 
 /** A registry on a socket file: the mode of its folder protects it, so it needs neither TLS nor a password. */
@@ -60,7 +62,7 @@ interface Answer {
 
 /** Seconds without data in either direction after which a request is aborted. */
 const silenceSeconds = 30
-const manifestTypes = [
+export const manifestTypes = [
   'application/vnd.oci.image.manifest.v1+json',
   'application/vnd.docker.distribution.manifest.v2+json',
   'application/vnd.oci.image.index.v1+json',
@@ -220,17 +222,18 @@ export class RegistryClient {
     listener: (answer: http.IncomingMessage) => void,
   ): http.ClientRequest {
     const timeout = this.#silenceSeconds * 1000
+    const proxyAgent = 'socket' in this.#place ? undefined : this.#place.proxyAgent
     if (path instanceof URL) {
       const ca = 'ca' in this.#place && this.#place.ca ? { ca: [...rootCertificates, this.#place.ca] } : {}
-      return https.request(path, { method, headers, timeout, agent: false, ...ca }, listener)
+      return https.request(path, { method, headers, timeout, agent: proxyAgent ?? false, ...ca }, listener)
     }
-    const options = { method, path, agent: this.#agent, timeout }
+    const options = { method, path, agent: proxyAgent ?? this.#agent, timeout }
     if ('socket' in this.#place) {
       const { socket: socketPath, signal } = this.#place
       return http.request({ ...options, socketPath, signal, headers: { ...headers, host: 'registry' } }, listener)
     }
-    const { address: host, port } = this.#place
-    return https.request({ ...options, host, port, servername: serverName(this.#place), headers }, listener)
+    const { address: host, port, ca } = this.#place
+    return https.request({ ...options, host, port, ca, servername: serverName(this.#place), headers }, listener)
   }
 }
 

@@ -18,7 +18,7 @@ const config = z.object({
 })
 
 /** Docker stores the login for Docker Hub under the address of its first API. */
-const dockerHub = 'https://index.docker.io/v1/'
+export const dockerHub = 'https://index.docker.io/v1/'
 
 /** The login that `docker login` or `podman login` has stored on this machine for a registry, if there is one. */
 export async function findLogin(registry: string, env = process.env): Promise<RegistryLogin | undefined> {

@@ -1,11 +1,13 @@
 import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
+import { createProxyAgent } from '../../engine/connection/proxy.ts'
 import { usageError } from '../../engine/errors.ts'
 import type { ApiTarget } from '../../engine/resource/probe.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { RegistryClient } from './client.ts'
+import { registryUrl } from './inspect.ts'
 import { pushing, type RegistryReader, type RegistryWriter } from './target.ts'
 
 /** A registry other than the lab's, with the account for pushes. */
@@ -21,9 +23,6 @@ export interface OutsideRegistry {
   /** PEM file of the certificate authority, if this machine does not trust it already; otherwise empty. */
   readonly caFile: string
 }
-
-/** Docker Hub's API has another host name than its images. */
-const served: Readonly<Record<string, string>> = { 'docker.io': 'registry-1.docker.io' }
 
 /** Repository names in the distribution specification. */
 const repository = /^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*(\/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*$/
@@ -62,9 +61,15 @@ export function outsideRegistry(place: OutsideRegistry): ApiTarget<RegistryReade
   return {
     name: registry,
     async open(lab) {
-      const { hostname: name, port } = new URL(`https://${served[registry] ?? registry}`)
+      const { hostname: name, port } = new URL(registryUrl(registry))
       const { login, ca } = outsideAccess(place)
-      const server = { address: name, name, port: Number(port || 443), ...(ca && { ca }) }
+      const server = {
+        address: name,
+        name,
+        port: Number(port || 443),
+        ...(ca && { ca }),
+        proxyAgent: await createProxyAgent(),
+      }
       const client = new RegistryClient({ ...server, login: { ...login, whenAsked: true } }, lab.mayWrite)
       return present({
         reader: {

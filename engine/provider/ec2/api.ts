@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
 import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
+import { createProxyAgent } from '../../connection/proxy.ts'
 import { AndamioError } from '../../errors.ts'
 import { bundleOf, endStart, load } from '../../process/bundle.mjs'
 
@@ -80,7 +81,7 @@ export function openApi(region: string): Ec2Api {
 
 type Credentials = Exclude<EC2ClientConfig['credentials'], undefined>
 
-function clientOf(region: string, credentials?: Credentials, more: Partial<EC2ClientConfig> = {}): Ec2Api {
+function clientOf(region: string, credentials?: Credentials, more: Pick<EC2ClientConfig, 'logger'> = {}): Ec2Api {
   // This project decides which versions of Node it supports.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
   const options = {
@@ -101,7 +102,10 @@ function clientOf(region: string, credentials?: Credentials, more: Partial<EC2Cl
   let client: EC2Client | undefined
   const method = (call: CallName) => async (input: never) => {
     const sdk = await loadSdk()
-    client ??= new sdk.EC2Client(options)
+    const agent = client ? undefined : await createProxyAgent({ ...options.requestHandler.httpsAgent, keepAlive: true })
+    const requestHandler = { ...options.requestHandler, ...(agent && { httpAgent: agent, httpsAgent: agent }) }
+    // `clientConfig` is for the clients that fetch credentials, such as that of SSO.
+    client ??= new sdk.EC2Client({ ...options, requestHandler, ...(agent && { clientConfig: { requestHandler } }) })
     const Command: new (input: never) => unknown = sdk[`${actionOf(call)}Command`]
     return client.send(new Command(input) as never)
   }

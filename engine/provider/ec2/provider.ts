@@ -287,7 +287,8 @@ const limitMilliseconds = 10_000
 /** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
 async function operatorNetwork(signal?: AbortSignal): Promise<string> {
   try {
-    const response = await httpGet(where, withTimeout(signal, limitMilliseconds))
+    // SSH comes from this machine's address, not from that of its proxy.
+    const response = await httpGet(where, withTimeout(signal, limitMilliseconds), { direct: true })
     const text = response.body.toString().trim()
     if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) throw new Error(`${where} answered ${response.status}`)
     return `${text}/32`

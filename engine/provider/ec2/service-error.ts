@@ -203,13 +203,13 @@ const kinds: readonly Kind[] = [
     }),
   },
   {
-    codes: /^(getaddrinfo|ENOTFOUND|EAI_AGAIN)$/,
+    codes: /^(getaddrinfo|ENOTFOUND|EAI_AGAIN|ERR_PROXY_TUNNEL)$/,
     make: said => ({
       code: 'ec2-not-reached',
       message: `Cannot reach EC2 in ${said.region}`,
       place: place(said),
       cause: said.message,
-      next: 'Check that `region` in the inventory exists (such as eu-west-1), and that this machine reaches the internet without a proxy: HTTPS_PROXY is not used.',
+      next: 'Check that `region` in the inventory exists (such as eu-west-1), and that this machine reaches the internet directly or by HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT.',
     }),
   },
   {

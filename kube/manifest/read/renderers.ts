@@ -1,9 +1,11 @@
 /** Finds, downloads and runs Helm and kustomize. */
+
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import { lastLines } from '../../../engine/connection/failures.ts'
+import { httpStream } from '../../../engine/connection/http-get.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Failure } from '../../../engine/report/events.ts'
@@ -108,9 +110,9 @@ export function installRelease({ name, url, sha256, member }: Release, progress?
 }
 
 async function download(url: string, file: string): Promise<void> {
-  const { ok, status, body } = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1000) })
-  if (!ok || !body) throw new Error(`HTTP status ${status}`)
-  await writeFile(file, body)
+  const response = await httpStream(url, AbortSignal.timeout(timeoutSeconds * 1000))
+  if (response.statusCode !== 200) throw new Error(`HTTP status ${response.destroy().statusCode}`)
+  await writeFile(file, response)
 }
 
 async function hasVersion(program: string, args: readonly string[], major: RegExp, minimum: number): Promise<boolean> {

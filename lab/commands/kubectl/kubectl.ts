@@ -42,8 +42,9 @@ async function runHere(
 ): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-kubectl-'))
   try {
-    const env = { ...process.env, KUBECONFIG: join(folder, 'kubeconfig'), KUBECACHEDIR: folder }
     const api = await run.ports.expose(host, conf.port)
+    const NO_PROXY = [api.host, process.env.NO_PROXY || process.env.no_proxy].join(',')
+    const env = { ...process.env, KUBECONFIG: join(folder, 'kubeconfig'), KUBECACHEDIR: folder, NO_PROXY }
     await writeKubeconfig(withApiAt(run.reach(), api), env.KUBECONFIG, byUp(run, 'Build it'))
     const status = await exitStatusOf(spawn(program, args, { env, stdio: 'inherit', signal: run.signal }))
     if (status !== 0) throw new RunStopped(status as ExitCode)

@@ -1,0 +1,75 @@
+import { createServer } from 'node:net'
+import { beforeEach, expect, test } from 'vitest'
+import { makeAuthority, makeServer } from '../pki/x509.ts'
+import { redact } from '../shell/redact.ts'
+import { suiteNeeds } from '../testing/needs.ts'
+import { withTimeout } from './failures.ts'
+import { httpGet } from './http-get.ts'
+import { explainRequestError, findProxy, reportProxiesTo } from './proxy.ts'
+import { findFreePort, listen, proxyPassword, serve, startProxy, useProxy } from './testing/http.ts'
+
+suiteNeeds('tinyproxy')
+
+const authority = await makeAuthority('campus', 2)
+const pair = await makeServer(authority, ['keys.test'], 2)
+const start = () => startProxy((_, response) => response.end('a key'), pair)
+const get = async (url: string, ca = authority.certificate, limitMs = 10_000) =>
+  (await httpGet(url, withTimeout(undefined, limitMs), { ca })).body.toString()
+
+let warnings: string[]
+beforeEach(() => {
+  warnings = []
+  reportProxiesTo(text => warnings.push(text))
+})
+
+test.each([
+  'http://',
+  '',
+])('requests go through a proxy written with "%s", and its password is masked', async scheme => {
+  useProxy(`${scheme}ana:${proxyPassword}@${(await start()).host}`)
+  expect([await get('https://keys.test/'), await get('http://keys.test/')]).toEqual(['a key', 'a key'])
+  expect(redact(`ana:${proxyPassword}`)).toBe('ana:***')
+  await expect(get('https://other.test/')).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' })
+})
+
+test.each([
+  ['', 'https', 'requires a login (HTTP 407)'],
+  ['', 'http', 'requires a login (HTTP 407)'],
+  ['ana:100%wrong@', 'https', 'refuses the user or password'],
+])('a refusal of the login "%s" for %s names the proxy', async (login, scheme, cause) => {
+  const { host } = await start()
+  useProxy(`http://${login}${host}`)
+  await expect(get(`${scheme}://keys.test/`)).rejects.toThrow(`the proxy ${host} ${cause}`)
+})
+
+test('an unknown CA is refused, with the variable that adds it', async () => {
+  useProxy(`http://ana:${proxyPassword}@${(await start()).host}`)
+  const explained = await get('https://keys.test/', '').catch(explainRequestError)
+  expect(explained).toMatchObject({ next: expect.stringContaining('NODE_EXTRA_CA_CERTS') })
+})
+
+test('loopback and NO_PROXY stay direct', async () => {
+  useProxy(`http://${(await start()).host}`)
+  expect(await get(await serve((_, response) => response.end('direct')))).toBe('direct')
+  expect(await findProxy(new URL('https://keys.direct.test'))).toBeUndefined()
+  expect(await findProxy(new URL('https://keys.test'))).toBeDefined()
+})
+
+test.each(['http', 'socks5'])('an unusable %s proxy is bypassed, with one warning', async scheme => {
+  useProxy(`${scheme}://ana:${proxyPassword}@127.0.0.1:${await findFreePort()}`)
+  for (const url of ['https://one.test', 'https://two.test']) expect(await findProxy(new URL(url))).toBeUndefined()
+  expect(warnings).toEqual([expect.stringContaining('Connecting directly')])
+  expect(warnings.join()).not.toContain(proxyPassword)
+})
+
+test('a silent proxy does not outlast the time limit', async () => {
+  useProxy(`http://127.0.0.1:${await listen(createServer())}`)
+  await expect(get('https://keys.test/', '', 200)).rejects.toMatchObject({ name: 'TimeoutError' })
+})
+
+test('a login is not sent on to another server', async () => {
+  const other = await serve(({ headers }, response) => response.end(headers.authorization ?? 'none'))
+  const url = await serve((_, response) => response.writeHead(307, { location: other }).end())
+  const { body } = await httpGet(url, withTimeout(undefined, 10_000), { authorization: 'Bearer token' })
+  expect(body.toString()).toBe('none')
+})

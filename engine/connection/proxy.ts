@@ -1,0 +1,131 @@
+// HTTP_PROXY, HTTPS_PROXY and NO_PROXY, for the requests of this machine.
+import { once } from 'node:events'
+import type { Agent, ClientRequest } from 'node:http'
+import type { AgentOptions } from 'node:https'
+import { connect, isIPv6, type Socket } from 'node:net'
+import { unescape as decode } from 'node:querystring'
+import type { AgentConnectOpts } from 'agent-base'
+import { getProxyForUrl } from 'proxy-from-env'
+import { Secret } from '../shell/secret.ts'
+import { withTimeout } from './failures.ts'
+
+const connectMs = 3000
+const tunnelMs = 10_000
+
+let warn = (text: string): unknown => process.stderr.write(`${text}\n`)
+const proxies = new Map<string, Promise<URL | undefined>>()
+
+/** For the start of a run, which tries each proxy anew and reports those that it cannot use. */
+export function reportProxiesTo(receiver: (text: string) => void): void {
+  warn = receiver
+  proxies.clear()
+}
+
+const configured = (): readonly string[] =>
+  Object.entries(process.env).flatMap(([name, value]) => (/^(https?|all)_proxy$/i.test(name) && value) || [])
+
+export const isLoopback = ({ hostname }: URL): boolean => /^((.+\.)?localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
+
+/** Returns an agent that chooses the proxy for each request, or undefined if the environment names none. */
+export async function createProxyAgent(options: AgentOptions = {}): Promise<Agent | undefined> {
+  if (configured().length === 0) return undefined
+  const [base, { HttpProxyAgent }, http, https] = await Promise.all([
+    import('agent-base'),
+    import('http-proxy-agent'),
+    import('node:http'),
+    import('node:https'),
+  ])
+  class ProxyAgent extends base.Agent {
+    async connect(request: ClientRequest, target: AgentConnectOpts): Promise<Agent | Socket> {
+      const { secureEndpoint, host = '', port } = target
+      const url = new URL(`${secureEndpoint ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`)
+      const proxy = await findProxy(url)
+      if (!proxy) return (secureEndpoint ? https : http).globalAgent
+      return secureEndpoint ? openTunnel(proxy, request, target) : new HttpProxyAgent(proxy)
+    }
+  }
+  return new ProxyAgent(options)
+}
+
+/** The proxy for a URL; undefined for a direct connection. */
+export async function findProxy(url: URL): Promise<URL | undefined> {
+  const found = isLoopback(url) ? '' : getProxyForUrl(url.href)
+  if (found === '') return undefined
+  // The library completes `proxy:3128` with the scheme of the request; curl and Go take http.
+  const text = configured().includes(found) ? found : found.replace(/^https:/, 'http:')
+  if (!proxies.has(text)) proxies.set(text, probeProxy(text))
+  return proxies.get(text)
+}
+
+/** A laptop keeps its variables when it leaves the campus, so an unusable proxy is only a warning. */
+async function probeProxy(text: string): Promise<URL | undefined> {
+  if (!/^https?:/i.test(text) || !URL.canParse(text)) {
+    warn('The proxy in the environment is not of the form http://USER:PASSWORD@HOST:PORT. Connecting directly.')
+    return undefined
+  }
+  const proxy = new URL(text)
+  // A revealed secret is masked in all output.
+  proxy.password = encodeURIComponent(new Secret(decode(proxy.password)).reveal())
+  const port = Number(proxy.port || (proxy.protocol === 'https:' ? 443 : 80))
+  const socket = connect(port, proxy.hostname.replace(/^\[|\]$/g, ''))
+  try {
+    await once(socket, 'connect', { signal: withTimeout(undefined, connectMs) })
+    return proxy
+  } catch (error) {
+    const { name, code } = error as NodeJS.ErrnoException
+    warn(`Cannot reach the proxy ${proxy.host} (${name === 'AbortError' ? 'timeout' : code}). Connecting directly.`)
+    return undefined
+  } finally {
+    socket.destroy()
+  }
+}
+
+/** Throws a refusal of the proxy, which the library would pass on as the server's response. */
+async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConnectOpts): Promise<Socket> {
+  const [{ HttpsProxyAgent }, tls] = await Promise.all([import('https-proxy-agent'), import('node:tls')])
+  const { host = '' } = target
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(new Error(`the proxy ${proxy.host} timed out`)), tunnelMs)
+  let status = 0
+  request.once('proxyConnect', ({ statusCode }) => {
+    status = statusCode
+  })
+  const socket = await new HttpsProxyAgent(proxy, { signal: timeout.signal })
+    .connect(request, {
+      ...target,
+      secureEndpoint: true,
+      // For an IP address, Node would compare the certificate with the name of the proxy.
+      checkServerIdentity: (_, certificate) => tls.checkServerIdentity(host, certificate),
+    })
+    .finally(() => clearTimeout(timer))
+  if (status === 200) return socket
+  throw new ProxyRefused(proxy, host, status)
+}
+
+export class ProxyRefused extends Error {
+  readonly code = 'ERR_PROXY_TUNNEL'
+
+  constructor(proxy: URL, host: string, status: number) {
+    // tinyproxy answers a wrong password with 401.
+    const isLogin = status === 407 || status === 401
+    const login = proxy.username ? 'refuses the user or password' : 'requires a login'
+    super(`the proxy ${proxy.host} ${isLogin ? login : `does not connect to ${host}`} (HTTP ${status})`)
+  }
+}
+
+const proxyAdvice =
+  'Check HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT, or add the server to NO_PROXY (docs/guides/network.md).'
+
+/** Cause of a failed request, and what to do about it. */
+export function explainRequestError(error: unknown): { readonly cause: string; readonly next: string } {
+  const { message, cause, code = '' } = error as NodeJS.ErrnoException
+  // After a timeout the message only says `aborted`. With several addresses, there is only a code.
+  const text = cause instanceof Error ? cause.message : message || code
+  if (error instanceof ProxyRefused) return { cause: text, next: proxyAdvice }
+  return {
+    cause: text,
+    next: /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)
+      ? 'If a proxy inspects TLS, set NODE_EXTRA_CA_CERTS to the file with its CA certificate.'
+      : 'Check the connection: the network may need a login in a browser, or HTTPS_PROXY (docs/guides/network.md).',
+  }
+}

@@ -1,0 +1,91 @@
+// Asks a registry whether it has an image for a platform, without pulling it.
+import * as z from 'zod'
+import { type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
+import { basicAuthorization, type Login, parseChallenge, parseToken } from './authorization.ts'
+import { manifestTypes, RegistryError } from './client.ts'
+
+/** How hosts pull the images of one registry name. */
+export interface PullSettings {
+  /** `https://cache.example.edu`, or with a path: `https://harbor.example.edu/v2/hub`. */
+  readonly mirror?: string | undefined
+  /** For the mirror if there is one, like `ca`. */
+  readonly login?: Login | undefined
+  readonly ca?: string | undefined
+}
+
+export interface ImageOffer {
+  /** `amd64`, `arm64`; empty if the registry does not have the image. */
+  readonly architectures: readonly string[]
+  /** Of Docker Hub's rate limit for this address or login. */
+  readonly pullsLeft?: number
+}
+
+/** Docker Hub's API has another host name than its images. */
+export const registryUrl = (name: string): string => `https://${name === 'docker.io' ? 'registry-1.docker.io' : name}`
+
+const platform = z.object({ os: z.string(), architecture: z.string() })
+const manifest = z.union([
+  z.object({ manifests: z.array(z.object({ platform })) }),
+  z.object({ config: z.object({ digest: z.string() }) }),
+])
+
+/** `reference` is a complete name. Throws `RegistryError` for a rate limit or a refused login. */
+export async function inspectImage(
+  reference: string,
+  architecture: string,
+  settings: PullSettings,
+  signal: AbortSignal,
+): Promise<ImageOffer> {
+  const [, registry = '', repository = '', tag, digest] =
+    /^([^/]+)\/([^:@]+)(?::([^@]+))?(?:@(.+))?$/.exec(reference) ?? []
+  const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))
+  const base = `${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`
+  // Docker Hub counts a GET as a pull, and its official images exist for amd64.
+  const method = reference.startsWith('docker.io/library/') && architecture === 'amd64' ? 'HEAD' : 'GET'
+  let authorization: string | undefined
+  const get = (path: string): Promise<HttpResponse> =>
+    httpGet(`${base}/${path}`, signal, { method, accept: manifestTypes.join(', '), authorization, ca: settings.ca })
+
+  const path = `manifests/${digest ?? tag}`
+  let response = await get(path)
+  if (response.status === 401) {
+    authorization = await authorize(response, base.slice(`${origin}/v2/`.length), settings, signal)
+    response = await get(path)
+  }
+  // A web filter may answer 404 too, but with a page.
+  if (response.status === 404 && !response.headers['content-type']?.includes('html')) return { architectures: [] }
+  const text = textOf(response, origin)
+  const pullsLeft = Number.parseInt(String(response.headers['ratelimit-remaining']), 10)
+  const limit = Number.isNaN(pullsLeft) ? {} : { pullsLeft }
+  if (method === 'HEAD') return { architectures: [architecture], ...limit }
+  const found = manifest.safeParse(JSON.parse(text)).data
+  if (!found) throw new Error(`the manifest of ${reference} names no platform`)
+  const platforms =
+    'manifests' in found
+      ? found.manifests.map(entry => entry.platform)
+      : [platform.parse(JSON.parse(textOf(await get(`blobs/${found.config.digest}`), origin)))]
+  const linux = platforms.filter(({ os }) => os === 'linux')
+  return { architectures: [...new Set(linux.map(entry => entry.architecture))], ...limit }
+}
+
+async function authorize(
+  { headers }: HttpResponse,
+  repository: string,
+  { login, ca }: PullSettings,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const challenge = parseChallenge(headers['www-authenticate'] ?? '')
+  const authorization = login && basicAuthorization(login)
+  if (challenge?.scheme !== 'bearer') return authorization
+  const url = new URL(challenge.realm)
+  if (challenge.service !== undefined) url.searchParams.set('service', challenge.service)
+  url.searchParams.set('scope', `repository:${repository}:pull`)
+  const response = await httpGet(url.href, signal, { authorization, ca })
+  return `Bearer ${parseToken(textOf(response, url.origin), url).text}`
+}
+
+function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {
+  if (!ok) throw new RegistryError(server, { status, headers, body: '' })
+  if (headers['content-type']?.includes('html')) throw new Error('the response is a web page')
+  return body.toString()
+}
