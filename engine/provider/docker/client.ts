@@ -44,8 +44,12 @@ const common = {
       next: 'You may not use its service. Add yourself to the group docker (`sudo usermod -aG docker "$USER"`, then log in again), or run as root.',
     },
     {
-      when: /cannot connect to (the docker daemon|podman)|connection refused|is the docker daemon running|no such host|no route to host|error during connect/i,
+      when: /(cannot|unable to|failed to) connect to (the docker (daemon|api)|podman)|is the docker daemon running|error during connect|dial unix/i,
       next: 'Start its service (`sudo systemctl start docker`, or Docker Desktop, or `podman machine start`). If it is on another machine, check DOCKER_HOST, or for Podman CONTAINER_HOST.',
+    },
+    {
+      when: /toomanyrequests|too many requests/i,
+      next: 'This address has reached the rate limit of Docker Hub. Run `docker login`, or try again later.',
     },
     {
       when: /no space left on device/i,
@@ -60,7 +64,7 @@ const common = {
       next: 'Set a free network in the inventory: docker: { subnet: 10.60.0.0/24 }.',
     },
     {
-      when: /pull access denied|toomanyrequests|failed to resolve|lookup .* on |tls handshake|temporary failure|unable to fetch|i\/o timeout|registry-1\.docker\.io/i,
+      when: /pull access denied|failed to resolve|no such host|lookup .* on |tls handshake|temporary failure|unable to fetch|i\/o timeout|registry-1\.docker\.io/i,
       next: 'The image is built from debian:12 and Debian packages, which must be reachable. Behind a proxy, set it in ~/.docker/config.json; or name an image that exists already: docker: { image: ... } (docs/guides/docker.md).',
     },
   ],
