@@ -67,7 +67,10 @@ const word = matching(
   'a name of letters, digits, dots and hyphens, in quotes where it is a number',
   /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/,
 )
-const box = matching('a box such as debian/bookworm64', /^[a-zA-Z0-9][\w.-]{0,62}(?:\/[\w.-]{1,63})?$/)
+const box = matching(
+  'a box such as debian/bookworm64, or the URL or path of a .box file',
+  /^(?:[a-zA-Z0-9][\w.-]{0,62}(?:\/[\w.-]{1,63})?|https?:\/\/[^\s@/]+\/\S+|[\w.~/][^\n:]*\.box)$/,
+)
 const jumpWhat = 'a jump host such as admin@bastion.example:22'
 const isJump = (text: string): boolean => {
   const hop = readJump(text)
@@ -176,6 +179,8 @@ export const providerFields = {
       folder: file.optional(),
       hypervisor: word.optional(),
       box: box.optional(),
+      /** Required for a URL or a file. */
+      boxSha256: matching('a SHA-256 checksum of 64 hex digits', /^[0-9a-fA-F]{64}$/).optional(),
       /** Network of the hosts' second network cards. */
       network: cidr.optional(),
     },

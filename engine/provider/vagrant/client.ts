@@ -1,6 +1,7 @@
 import { isIPv4 } from 'node:net'
 import { keyType } from '../../connection/known-hosts.ts'
 import { type CallTool, callTool, inFlight, oddAnswer, type Tool, toolFailed } from '../tool/call-tool.ts'
+import { boxAdvice, checksumAdvice } from './box.ts'
 
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
 const limits = { answer: 120, up: 3600, halt: 600, destroy: 600 }
@@ -314,9 +315,10 @@ export const vagrant: Tool = {
       when: /requires the Vagrant\s+version to satisfy/,
       next: 'Install a version of Vagrant that the Vagrantfile requires.',
     },
+    { when: /BoxChecksumMismatch|checksum of the downloaded box/, next: checksumAdvice },
     {
       when: /Box\w*(NotFound|NoMatching|Mismatch|Failure|Failed|DownloadError|Corrupted|Malformed)|DownloaderError|box '.*' could not be found/i,
-      next: 'Check `vagrant box list`, the connection to the server of the box, and whether the box exists for this hypervisor and CPU architecture. The inventory sets it in vagrant: { box: ... }.',
+      next: `Check \`vagrant box list\`, the connection to the server of the box, and whether the box exists for this hypervisor and CPU architecture. ${boxAdvice}`,
     },
     {
       when: /Vagrantfile(Syntax|Load|Name)Error|Config(Invalid|UpgradeErrors)|syntax error in the following Vagrantfile|error loading a Vagrantfile/i,

@@ -21,6 +21,15 @@ export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts,
     if (ours.box !== undefined)
       refuse(undefined, 'your own Vagrantfile names the box', 'leave it out, or leave out the folder', 'box')
   } else refuseOddNetwork(ours.network, refuse)
+  if (ours.box === undefined && ours.boxSha256 !== undefined)
+    refuse(undefined, 'is the checksum of a URL or a file', 'name that in `box`', 'boxSha256')
+  if (/^[.~/]|\/.*\/|\.box$/.test(ours.box ?? '') && ours.boxSha256 === undefined)
+    refuse(
+      undefined,
+      'a box from a URL or a file needs its checksum',
+      'add boxSha256, from `shasum -a 256 FILE`',
+      'box',
+    )
   const owner = new Map<string, string>()
   for (const { name, size } of hosts) {
     const { machine = name, memory, cpus, address } = size as SizeOf<'vagrant'>

@@ -15,6 +15,7 @@ import {
   subnetsOfOthers,
   writeRecord,
 } from '../lab/subnet.ts'
+import type { Box } from './box.ts'
 
 /** Our own Vagrant project: a Vagrantfile, and a file for each host. */
 export const projectFolder = (stateFolder: string): string => join(stateFolder, 'vagrant')
@@ -37,7 +38,7 @@ const inProjectAs = (id: string) => ({ kind: 'vagrant-file', id })
 interface MachineWish {
   readonly lab: string
   readonly host: string
-  readonly box: string
+  readonly box: Box
   readonly memory: string
   readonly cpus: number
 }
@@ -54,7 +55,8 @@ export function machineFile(folder: string, layout: LabLayout, wish: MachineWish
     const machine = {
       name: host,
       title: `andamio-${lab}-${host}`,
-      box,
+      box: box.name,
+      download: box.download,
       memory: inBytes(memory) / 2 ** 20,
       cpus,
       address,

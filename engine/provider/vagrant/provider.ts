@@ -1,5 +1,5 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { homedir, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { AndamioError } from '../../errors.ts'
 import type { SettingsOf, SizeOf } from '../../inventory/provider-fields.ts'
@@ -8,12 +8,13 @@ import type { AnyResource } from '../../resource/resource.ts'
 import { quote } from '../../shell/quote.ts'
 import { ImageRecord, knownImage } from '../lab/image-record.ts'
 import { noHostKey } from '../lab/keys.ts'
-import { foldersIn, inBytes, labLayout } from '../lab/layout.ts'
+import { inBytes, labLayout } from '../lab/layout.ts'
 import { readRecord } from '../lab/subnet.ts'
 import type { Provider, ProviderContext } from '../provider.ts'
 import { besideInventory } from '../static/static.ts'
 import { type CallTool, isOlder, type Patience, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
+import { boxOf, defaultBox, installedVersion } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
 import { findMachines, machineBegun } from './find.ts'
 import { knownMachine } from './host-key.ts'
@@ -29,9 +30,6 @@ import {
   vagrantNetwork,
   writtenSize,
 } from './project.ts'
-
-/** Default networks of VirtualBox and libvirt. */
-const defaultBox = 'debian/bookworm64'
 
 /** Replaced in tests. */
 export interface VagrantParts {
@@ -60,7 +58,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
     hosts: hosts.map(({ name, address }) => ({ name, ...(address ? { address } : {}) })),
     subnet: settings.network,
   }
-  const box = settings.box ?? defaultBox
+  const box = boxOf(lab)
   const fresh = new Set<string>()
   const begun = (machine: string) => () => machineBegun(folder, machine)
   const ofHost = (name: string, machine: string) => ({
@@ -144,12 +142,12 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
     ...knownImage({
       record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), neverOfAnImage),
       image: () => {
-        const version = own ? boxVersion(box) : undefined
-        return version === undefined ? undefined : `${box} ${version}`
+        const version = own ? installedVersion(box) : undefined
+        return version === undefined ? undefined : `${box.name} ${version}`
       },
       fresh,
       // Nothing is certain for a custom box or the operator's own Vagrantfile.
-      sure: (host, kind, id) => (own && box === defaultBox ? pristineGuest(host, kind, id) : undefined),
+      sure: (host, kind, id) => (own && box.name === defaultBox ? pristineGuest(host, kind, id) : undefined),
     }),
   }
 }
@@ -175,17 +173,6 @@ export const sizeDiffers = (folder: string, wishes: readonly SizeWish[]): readon
         `To apply the change now, after this run: cd ${quote(folder)} && vagrant reload ${host}`,
     ]
   })
-
-/**
- * Version of the box for new machines: the newest one downloaded, because our Vagrantfile does not look for updates.
- * Undefined if there is none. Reads Vagrant's folder, because the program takes seconds to answer.
- */
-function boxVersion(box: string): string | undefined {
-  const home = process.env.VAGRANT_HOME || join(homedir(), '.vagrant.d')
-  const folder = box.replaceAll('/', '-VAGRANTSLASH-').replaceAll(':', '-VAGRANTCOLON-')
-  const versions = foldersIn(join(home, 'boxes', folder)).filter(name => /^\d/.test(name))
-  return versions.sort((one, other) => (isOlder(one, other) ? 1 : -1))[0]
-}
 
 /**
  * Finds problems that would keep machines from being created; the most basic one first. `machines` are those of the

@@ -1,0 +1,48 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, test, vi } from 'vitest'
+import { serve } from '../../connection/testing/http.ts'
+import { parseInventory } from '../../inventory/parse.ts'
+import { sha256 } from '../../resources/content.ts'
+import { boxOf, checkBox } from './box.ts'
+import { refuseOddMachines } from './needs.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'andamio-box-'))
+vi.stubEnv('VAGRANT_HOME', folder)
+afterAll(() => {
+  vi.unstubAllEnvs()
+  rmSync(folder, { recursive: true })
+})
+
+const checksum = sha256('a box').replace('sha256:', '')
+
+async function check(settings: string): Promise<string> {
+  const text = `lab: box\nprovider: vagrant\nvagrant: { ${settings} }\nhosts: { one: { memory: 1G, cpus: 1 } }\n`
+  const lab = parseInventory(join(folder, 'lab.yaml'), text, { roleVars: {}, needs: refuseOddMachines })
+  return checkBox(boxOf(lab), new AbortController().signal)
+}
+
+test('a file beside the inventory must exist, and have its checksum', async () => {
+  const settings = `box: debian.box, boxSha256: ${checksum.toUpperCase()}`
+  await expect(check(settings)).rejects.toThrow(`Cannot read the box ${folder}/debian.box`)
+  writeFileSync(join(folder, 'debian.box'), 'half a box')
+  await expect(check(settings)).rejects.toThrow('wrong checksum')
+  writeFileSync(join(folder, 'debian.box'), 'a box')
+  expect(await check(settings)).toContain('right checksum')
+})
+
+test.each([
+  'box: ./debian.box',
+  'box: https://boxes.test/debian',
+  `boxSha256: ${checksum}`,
+])('refuses %s alone', async settings => {
+  await expect(check(settings)).rejects.toMatchObject({ failure: { code: 'inventory-invalid' } })
+})
+
+test('a name needs the registry only until Vagrant has the box', async () => {
+  vi.stubEnv('VAGRANT_SERVER_URL', await serve((_, response) => response.writeHead(410).end()))
+  await expect(check('')).rejects.toMatchObject({ failure: { next: expect.stringContaining('2026-12-31') } })
+  mkdirSync(join(folder, 'boxes/debian-VAGRANTSLASH-bookworm64/12.1'), { recursive: true })
+  expect(await check('')).toBe('Vagrant has debian/bookworm64')
+})

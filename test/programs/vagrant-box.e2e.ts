@@ -1,0 +1,62 @@
+/** The real Vagrant takes a box from a URL or a file, and verifies it, with a provider that creates no machine. */
+import { execFile } from 'node:child_process'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { serve } from '../../engine/connection/testing/http.ts'
+import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { writeRecord } from '../../engine/provider/lab/subnet.ts'
+import { boxOf, checksumAdvice, installedVersion } from '../../engine/provider/vagrant/box.ts'
+import { vagrant } from '../../engine/provider/vagrant/client.ts'
+import { machineFile, vagrantfile } from '../../engine/provider/vagrant/project.ts'
+import { absent } from '../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { scratchFolder } from '../../mirror/testing/fixtures.ts'
+
+suiteNeeds('vagrant', 'curl')
+
+const folder = scratchFolder()
+const exec = promisify(execFile)
+
+const plugin = `
+class BoxOnly < Vagrant.plugin('2', :provider)
+  def action(_) = Vagrant::Action::Builder.build(Vagrant::Action::Builtin::HandleBox)
+  def state = Vagrant::MachineState.new(:not_created, '', '')
+end
+Class.new(Vagrant.plugin('2')) { name 'box only'; provider(:boxonly) { BoxOnly } }
+`
+
+async function up(from: 'a URL' | 'a file', checksum?: string): Promise<string | undefined> {
+  const path = (name: string) => join(folder.path, name)
+  const file = path('my debian.box')
+  vi.stubEnv('VAGRANT_HOME', path('home'))
+  onTestFinished(() => void vi.unstubAllEnvs())
+  mkdirSync(path('home'))
+  writeFileSync(path('home/Vagrantfile'), plugin)
+  writeFileSync(path('metadata.json'), '{"provider":"boxonly"}')
+  await exec('tar', ['-czf', file, '-C', folder.path, 'metadata.json'])
+  const url = `${await serve((_, response) => response.end(readFileSync(file)))}/debian.box`
+  const settings = {
+    box: from === 'a URL' ? url : file,
+    boxSha256: checksum ?? (await hashOfFile(file, 'sha256', 'hex')),
+  }
+  const box = boxOf({ settings, file: path('lab.yaml') })
+  const layout = labLayout(folder.path)
+  writeRecord(layout.network, { subnet: '192.168.56.0/24', addresses: { cp: '192.168.56.10' } })
+  const machine = machineFile(folder.path, layout, { lab: 'box', host: 'cp', box, memory: '1G', cpus: 1 })
+  for (const resource of [vagrantfile(folder.path), machine]) await resource.apply(undefined, absent)
+  const env = { ...process.env, VAGRANT_CHECKPOINT_DISABLE: '1', VAGRANT_DEFAULT_PROVIDER: 'boxonly' }
+  await exec('vagrant', ['up', '--provider', 'boxonly'], { cwd: folder.path, env })
+  return installedVersion(box)
+}
+
+test.each(['a URL', 'a file'] as const)('adds a box from %s', async from => {
+  expect(await up(from)).toBe('0')
+})
+
+test('refuses a download with another checksum', async () => {
+  const { stderr } = await up('a URL', 'a'.repeat(64)).catch(error => error)
+  expect(vagrant.explains?.find(({ when }) => when.test(stderr))?.next, stderr).toBe(checksumAdvice)
+})
