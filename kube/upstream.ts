@@ -1,6 +1,7 @@
 import pRetry, { AbortError } from 'p-retry'
 import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
+import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
@@ -34,7 +35,7 @@ export const upstreamOrigins = {
   },
 } as const satisfies Record<string, KeyedOrigin>
 
-/** Variables for a copy of upstream, which may have its own keys. */
+/** Variables for a copy of upstream, which may have its own keys, and for the way to it (upstream-access.ts). */
 export const upstreamVars = {
   kubernetesUrl: upstreamOrigins.kubernetes.url as string,
   kubernetesKeyUrl: upstreamOrigins.kubernetes.keyUrl as string,
@@ -42,6 +43,8 @@ export const upstreamVars = {
   dockerUrl: upstreamOrigins.docker.url as string,
   dockerKeyUrl: upstreamOrigins.docker.keyUrl as string,
   dockerFingerprint: upstreamOrigins.docker.fingerprint as string,
+  proxy: null,
+  registries: {},
 }
 
 interface Origins {
@@ -78,7 +81,7 @@ export async function upstreamSource(signal: AbortSignal, origins: Origins, ways
     return { kubernetes: kubernetes.value, docker: docker.value, mirrors: {} }
   const failed = names.flatMap((name, i) => {
     const answer = [kubernetes, docker][i]
-    return answer?.status === 'rejected' ? [{ name, ...origins[name], cause: causeOf(answer.reason as Error) }] : []
+    return answer?.status === 'rejected' ? [{ name, ...origins[name], ...explainRequestError(answer.reason) }] : []
   })
   throw unreadable(failed, ways)
 }
@@ -117,20 +120,21 @@ async function prolonged(keyUrl: string, pinned: string, signal: AbortSignal): P
 interface Unread extends KeyedOrigin {
   readonly name: keyof Origins
   readonly cause: string
+  readonly next: string
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
 function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
-  const look = `Check that this machine reaches it directly (curl --noproxy '*'), because proxies are not used`
+  const look = [...new Set(failed.map(({ next }) => next))].join(' ')
   return new AndamioError({
     code: 'upstream-key-unreadable',
     message: `The ${failed.length > 1 ? 'keys' : 'key'} of ${failed.map(({ url }) => url).join(' and ')} cannot be read.`,
     place: failed.map(({ keyUrl }) => keyUrl).join('\n'),
     cause: [...new Set(failed.map(({ cause }) => cause))].join('; '),
     next: mirror
-      ? `${look}; or use an inventory with \`source: mirror\`, which needs no internet.`
-      : `${look}. If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
+      ? `${look} Or use an inventory with \`source: mirror\`, which needs no internet.`
+      : `${look} If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
   })
 }
 
@@ -139,12 +143,10 @@ async function read(url: string, signal: AbortSignal): Promise<string> {
   const text = answer.body.toString()
   if (answer.status >= 500) throw new Error(`it answered ${answer.status}`)
   if (!answer.ok) throw new AbortError(`it answered ${answer.status}`)
+  if (/^\s*</.test(text)) throw new AbortError('the response is a web page, perhaps the login page of this network')
   if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new AbortError('the answer is not an OpenPGP key')
   return text
 }
-
-/** After a timeout the message only says `aborted`; the reason is in its cause. */
-const causeOf = (error: Error): string => (error.cause instanceof Error ? error.cause.message : error.message)
 
 function isPinned(key: string, pinned: string): boolean {
   try {
@@ -188,7 +190,7 @@ export async function upstreamOffer(
         return await fetchPackages(`${base}/${folder}`, signal)
       } catch (error) {
         signal.throwIfAborted()
-        causes.push(causeOf(error as Error))
+        causes.push(explainRequestError(error).cause)
       }
     }
     unread.push(`${folder} (${causes[0] ?? 'the inventory names only the address of a key'})`)
@@ -252,7 +254,10 @@ export function versionsFrom(offer: Offer, { platform, controlPlane }: NewHost):
   }
 }
 
-function notOffered(list: readonly OfferedPackage[], { names, minor, architecture }: PackageQuery): AndamioError {
+export function notOffered(
+  list: readonly OfferedPackage[],
+  { names, minor, architecture }: PackageQuery,
+): AndamioError {
   const others = list.filter(one => names.includes(one.name) && one.architecture === architecture)
   const has = [...new Set(others.map(({ version }) => upstreamVersion(version)))]
   return new AndamioError({

@@ -1,4 +1,5 @@
 // Builds an image with buildah on a host of the lab, and pushes it from there.
+
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +9,7 @@ import type { HostWriter } from '../../engine/resource/host.ts'
 import { installPackages } from '../../engine/resources/apt-packages.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
+import { hostEnvironment } from '../upstream-access.ts'
 import { copyContext } from './build.ts'
 import { hasCode, needsLogin, outputOf, pullFailed, registryOf } from './build-failures.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces } from './buildah.ts'
@@ -147,6 +149,9 @@ const buildah = [
   '--log-level=error',
 ]
 
+/** The inventory's proxy and logins. buildah passes the proxy on to `RUN`, and keeps it out of the image. */
+const loadEnvironment = sh`if [ -e ${hostEnvironment} ]; then set -a; . ${hostEnvironment}; set +a; fi`
+
 type Access = Pick<Destination, 'reference'> & Partial<Pick<Destination, 'login' | 'ca'>>
 
 /** Runs a script with buildah's options for a registry in "$@". The login arrives by stdin, and is deleted afterwards. */
@@ -161,7 +166,7 @@ cat > ${secrets}/auth.json
 printf %s ${ca ?? ''} > ${secrets}/ca.crt
 set -- --quiet ${login ? ['--authfile', `${secrets}/auth.json`] : []} ${ca ? ['--cert-dir', secrets] : []}`
   const stdin = JSON.stringify({ auths: { [registryOf(reference)]: { auth } } })
-  return on.run(`${logIn}\n${script}`, { what: `transfer of ${reference}`, stdin, timeoutSeconds })
+  return on.run(`${loadEnvironment}${logIn}\n${script}`, { what: `transfer of ${reference}`, stdin, timeoutSeconds })
 }
 
 /** Pulls by the complete name, because buildah completes short names unlike Docker. Sends a login only if it must. */
@@ -201,6 +206,7 @@ async function runBuild({ on, memoryMiB }: BuilderHost, { name, context, options
   on.signal.throwIfAborted()
   // The OCI format has no SHELL instruction. Ignored files have not been uploaded.
   const script = sh`
+${raw(loadEnvironment)}
 cd ${work}
 kills() { grep '^oom_kill ' /proc/vmstat || :; }
 before=$(kills)

@@ -10,6 +10,7 @@ import { kernelModules } from '../../engine/resources/kernel-modules.ts'
 import { swapOff } from '../../engine/resources/swap.ts'
 import { sysctl } from '../../engine/resources/sysctl.ts'
 import { openFirewall } from '../../kube/nodes/firewall.ts'
+import { accessFiles, upstreamAccess } from './upstream-access.ts'
 
 /** Groups whose hosts are in every host's /etc/hosts. Workers are not: a new worker must not change all other hosts. */
 const knownGroups = ['control-plane', 'storage', 'registry']
@@ -33,6 +34,8 @@ export const base = defineRole({
       // Before the host's name is set: sudo looks it up on every command.
       hostsEntries(neighbours(view)),
       hostname(view.host),
+      // Before the first package is installed.
+      upstreamAccess(accessFiles(view)),
       time,
       clockAgrees(maxClockSkewSeconds, time),
       ...(view.groups.includes('cluster') ? forPods() : []),

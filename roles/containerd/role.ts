@@ -8,11 +8,17 @@ import { assertion } from '../../engine/resources/assertion.ts'
 import type { Content } from '../../engine/resources/content.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
+import { rootFile } from '../../engine/resources/file-part.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { basicAuthorization } from '../../kube/registry/authorization.ts'
 import { labRegistry, type RegistryIdentity } from '../../kube/registry/identity.ts'
+import { type PullSettings, registryUrl } from '../../kube/registry/inspect.ts'
 import { both, osOf, packageOf, sourceOf } from '../../kube/source.ts'
+import { readAccess } from '../../kube/upstream-access.ts'
 import { images, minorOf, supports, versions } from '../../kube/versions.ts'
+import { fileSet } from '../base/file-set.ts'
 
 const { version } = versions.containerd
 const configFile = '/etc/containerd/config.toml'
@@ -48,6 +54,7 @@ export const containerd = defineRole({
       aptHold(['containerd.io']),
       directory({ path: certsFolder }),
       ...registries(view),
+      otherRegistries(view),
       config,
       unit,
       assertion({
@@ -102,10 +109,13 @@ export function containerdConfig(version: string): Content {
 }
 
 /** Where containerd pulls the images of one registry name from, before or instead of the registry itself. */
-interface Endpoint {
+interface Endpoint extends Omit<PullSettings, 'mirror'> {
   readonly url: string
-  readonly ca: string
 }
+
+/** The kubelet brings the login of a registry itself, but knows nothing of a mirror. */
+const endpointOf = (name: string, { mirror, login, ca }: PullSettings): Endpoint =>
+  mirror ? { url: mirror, login, ca } : { url: registryUrl(name), ca }
 
 /** Registries in the names of a cluster's own images: `registry.k8s.io`, `ghcr.io`. */
 const upstreamNames = [...new Set(Object.values(images).map(image => image.slice(0, image.indexOf('/'))))].sort()
@@ -113,13 +123,12 @@ const upstreamNames = [...new Set(Object.values(images).map(image => image.slice
 /** One folder for each registry with another source: the upstream ones, and the lab's own. */
 export function registries(view: RoleView): readonly AnyResource[] {
   const source = sourceOf(view)
-  const mirrored = upstreamNames.flatMap(name =>
-    registryFolder(
-      name,
-      source.map(({ mirrors }) => mirrors[name] ?? null),
-      `https://${name}`,
-    ),
-  )
+  const given = readAccess(view).registries
+  const mirrored = upstreamNames.flatMap(name => {
+    const own = given[name] ? endpointOf(name, given[name]) : null
+    const endpoint = source.map(({ mirrors }) => mirrors[name] ?? own)
+    return registryFolder(name, endpoint, registryUrl(name), own?.login ? '0600' : '0644')
+  })
   const [host] = view.lab.hostsOf(labRegistry.group)
   if (!host) return mirrored
   const identity = view.lab.fact<RegistryIdentity>('registry')
@@ -130,29 +139,53 @@ export function registries(view: RoleView): readonly AnyResource[] {
   return [...mirrored, ...registryFolder(labRegistry.name, own)]
 }
 
+/** The folders of further registries that the inventory names. */
+function otherRegistries(view: RoleView): AnyResource {
+  const others = Object.entries(readAccess(view).registries).filter(
+    ([name]) => ![...upstreamNames, labRegistry.name].includes(name),
+  )
+  const files = others.flatMap(([name, settings]) => {
+    const folder = `${certsFolder}/${name}`
+    return [
+      ...(settings.ca ? [rootFile(`${folder}/ca.crt`, settings.ca)] : []),
+      rootFile(`${folder}/hosts.toml`, hostsToml(folder, endpointOf(name, settings), registryUrl(name)), '0600'),
+    ]
+  })
+  return fileSet('registries', files)
+}
+
 /** `server` is the fallback if the endpoint does not have an image; the lab's own registry has none. */
-function registryFolder(name: string, endpoint: Late<Endpoint | null>, server?: string): readonly AnyResource[] {
+function registryFolder(
+  name: string,
+  endpoint: Late<Endpoint | null>,
+  server?: string,
+  mode = '0644',
+): readonly AnyResource[] {
   const folder = `${certsFolder}/${name}`
   const hosts = endpoint.map(known => hostsToml(folder, known, server))
   return [
     directory({ path: folder }),
     file({ path: `${folder}/ca.crt`, content: endpoint.map(known => known?.ca ?? '') }),
-    file({ path: `${folder}/hosts.toml`, content: hosts }),
+    file({ path: `${folder}/hosts.toml`, content: hosts, mode }),
   ]
 }
 
 /** Settings above the first table apply to `server` itself. */
-function hostsToml(folder: string, endpoint: Endpoint | null, upstream: string | undefined): string {
+function hostsToml(folder: string, endpoint: Endpoint | null, upstream: string | undefined): string | Secret {
   if (!endpoint) return `server = "${upstream}"\n`
   const { origin, pathname } = new URL(endpoint.url)
   const inFolder = pathname !== '/'
   const url = `${origin}${inFolder ? pathname : ''}`
-  return [
+  const text = [
     `server = "${upstream ?? url}"`,
     ...(upstream ? ['', `[host."${url}"]`] : []),
     'capabilities = ["pull", "resolve"]',
-    `ca = "${folder}/ca.crt"`,
+    ...(endpoint.ca ? [`ca = "${folder}/ca.crt"`] : []),
     ...(inFolder ? ['override_path = true'] : []),
+    ...(endpoint.login
+      ? ['', `[host."${url}".header]`, `Authorization = "${basicAuthorization(endpoint.login)}"`]
+      : []),
     '',
   ].join('\n')
+  return endpoint.login ? new Secret(text, { mixed: true }) : text
 }

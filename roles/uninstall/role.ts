@@ -1,4 +1,5 @@
 // The reverse of the lab's roles, for hosts that outlive the lab.
+
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { aptRepositoryAbsent } from '../../engine/resources/apt-repository.ts'
@@ -14,6 +15,8 @@ import { timerFolder } from '../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { wipeNodeScript } from '../../kube/kubeadm/wipe.ts'
+import { fileSet } from '../base/file-set.ts'
+import { upstreamAccess } from '../base/upstream-access.ts'
 import { noSnapshotTimer } from '../etcd-snapshots/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
@@ -75,6 +78,8 @@ export const noSoftware = defineRole({
     return [
       isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer, ...noServiceNetwork()],
       isStorage && noStorageServices(view),
+      fileSet('registries', []),
+      upstreamAccess([]),
       packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
       isNode && noNodeSettings(),
       isStorage && loadBalancer.resources({ installed: false }, view),

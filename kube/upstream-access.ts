@@ -1,0 +1,110 @@
+// How hosts reach upstream: the inventory's proxy, registry mirrors and logins.
+import { readFileSync } from 'node:fs'
+import { homedir } from 'node:os'
+import * as z from 'zod'
+import { isLoopback } from '../engine/connection/proxy.ts'
+import { usageError } from '../engine/errors.ts'
+import { listOf, only } from '../engine/inventory/provider-fields.ts'
+import { parseCertificate } from '../engine/pki/standing.ts'
+import { secretFile } from '../engine/play/operator-secrets.ts'
+import type { RoleView } from '../engine/play/role.ts'
+import type { PullSettings } from './registry/inspect.ts'
+import { upstreamVars } from './upstream.ts'
+
+/** On a host: the variables of containerd and of builds, in a form that both sh and systemd read. */
+export const hostEnvironment = '/etc/andamio/upstream.env'
+
+const matching = (pattern: RegExp, what: string) =>
+  z.string({ error: `expected ${what}` }).regex(pattern, { error: `expected ${what}`, abort: true })
+const serverUrl = (pattern: RegExp, example: string) =>
+  matching(pattern, `a URL such as ${example}; a login goes into user and passwordFile`).refine(URL.canParse, {
+    error: 'is not a valid URL',
+    abort: true,
+  })
+
+const localFile = matching(/^~?\//, 'a file on this machine, absolute or in ~/')
+const credentials = {
+  user: matching(/^[^:\n]+$/, 'a user name').optional(),
+  passwordFile: localFile.optional(),
+  caFile: localFile.optional(),
+}
+type Credentials = z.infer<z.ZodObject<typeof credentials>>
+
+const hasWholeLogin = ({ user, passwordFile }: Credentials): boolean => !user === !passwordFile
+const halfLogin = { error: 'needs both user and passwordFile, or neither' }
+
+/** Types of the variables `upstream.proxy` and `upstream.registries`. */
+export const accessFields = {
+  proxy: only('expected { url: http://HOST:PORT }', {
+    url: serverUrl(/^https?:\/\/[\w.:[\]-]+\/?$/, 'http://proxy.example.edu:3128').refine(
+      url => !isLoopback(new URL(url)),
+      { error: 'is a loopback address, which on a host means that host' },
+    ),
+    noProxy: listOf('names', matching(/^[\w.:/-]+$/, 'a host, a .domain or a network')).optional(),
+    ...credentials,
+  })
+    .refine(hasWholeLogin, halfLogin)
+    .nullable(),
+  registries: z.record(
+    z.string().regex(/^[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?$/),
+    only('expected { mirror: URL }, or a login', {
+      mirror: serverUrl(
+        /^https?:\/\/[\w.:[\]-]+(\/|\/v2(\/[\w.-]+)+)?$/,
+        'https://HOST or https://HOST/v2/PROJECT',
+      ).optional(),
+      ...credentials,
+    }).refine(hasWholeLogin, halfLogin),
+    { error: 'expected the name of a registry, such as docker.io' },
+  ),
+}
+const accessSchema = z.object(accessFields)
+
+export interface HostProxy extends Omit<PullSettings, 'mirror'> {
+  readonly url: string
+  readonly noProxy: readonly string[]
+}
+
+export interface UpstreamAccess {
+  readonly proxy: HostProxy | undefined
+  readonly registries: Readonly<Record<string, PullSettings>>
+}
+
+export const upstreamVarsOf = (view: RoleView): typeof upstreamVars =>
+  view.varsOf({ name: 'upstream', vars: upstreamVars })
+
+/** Reads a host's settings and the files that they name. Throws `inventory-invalid` and `secret-unreadable`. */
+export function readAccess(view: RoleView): UpstreamAccess {
+  const { data, error } = accessSchema.safeParse({ ...upstreamVarsOf(view) })
+  if (error) throw invalid(error.issues.map(issue => `upstream.${issue.path.join('.')}: ${issue.message}`).join('\n'))
+  const { proxy, registries } = data
+  return {
+    proxy: proxy ? { url: proxy.url, noProxy: proxy.noProxy ?? [], ...readCredentials(proxy) } : undefined,
+    registries: Object.fromEntries(
+      Object.entries(registries).map(([name, entry]) => [name, { mirror: entry.mirror, ...readCredentials(entry) }]),
+    ),
+  }
+}
+
+const readCredentials = ({ user, passwordFile, caFile }: Credentials): Omit<PullSettings, 'mirror'> => ({
+  login: user && passwordFile ? { user, password: secretFile(passwordFile) } : undefined,
+  ca: caFile && readCa(caFile),
+})
+
+function readCa(file: string): string {
+  try {
+    const pem = readFileSync(file.replace(/^~/, homedir), 'utf8')
+    if (!parseCertificate(pem) || pem.includes('PRIVATE KEY')) throw new Error('expected only certificates, as PEM')
+    return pem
+  } catch (error) {
+    throw invalid(`caFile ${file}: ${(error as Error).message}`)
+  }
+}
+
+const invalid = (cause: string): Error =>
+  usageError({
+    code: 'inventory-invalid',
+    message: 'The settings of the proxy or of a registry are not valid',
+    place: 'vars: upstream',
+    cause,
+    next: 'Correct the inventory: docs/guides/network.md has examples.',
+  })
