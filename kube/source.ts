@@ -35,6 +35,8 @@ export interface Source {
   readonly docker: AptOrigin
   /** By upstream name, e.g. `registry.k8s.io`; missing names are pulled from upstream itself. */
   readonly mirrors: Readonly<Record<string, RegistryMirror>>
+  /** Of the mirror: .deb files on this machine, for a release of Debian. */
+  readonly listHaproxyPackages?: (codename: string) => Promise<readonly string[]>
 }
 
 export const sourceOf = (view: RoleView): Late<Source> => view.lab.fact<Source>('source')

@@ -2,6 +2,7 @@ import { mirroredPatches } from '../kube/versions.ts'
 import { apt, aptKeys } from './apt.ts'
 import { baseImageSteps } from './base-images.ts'
 import * as go from './go-modules.ts'
+import { haproxySteps } from './haproxy.ts'
 import { hostImages } from './host-image.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
@@ -21,6 +22,7 @@ export const mirrorSteps: readonly MirrorStep[] = [
   apt,
   hostImages.bookworm.lab,
   registry,
+  haproxySteps.bookworm,
 ]
 
 /** Including those that only some labs need: everything that the cache may contain. */
@@ -28,6 +30,7 @@ export const everyStep: readonly MirrorStep[] = [
   ...new Set([
     ...mirrorSteps,
     ...Object.values(hostImages).flatMap(flavours => Object.values(flavours)),
+    ...Object.values(haproxySteps),
     ...baseImageSteps,
     ...mirroredPatches.flatMap(patchSteps),
   ]),

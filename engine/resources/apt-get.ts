@@ -16,7 +16,6 @@ const settings = [
   ...['-o', 'DPkg::Lock::Timeout=0'],
   ...keepConfiguration.flatMap(option => ['-o', `Dpkg::Options::=${option}`]),
   ...['-o', 'Dpkg::Use-Pty=0'],
-  ...['-o', 'Acquire::Retries=5'],
 ]
 
 export interface AptResult {
@@ -26,9 +25,20 @@ export interface AptResult {
 }
 
 /** Runs `apt-get` and waits for apt's locks, reporting their holder. Returns status and output. */
-export function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
-  return patiently(on, sh`apt-get ${settings} ${args}`, what)
+export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
+  const attempt = (retries: number) =>
+    patiently(on, sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`, what)
+  // apt retries silently, for minutes, so the cause is reported first.
+  const result = await attempt(0)
+  const [, cause] = (result.code !== 0 && fetchFailed.exec(result.output)) || []
+  if (cause === undefined || /^404 /.test(cause)) return result
+  on.waiting('the package servers', 1800, cause)
+  return attempt(5)
 }
+
+const fetchFailed = /^E: Failed to fetch \S+ +(.+)$/m
+const noConnection =
+  /Temporary failure resolving|Could not (resolve|connect)|Unable to connect|Network is unreachable|407 +Proxy/
 
 /**
  * Finishes the work of a killed dpkg, if there is any. Tries once, because a second failure would have another cause.
@@ -68,7 +78,9 @@ export function failIfBad(on: HostShell, { code, output }: AptResult, command: s
     place: on.host,
     cause: errors[0] ?? `it ended with status ${code}`,
     stderr: lines.slice(-15),
-    next: 'Fix its first error, then run again.',
+    next: noConnection.test(output)
+      ? `${on.host} does not reach its package servers. Connect it, or set a proxy (docs/guides/network.md), then run again.`
+      : 'Fix its first error, then run again.',
   })
 }
 

@@ -11,15 +11,18 @@ import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { stopIfFailed } from '../../engine/play/stop.ts'
+import { releaseOf } from '../../engine/provider/local/apt-sources.ts'
 import { counted } from '../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { buildsFor, type Workshop, workshopFact } from '../../kube/images/build.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
+import { apt } from '../../mirror/apt.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, expectedSeconds, expectedTime, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine } from '../../mirror/debian.ts'
+import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import { patchSteps } from '../../mirror/other-kubernetes.ts'
@@ -39,7 +42,7 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.tell(workshopFact, workshopOf(run))
-      const steps = mirrorStepsFor(run)
+      const steps = await withSpares(run.lab, mirrorStepsFor(run))
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (!run.options.check && missing.length > 0) await refuseInVain(run)
@@ -55,6 +58,16 @@ export function mirror(): Step {
       stopIfFailed(run)
     },
   }
+}
+
+/** Parts that the lab needs only when it grows. Without them, its hosts ask Debian. */
+export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
+  lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
+
+/** They come with the first build, which needs the internet anyway: a built mirror must stay usable without it. */
+async function withSpares(lab: LabHosts, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
+  const isFirst = steps.includes(apt) && (await stepsToBuild(cacheFolder(), [apt])).length > 0
+  return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
 }
 
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
@@ -79,7 +92,7 @@ export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], proce
   return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`
 }
 
-const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab)
+const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab && step !== haproxySteps.bookworm)
 
 /** Local hosts boot our own kernel and images, wherever their packages come from. */
 export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {

@@ -1,5 +1,4 @@
 import { defineRole } from '../../engine/play/role.ts'
-import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { directoryAbsent } from '../../engine/resources/directory-absent.ts'
 import { file } from '../../engine/resources/file.ts'
@@ -7,6 +6,7 @@ import { template } from '../../engine/resources/template.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { apiPort, controlPlaneGroup, isHighlyAvailable, proxyPort } from '../../kube/api/cluster.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
+import { haproxyPackage } from './package.ts'
 
 const name = 'api-proxy'
 const folder = nodePaths().apiProxy
@@ -30,13 +30,14 @@ export const apiProxy = defineRole({
   name,
   summary: 'With several control planes, runs HAProxy on each node, which routes to those that are ready.',
   vars: {},
-  resources: (_, { lab }) => {
+  resources: (_, view) => {
+    const { lab } = view
     if (!isHighlyAvailable(lab)) return []
     const servers = lab.hostsOf(controlPlaneGroup).map(name => ({ name, address: lab.addressOf(name) }))
     const data = { lab: lab.name, servers, apiPort, proxyPort }
     const settings = file({ path: config, content: template(new URL('./haproxy.cfg', import.meta.url), data) })
     return [
-      aptPackages(['haproxy']),
+      haproxyPackage(view),
       directory({ path: folder }),
       settings,
       // No reload: the old process would keep its connections, and no longer check their servers.

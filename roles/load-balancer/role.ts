@@ -1,12 +1,12 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { purge } from '../../engine/resources/apt-get.ts'
-import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { haproxyPackage } from '../api-proxy/package.ts'
 import { vars as ingressVars } from '../systems/ingress/browser.ts'
 
 /** Port of the page that shows which nodes answer. */
@@ -55,7 +55,7 @@ function haproxy(view: RoleView): readonly AnyResource[] {
       content: `The lab ${lab.name} has installed HAProxy, and removes it with \`installed: false\`.\n`,
     }),
     settings,
-    aptPackages(['haproxy'], { starts: ['haproxy'] }),
+    haproxyPackage(view, { starts: ['haproxy'] }),
     systemdUnit({
       name: 'haproxy',
       enabled: true,

@@ -21,13 +21,13 @@ import type { BuildOptions } from '../../../mirror/build-step.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { findPlatform } from '../../../roles/images/platform.ts'
 import { allImages } from '../../../roles/images/role.ts'
-import { mirrorStepsFor, workshopOf } from '../../steps/mirror.ts'
+import { mirrorStepsFor, spareStepsOf, workshopOf } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = mirrorStepsFor(run)
+    const steps = [...mirrorStepsFor(run), ...spareStepsOf(run.lab)]
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {
