@@ -32,7 +32,9 @@ export async function fetchPackages(folder: string, signal: AbortSignal): Promis
   const compressed = await fetchFile(`${folder}/Packages.gz`, signal)
   const list = compressed ? await unzip(compressed) : await fetchFile(`${folder}/Packages`, signal)
   if (!list) throw new Error(`there is no package list in ${folder}`)
-  return parsePackages(list.toString('utf8'))
+  const text = list.toString('utf8')
+  if (/^\s*</.test(text)) throw new Error('the response is a web page')
+  return parsePackages(text)
 }
 
 const unzip = promisify<Buffer, Buffer>(gunzip)

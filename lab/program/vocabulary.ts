@@ -56,9 +56,10 @@ export { mirror } from '../steps/mirror.ts'
 export { storeProtection } from '../steps/protect.ts'
 export { needNoRestore } from '../steps/restore-marker.ts'
 export { askToRetire, retire } from '../steps/retire.ts'
-export { needUpstream, noSupply, supply } from '../steps/supply.ts'
+export { noSupply, supply } from '../steps/supply.ts'
 export { surveyControlPlane } from '../steps/survey.ts'
 export { uninstall } from '../steps/uninstall.ts'
+export { needUpstream } from '../steps/upstream.ts'
 export { whatNow } from '../steps/what-now.ts'
 
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */

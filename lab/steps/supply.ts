@@ -1,6 +1,6 @@
 import { existingAuthority, openAuthority } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
@@ -11,8 +11,9 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { upstreamVersion } from '../../kube/package-lists.ts'
 import { existingRegistryIdentity, labRegistry, openRegistryIdentity } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
-import { originsFrom, type Platform, upstreamOffer, upstreamSource, versionsFrom } from '../../kube/upstream.ts'
+import { originsFrom, type Platform, upstreamOffer, versionsFrom } from '../../kube/upstream.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
+import { listHaproxyPackages } from '../../mirror/haproxy.ts'
 import {
   mirrorSource,
   mirrorState,
@@ -22,31 +23,10 @@ import {
   stopMirror,
 } from '../../mirror/serve.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
+import { readUpstream } from './upstream.ts'
+import { describeUnread } from './upstream-checks.ts'
 
 const title = 'Supply packages and images'
-
-/** Ends the run before a host is created, and costs money, if this machine cannot reach upstream. */
-export function needUpstream(): Step {
-  return {
-    title: 'Check that upstream is reachable',
-    roles: [],
-    groups: [],
-    async perform(run: Run): Promise<void> {
-      const createsHosts = run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')
-      if (run.lab.source !== 'upstream' || run.options.check || !createsHosts) return
-      await refuseForeseen(run)
-      await tellUpstream(run)
-    },
-  }
-}
-
-async function tellUpstream(run: Run): Promise<void> {
-  if (run.view(sharedTarget).lab.fact('source').value !== undefined) return
-  const canBuildMirror = process.platform === 'linux' && process.arch === 'x64'
-  // Hosts of other providers do not reach a mirror on this machine.
-  const mirror = canBuildMirror && ['local', 'docker'].includes(run.lab.provider)
-  run.tell('source', await upstreamSource(run.signal, originsFrom(run.lab.vars.upstream), { mirror }))
-}
 
 /** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
 export function supply(): Step {
@@ -60,7 +40,7 @@ export function supply(): Step {
         // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
         for (const { name } of run.lab.hosts) run.tell(`packages of ${name}`, undefined)
         run.tell('upstream offer', undefined)
-        await tellUpstream(run)
+        run.tell('source', await readUpstream(run))
         await tellVersions(run, originsFrom(run.lab.vars.upstream))
         // The architecture of a virtual machine is only certain once it runs.
         await findPlatform(run)
@@ -82,11 +62,7 @@ async function tellVersions(run: Run, origins: ReturnType<typeof originsFrom>): 
   run.tell('upstream offer', offer)
   for (const [host, platform] of platforms)
     run.tell(`packages of ${host}`, versionsFrom(offer, { platform, controlPlane }))
-  if (offer.unread.length > 0) {
-    const lists = offer.unread.join(', ')
-    const text = `Cannot read the package lists of upstream, so newer patches are not known here: ${lists}.`
-    run.emit({ type: 'notice', level: 'warning', text })
-  }
+  if (offer.unread.length > 0) run.emit({ type: 'notice', level: 'warning', text: `${describeUnread(offer)}.` })
 }
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */
@@ -135,7 +111,8 @@ export function noSupply(): Step {
 async function serve(run: Run): Promise<void> {
   await playServer(run, server(run))
   const options = await serveOptions(run)
-  if (options) run.tell('source', await mirrorSource(options).catch(unlessChecking(run)))
+  const source = options && (await mirrorSource(options).catch(unlessChecking(run)))
+  if (source) run.tell('source', { ...source, listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()) })
 }
 
 /** The mirror's keys are unknown until it is built: check mode then shows what depends on them as late. */

@@ -1,4 +1,5 @@
 import { access, constants, readdir, readFile, statfs } from 'node:fs/promises'
+import { release } from 'node:os'
 import { dirname, join } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import type { SizeOf } from '../../../engine/inventory/provider-fields.ts'
@@ -21,6 +22,16 @@ const diskToBuild = 10 * 2 ** 30
 
 /** Checks of this machine: problems that would stop an `up`. */
 export const machineChecks: readonly Check[] = [
+  {
+    id: 'machine',
+    title: 'This machine',
+    async look() {
+      const { version } = JSON.parse(await readFile(new URL('../../../package.json', import.meta.url), 'utf8'))
+      const proxies = Object.keys(process.env).filter(name => /^(https?|all|no)_proxy$/i.test(name))
+      const system = `${process.platform}/${process.arch} ${release()}`
+      return `andamio ${version}, Node ${process.versions.node}, ${system}, ${proxies.join(' ') || 'no proxy'}`
+    },
+  },
   {
     id: 'provider',
     title: 'This machine can create the hosts',

@@ -1,0 +1,123 @@
+// Checks upstream before a host is created, and reports all findings together.
+import { setMaxListeners } from 'node:events'
+import { withTimeout } from '../../engine/connection/failures.ts'
+import { explainRequestError } from '../../engine/connection/proxy.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { existingAuthority } from '../../engine/pki/authority.ts'
+import { CheckFailed } from '../../engine/play/checks.ts'
+import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Step } from '../../engine/play/step.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import type { Source } from '../../kube/source.ts'
+import { originsFrom, upstreamSource } from '../../kube/upstream.ts'
+import { readAccess } from '../../kube/upstream-access.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
+import { listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
+
+/** For all requests, which run at once. */
+const limitSeconds = 12
+
+interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
+  readonly saw?: string
+  readonly warning?: string
+  /** Each of them would stop the run later. */
+  readonly failures?: readonly Failure[]
+}
+
+/** Ends the run before a host is created, and costs money, if upstream lacks something that the lab needs. */
+export function needUpstream(): Step {
+  return {
+    title: 'Check upstream',
+    roles: [],
+    groups: [],
+    async perform(run: Run): Promise<void> {
+      for (const host of run.hostsIn('all')) readAccess(run.view(host))
+      const { playbook, check } = run.options
+      if (run.lab.source !== 'upstream' || (playbook !== 'doctor' && (await isBuilt(run)))) return
+      if (!check) await refuseForeseen(run)
+      await findPlatform(run)
+      const results = await runChecks(run)
+      for (const text of new Set(results.flatMap(({ warning }) => warning ?? [])))
+        run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
+      if (playbook === 'doctor') return reportChecks(run, results)
+      const failure = combine(results.flatMap(({ failures = [] }) => failures))
+      if (failure && !check) throw new AndamioError(failure)
+      if (failure) run.remind(endsAtOnce(failure))
+    },
+  }
+}
+
+/** Static hosts exist before their lab does, whose first run creates its CA. */
+async function isBuilt(run: Run): Promise<boolean> {
+  if (run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')) return false
+  return !run.provider.hostsStay || run.options.check || (await existingAuthority(run.stateFolder)) !== undefined
+}
+
+const sources = new WeakMap<Run, Promise<Source>>()
+
+/** Downloads the signing keys, once in a run. Throws `upstream-key-unreadable`. */
+export function readUpstream(run: Run, signal: AbortSignal = run.signal): Promise<Source> {
+  const canBuildMirror = process.platform === 'linux' && process.arch === 'x64'
+  // Hosts of other providers do not reach a mirror on this machine.
+  const mirror = canBuildMirror && ['local', 'docker'].includes(run.lab.provider)
+  const source = sources.get(run) ?? upstreamSource(signal, originsFrom(run.lab.vars.upstream), { mirror })
+  sources.set(run, source)
+  return source
+}
+
+async function runChecks(run: Run): Promise<readonly Result[]> {
+  run.reach().waiting(sharedTarget, "upstream's keys, packages and images", limitSeconds)
+  const signal = withTimeout(run.signal, limitSeconds * 1000)
+  setMaxListeners(0, signal)
+  const checks = listUpstreamChecks(run, () => readUpstream(run, signal), signal)
+  const results = await Promise.all(checks.map(check => runCheck(run, check)))
+  run.signal.throwIfAborted()
+  return results
+}
+
+async function runCheck(run: Run, { id, title, isNeeded, look }: UpstreamCheck): Promise<Result> {
+  try {
+    return { id, title, saw: await look() }
+  } catch (error) {
+    const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error]
+    const failures = errors.flatMap(one => (one instanceof AndamioError ? [one.failure] : []))
+    const failure = combine(failures)
+    // Hosts get the keys from this machine. A run that only reads goes on until it needs them.
+    if (failure?.code === 'upstream-key-unreadable') return { id, title, failures: run.options.check ? [] : failures }
+    if (failure && isNeeded) return { id, title, failures }
+    const doubt =
+      failure ??
+      (error instanceof CheckFailed
+        ? { message: error.message, next: error.next }
+        : { message: title, ...explainRequestError(error) })
+    return { id, title, warning: `${describe(doubt)}. ${doubt.next ?? ''}`.trim() }
+  }
+}
+
+const describe = ({ message, cause }: Pick<Failure, 'message' | 'cause'>): string =>
+  [message, cause].flatMap(part => part?.replace(/\.$/, '') ?? []).join(': ')
+
+/** One failure that lists all, with the code of the first. */
+function combine(all: readonly Failure[]): Failure | undefined {
+  const failures = [...new Map(all.map(failure => [describe(failure), failure])).values()]
+  const [first] = failures
+  if (!first || failures.length === 1) return first
+  return {
+    code: first.code,
+    message: `Upstream has ${failures.length} problems`,
+    cause: failures.map((failure, index) => `${index + 1}. ${describe(failure)}`).join('\n'),
+    next: failures.map(({ next }, index) => `${index + 1}. ${next}`).join('\n'),
+  }
+}
+
+function reportChecks(run: Run, results: readonly Result[]): void {
+  for (const { id, title, saw, failures = [] } of results) {
+    const failure = combine(failures)
+    if (saw === undefined && !failure) continue
+    const seen = failure ? { saw: describe(failure), next: failure.next ?? '' } : { saw: saw ?? '' }
+    run.emit({ type: 'check.start', id, title })
+    run.emit({ type: 'check.end', id, title, passed: !failure, ...seen })
+    if (failure) run.count(sharedTarget, 'failed')
+  }
+}
