@@ -10,6 +10,7 @@ import { CredentialsStore, certificateDays, credentialsFact, wayInFact } from '.
 import { balancerOf } from '../../roles/load-balancer/role.ts'
 import { type AnySystem, systemsFact } from '../../roles/systems/system.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
+import { mergedContexts } from './kubeconfig.ts'
 
 /** This machine as a target of plays, under the name that summaries use for what hosts share. */
 export const thisMachine = { ...operator, name: sharedTarget }
@@ -64,7 +65,8 @@ export function noClients(): Step {
       const files = known.flatMap(system =>
         noAccess(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
-      if (!run.limited) await playHere(run, title, files)
+      if (run.limited) return
+      await playHere(run, title, [...files, ...mergedContexts(run).map(resource => ({ role: 'clients', resource }))])
     },
   }
 }

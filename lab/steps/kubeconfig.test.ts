@@ -1,11 +1,14 @@
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
+import { MergedContext } from '../../kube/kubeconfig-merge.ts'
 import { scratchFolder } from '../../mirror/testing/fixtures.ts'
-import { updateKubeconfig } from './kubeconfig.ts'
+import { noClients } from './credentials.ts'
+import { mergedContexts, updateKubeconfig } from './kubeconfig.ts'
 
 const folder = scratchFolder()
 const adminConf = `clusters:
@@ -24,13 +27,9 @@ users:
     client-key-data: a2V5
 `
 
-test.each([
-  ['follows the control plane to its new address', '198.51.100.7', 'https://198.51.100.8:6443'],
-  ['stays on the port of forward', '127.0.0.1', 'https://127.0.0.1:6443'],
-  ['is not written if none was fetched', undefined, undefined],
-])('the kubeconfig %s', async (_, fetchedAt, server) => {
+function startRun(check = false) {
   const run = new Run({
-    options: { playbook: 'up', check: false, forks: 1, yes: true },
+    options: { playbook: 'up', check, forks: 1, yes: true },
     lab: labOf(['cp'], { 'control-plane': ['cp'] }),
     provider: strictProvider({}),
     stateFolder: folder.path,
@@ -39,9 +38,40 @@ test.each([
     signal: new AbortController().signal,
   })
   const reach = { ...run.reach(), readOn: async () => present(adminConf) }
+  vi.spyOn(run, 'reach').mockReturnValue({ ...reach, addressOf: () => '198.51.100.8' })
+  return { run, reach }
+}
+
+test.each([
+  ['follows the control plane to its new address', '198.51.100.7', 'https://198.51.100.8:6443'],
+  ['stays on the port of forward', '127.0.0.1', 'https://127.0.0.1:6443'],
+  ['is not written if none was fetched', undefined, undefined],
+])('the kubeconfig %s', async (_, fetchedAt, server) => {
+  const { run, reach } = startRun()
   const path = join(folder.path, 'kubeconfig')
   if (fetchedAt) await writeKubeconfig({ ...reach, addressOf: () => fetchedAt }, path, '')
-  vi.spyOn(run, 'reach').mockReturnValue({ ...reach, addressOf: () => '198.51.100.8' })
   await updateKubeconfig().perform(run)
   expect(await readServer(path, 'test')).toBe(server)
+})
+
+test('up keeps a merged context current and down removes it, both as --check predicts', async () => {
+  const file = join(folder.path, 'config')
+  vi.stubEnv('KUBECONFIG', file)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  await writeKubeconfig({ ...startRun().reach, addressOf: () => '198.51.100.7' }, join(folder.path, 'kubeconfig'), '')
+  await new MergedContext('test', folder.path).add()
+  const countChanges = async (step: ReturnType<typeof noClients>) => {
+    const runs = [true, false, false].map(check => startRun(check).run)
+    for (const run of runs) await step.perform(run)
+    return runs.map(({ counts }) => counts.get('lab')?.changed ?? 0)
+  }
+  expect(await countChanges(updateKubeconfig())).toEqual([2, 2, 0])
+  expect(readFileSync(file, 'utf8')).toContain('server: https://198.51.100.8:6443')
+  expect(await countChanges(noClients())).toEqual([1, 1, 0])
+  expect(readFileSync(file, 'utf8')).not.toContain('andamio')
+
+  writeFileSync(file, 'users: [')
+  const { run } = startRun()
+  expect(mergedContexts(run)).toEqual([])
+  expect(run.reminders).toEqual([expect.stringContaining('delete the entries named andamio-test')])
 })

@@ -1,16 +1,17 @@
 import { join } from 'node:path'
-import { isDue } from '../../engine/pki/standing.ts'
+import { isDue, parseCertificate } from '../../engine/pki/standing.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { byUp } from '../../engine/play/run-parts.ts'
 import type { Step } from '../../engine/play/step.ts'
-import { stopIfFailed } from '../../engine/play/stop.ts'
-import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { failureOf, stopIfFailed } from '../../engine/play/stop.ts'
+import { type AnyResource, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { adminConf, apiPort } from '../../kube/api/cluster.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { readCertificate, readServer, serverOf, writeKubeconfig } from '../../kube/kubeconfig.ts'
+import { MergedContext } from '../../kube/kubeconfig-merge.ts'
 import { withApiAt } from './login.ts'
 
 const title = 'Update the kubeconfig'
@@ -19,7 +20,7 @@ const forwardedServer = 'https://127.0.0.1:6443'
 
 /**
  * Points the kubeconfig in the lab's folder at a control plane that runs, whose public address or published port changes
- * when it is started again, and renews its certificate. Does nothing if none was fetched.
+ * when it is started again, renews its certificate, and copies both to a merged context. Does nothing if none was fetched.
  */
 export const updateKubeconfig = (): Step => ({
   title,
@@ -29,10 +30,14 @@ export const updateKubeconfig = (): Step => ({
     const path = join(run.stateFolder, 'kubeconfig')
     const server = await readServer(path, run.lab.name)
     if (run.limited || server === undefined) return
-    if (server === forwardedServer && (await expiryOf(path)) === null) return
+    const file = kubeconfig(run, path)
+    const contexts = mergedContexts(run, file)
+    if (server === forwardedServer && contexts.length === 0 && (await expiryOf(path)) === null) return
     const began = performance.now()
     run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
-    await playList(run, title, sharedTarget, false, async () => [{ role: 'clients', resource: kubeconfig(run, path) }])
+    await playList(run, title, sharedTarget, false, async () =>
+      [file, ...contexts].map(resource => ({ role: 'clients', resource })),
+    )
     run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
     stopIfFailed(run)
   },
@@ -44,7 +49,12 @@ async function expiryOf(path: string): Promise<string | null> {
   return certificate && isDue(certificate) ? new Date(certificate.validTo).toISOString().slice(0, 10) : null
 }
 
-type State = { readonly before: string | null; readonly after: string; readonly expiry: string | null }
+type State = {
+  readonly before: string | null
+  readonly after: string
+  readonly expiry: string | null
+  readonly isOtherCluster: boolean
+}
 
 const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
   kind: 'kubeconfig',
@@ -55,12 +65,22 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
     const before = (await readServer(path, run.lab.name)) ?? null
     // With manual changes that are kept, admin.conf is not renewed either.
     const expiry = surveyOf(run.view(sharedTarget)).managesSettings ? await expiryOf(path) : null
-    return present({ before, after: before === forwardedServer ? before : serverOf(current.state), expiry })
+    const [certificate, ca] = [await readCertificate(path), parseCertificate(current.state.conf.ca)]
+    const isOtherCluster = Boolean(certificate && ca && !certificate.verify(ca.publicKey))
+    return present({
+      isOtherCluster,
+      before,
+      after: before === forwardedServer ? before : serverOf(current.state),
+      expiry,
+    })
   }),
   diff(is) {
     if (is.is === 'absent') return []
-    const { before, after, expiry } = is.state
+    const { before, after, expiry, isOtherCluster } = is.state
     return [
+      ...(isOtherCluster
+        ? [{ attribute: 'CA', before: 'that of an earlier cluster', after: 'that of admin.conf' }]
+        : []),
       ...(before === after ? [] : [{ attribute: 'server', before, after }]),
       ...(expiry === null ? [] : [{ attribute: 'certificate expiry', before: expiry, after: 'that of admin.conf' }]),
     ]
@@ -71,3 +91,33 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
     return writeKubeconfig(reach, path, byUp(run, 'Build it'))
   },
 })
+
+/**
+ * The contexts of `kubeconfig --merge`: as copies of `source`, or without one, removed. One that the user has deleted
+ * does not come back. A broken file of the user's is a warning, because it must stop neither `up` nor `down`.
+ */
+export function mergedContexts(run: Run, source?: AnyResource): readonly Resource<string, undefined>[] {
+  const context = new MergedContext(run.lab.name, run.stateFolder)
+  const after = source ? 'current' : 'absent'
+  const hasContext = (file: string): boolean => {
+    try {
+      return context.stateIn(file) !== 'absent'
+    } catch (error) {
+      const { message, cause } = failureOf(error)
+      const next = source ? 'run up again' : `delete the entries named andamio-${run.lab.name}`
+      run.remind(`${message}: ${cause}. Repair it, and ${next}.`)
+      return false
+    }
+  }
+  return context.files.filter(hasContext).map(file => ({
+    kind: 'kubeconfig-context',
+    id: file,
+    after: source ? [source] : [],
+    probe: onOperator(async () => present<string>(context.stateIn(file))),
+    diff(is, will) {
+      const differs = (is.is === 'present' && is.state !== after) || (source && will.change(source))
+      return differs ? [{ attribute: 'context', before: source ? 'outdated' : 'present', after }] : []
+    },
+    apply: () => (source ? context.update(file) : context.remove(file)),
+  }))
+}

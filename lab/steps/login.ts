@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { constants } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { findProxy } from '../../engine/connection/proxy.ts'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loopback, type SocketAddress } from '../../engine/play/ports.ts'
@@ -15,7 +16,8 @@ import type { Reach } from '../../engine/resource/probe.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { apiPort, cluster } from '../../kube/api/cluster.ts'
 import { masterOf } from '../../kube/checks/scene.ts'
-import { noCluster, writeKubeconfig } from '../../kube/kubeconfig.ts'
+import { noCluster, readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
+import { MergedContext } from '../../kube/kubeconfig-merge.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
 const sshFailed = 255
@@ -129,12 +131,14 @@ export const withApiAt = (reach: Reach, { host, port }: SocketAddress): Reach =>
 })
 
 /** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
-export function kubeconfig(file: string | undefined): Step {
+export function kubeconfig(file: string | undefined, { merge = false } = {}): Step {
   return {
     title: 'Fetch the kubeconfig',
     roles: [],
     groups: [],
     async perform(run: Run): Promise<void> {
+      if (file && merge)
+        throw usageError({ message: '--merge and --out exclude each other', next: 'Name the file in KUBECONFIG.' })
       const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
       if (file) await refuseUnwritable(path)
       const reach = run.reach()
@@ -145,12 +149,28 @@ export function kubeconfig(file: string | undefined): Step {
       const lines = [
         `Wrote ${path}`,
         ...(direct ? [] : [`Only SSH reaches the API, so keep this running: ${commandFor(run.lab, 'forward')}`]),
-        `Use it: KUBECONFIG=${path} kubectl get nodes`,
+        ...(await proxyHint(path, run.lab.name)),
+        ...(merge ? await mergeContext(run) : [`Use it: KUBECONFIG=${path} kubectl get nodes`]),
         `Without kubectl here: ${commandFor(run.lab, 'kubectl', 'get', 'nodes')}`,
       ]
       run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), path })
     },
   }
+}
+
+async function mergeContext({ lab, stateFolder }: Run): Promise<readonly string[]> {
+  const { file, name, previous } = await new MergedContext(lab.name, stateFolder).add()
+  return [
+    `The current context in ${file} is now ${name}`,
+    'Use it: kubectl get nodes',
+    ...(previous ? [`To switch back: kubectl config use-context ${previous}`] : []),
+  ]
+}
+
+/** A kubeconfig cannot tell kubectl and Helm to ignore HTTPS_PROXY. */
+async function proxyHint(path: string, lab: string): Promise<readonly string[]> {
+  const server = new URL((await readServer(path, lab)) ?? `https://${loopback}`)
+  return (await findProxy(server)) ? [`To bypass your proxy: export NO_PROXY=$NO_PROXY,${server.hostname}`] : []
 }
 
 /**

@@ -1,0 +1,201 @@
+// The lab's context in the user's own kubeconfig, which holds the credentials of other clusters.
+import { createHash } from 'node:crypto'
+import { existsSync, lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { access, chown, constants, mkdir, rm, writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { delimiter, dirname, join, resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { type Document, isSeq, parse, parseDocument } from 'yaml'
+import * as z from 'zod'
+import { AndamioError, usageError } from '../engine/errors.ts'
+import { writePrivateFile } from '../engine/pki/authority.ts'
+import { readJson } from '../engine/provider/lab/atomic.ts'
+
+const entries = z.array(z.looseObject({ name: z.string() })).nullish()
+const contexts = z.object({
+  name: z.string(),
+  context: z.object({ cluster: z.unknown(), user: z.unknown() }).partial().nullish(),
+})
+const schema = z.object({
+  kind: z.literal('Config').optional(),
+  clusters: entries,
+  users: entries,
+  contexts: z.array(contexts).nullish(),
+  'current-context': z.string().nullish(),
+})
+type Config = z.infer<typeof schema>
+type List = 'clusters' | 'users' | 'contexts'
+const credentials = [
+  ['clusters', 'cluster'],
+  ['users', 'user'],
+] as const
+
+/** Copies the kubeconfig in the lab's folder into the user's, and records where. */
+export class MergedContext {
+  readonly #name: string
+  readonly #source: string
+  readonly #record: string
+  /** Name of its cluster and user. The context is known by them, so the user may rename it. */
+  readonly #id: string
+  #files: readonly string[]
+
+  constructor(lab: string, stateFolder: string) {
+    this.#name = `andamio-${lab}`
+    this.#source = join(stateFolder, 'kubeconfig')
+    this.#record = join(stateFolder, 'kubeconfig-merged.json')
+    const record = readJson<{ id: string; files: string[] }>(this.#record)
+    this.#id = record?.id ?? `${this.#name}-${createHash('sha256').update(stateFolder).digest('hex').slice(0, 8)}`
+    this.#files = record?.files ?? []
+  }
+
+  get files(): readonly string[] {
+    return this.#files
+  }
+
+  /** Adds it to the first file that kubectl reads, and makes it current. Throws `kubeconfig-unusable` and `kubeconfig-not-ours`. */
+  async add(): Promise<{ readonly file: string; readonly name: string; readonly previous: string | undefined }> {
+    const paths = searchPath()
+    const configs = paths.map(path => ({ path, config: read(path).config }))
+    const file = paths.find(path => existsSync(path)) ?? (paths.at(-1) as string)
+    const [name = this.#name] = this.#contextsIn(read(file).config)
+    for (const { path, config } of configs)
+      if (indexOf(config, 'contexts', name) >= 0 && !this.#contextsIn(config).includes(name))
+        throw nameTaken(path, name)
+    // First, so that `down` finds the context after a crash.
+    this.#files = [...new Set([...this.#files, file])]
+    await writePrivateFile(this.#record, `${JSON.stringify({ id: this.#id, files: this.#files })}\n`)
+    await edit(file, (document, config) => {
+      this.#copyCredentials(document, config)
+      if (indexOf(config, 'contexts', name) < 0)
+        append(document, 'contexts', { name, context: { cluster: this.#id, user: this.#id } })
+      document.set('current-context', name)
+    })
+    const previous = configs.map(({ config }) => config['current-context']).find(Boolean)
+    return { file, name, previous: previous && previous !== name ? previous : undefined }
+  }
+
+  stateIn(file: string): 'absent' | 'current' | 'outdated' {
+    const { config } = read(file)
+    if (credentials.every(([list]) => indexOf(config, list, this.#id) < 0)) return 'absent'
+    if (!existsSync(this.#source)) return 'outdated'
+    const isCurrent = this.#desired().every(({ list, field, values }) => {
+      const found = config[list]?.[indexOf(config, list, this.#id)]?.[field]
+      return isDeepStrictEqual(found, { ...(found as object), ...values })
+    })
+    return isCurrent ? 'current' : 'outdated'
+  }
+
+  /** Keeps what the user has added, such as a namespace or a `proxy-url`. */
+  update(file: string): Promise<void> {
+    return edit(file, (document, config) => this.#copyCredentials(document, config))
+  }
+
+  /** No other context becomes current: the next command, meant for the lab, would go to that cluster. */
+  remove(file: string): Promise<void> {
+    return edit(file, (document, config) => {
+      const names = this.#contextsIn(config)
+      for (const name of names.toReversed()) document.deleteIn(['contexts', indexOf(config, 'contexts', name)])
+      if (names.includes(config['current-context'] ?? '')) document.set('current-context', '')
+      for (const [list] of credentials) {
+        const index = indexOf(config, list, this.#id)
+        if (index >= 0) document.deleteIn([list, index])
+      }
+    })
+  }
+
+  #contextsIn({ contexts }: Config): readonly string[] {
+    const ours = contexts?.filter(({ context }) => context?.cluster === this.#id && context.user === this.#id)
+    return ours?.map(({ name }) => name) ?? []
+  }
+
+  #desired(): readonly { list: 'clusters' | 'users'; field: string; values: object }[] {
+    const source = parse(readFileSync(this.#source, 'utf8'))
+    return credentials.map(([list, field]) => ({ list, field, values: source[list][0][field] }))
+  }
+
+  #copyCredentials(document: Document, config: Config): void {
+    for (const { list, field, values } of this.#desired()) {
+      const index = indexOf(config, list, this.#id)
+      if (index < 0) append(document, list, { name: this.#id, [field]: values })
+      else for (const [key, value] of Object.entries(values)) document.setIn([list, index, field, key], value)
+    }
+  }
+}
+
+/** The files that kubectl merges. */
+function searchPath(): readonly string[] {
+  const paths = (process.env.KUBECONFIG ?? '').split(delimiter).filter(Boolean)
+  return paths.length > 0 ? paths.map(path => resolve(path)) : [join(homedir(), '.kube/config')]
+}
+
+const indexOf = (config: Config, list: List, name: string): number =>
+  config[list]?.findIndex(entry => entry.name === name) ?? -1
+
+function append(document: Document, list: List, entry: object): void {
+  const found = document.get(list)
+  if (isSeq(found) && found.items.length > 0) found.add(document.createNode(entry))
+  else document.set(list, document.createNode([entry]))
+}
+
+function read(path: string): { readonly text: string; readonly document: Document; readonly config: Config } {
+  try {
+    const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined
+    if (exists && !statSync(path).isFile()) throw new Error('it is not a regular file')
+    const text = exists ? readFileSync(path, 'utf8') : ''
+    const document = parseDocument(text.trim() === '' ? 'apiVersion: v1\nkind: Config\n' : text)
+    // The parser's message would quote the line, which may hold a token.
+    const [error] = document.errors
+    if (error) throw new Error(`line ${error.linePos?.[0].line} is not valid YAML`)
+    const config = schema.safeParse(document.toJS() ?? {}).data
+    if (!config) throw new Error('it is not a kubeconfig')
+    return { text, document, config }
+  } catch (error) {
+    throw unusable(path, error)
+  }
+}
+
+/** Takes kubectl's lock, and keeps a link, the owner and comments. */
+async function edit(path: string, change: (document: Document, config: Config) => void): Promise<void> {
+  const lock = `${path}.lock`
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+    .then(() => writeFile(lock, '', { flag: 'wx' }))
+    .catch((error: NodeJS.ErrnoException) => {
+      throw unusable(path, error, error.code === 'EEXIST' ? `If no kubectl is running, remove ${lock}.` : undefined)
+    })
+  try {
+    const { text, document, config } = read(path)
+    if (text.startsWith('# Written by andamio'))
+      throw unusable(path, new Error('it belongs to one lab, and is overwritten'), 'Run `unset KUBECONFIG` first.')
+    change(document, config)
+    const before = statSync(path, { throwIfNoEntry: false })
+    const target = before ? realpathSync(path) : path
+    if (before) await access(target, constants.W_OK)
+    const yaml = { lineWidth: 0, indentSeq: /^(clusters|contexts):\r?\n +- /m.test(text) }
+    await writePrivateFile(target, /^\s*\{/.test(text) ? JSON.stringify(document, null, 2) : document.toString(yaml))
+    if (before && process.getuid?.() === 0) await chown(target, before.uid, before.gid)
+  } catch (error) {
+    throw error instanceof AndamioError ? error : unusable(path, error)
+  } finally {
+    await rm(lock, { force: true })
+  }
+}
+
+const unusable = (
+  path: string,
+  error: unknown,
+  next = 'Repair it, or name another file in KUBECONFIG.',
+): AndamioError =>
+  usageError({
+    code: 'kubeconfig-unusable',
+    message: `The kubeconfig ${path} was not changed`,
+    cause: (error as Error).message,
+    next,
+  })
+
+const nameTaken = (place: string, name: string): AndamioError =>
+  usageError({
+    code: 'kubeconfig-not-ours',
+    message: `The context ${name} belongs to another cluster, and was not overwritten`,
+    place,
+    next: `Rename it, then run the command again: kubectl config rename-context ${name} ${name}-other`,
+  })
