@@ -1,5 +1,6 @@
+# yaml-language-server: $schema=../lab/inventory/schema.json
 # The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/guides/docker.md.
-#   npx zx playbooks/up.mjs --inventory raft-docker
+#   npx andamio up --inventory raft-docker
 lab: raft-docker
 provider: docker
 source: upstream # on Linux also `mirror`

@@ -1,5 +1,6 @@
+# yaml-language-server: $schema=../lab/inventory/schema.json
 # Existing hosts. Copy this file, enter their addresses and the login user, and run
-#   npx zx playbooks/up.mjs --inventory ./my-lab.yaml --check
+#   npx andamio up --inventory ./my-lab.yaml --check
 # The addresses below are from a range kept for documentation; nothing answers there.
 lab: own
 provider: static

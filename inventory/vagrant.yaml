@@ -1,12 +1,14 @@
+# yaml-language-server: $schema=../lab/inventory/schema.json
 # Five Vagrant machines on this machine, with VirtualBox or libvirt and 10 GiB of memory in all. Packages and images come
 # from their publishers, so this machine needs the internet. More in docs/guides/vagrant.md, also on using your own Vagrantfile
 # instead of engine/provider/vagrant/Vagrantfile.
-#   npx zx playbooks/up.mjs --inventory vagrant --check
+#   npx andamio up --inventory vagrant --check
 lab: vagrant
 provider: vagrant
 source: upstream
 vagrant:
-  box: debian/bookworm64
+  box: debian/bookworm64 # the last day of Vagrant's registry is 2026-12-31: then give the URL or path of a .box file
+  # boxSha256: ... # of that file
   # hypervisor: libvirt # default: Vagrant's choice
   # network: 192.168.56.0/24 # of the hosts' second network cards; default: a free one that VirtualBox allows
 hosts:

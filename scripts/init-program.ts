@@ -30,7 +30,6 @@ const about = {
     '../shop --out shop.yaml  for another folder',
   ],
   exits: [0, 64],
-  uses: [],
 } as const
 
 const inventories = fileURLToPath(new URL('../inventory', import.meta.url))
@@ -93,7 +92,10 @@ function nameApp(text: string, length = 36): string {
 function readShipped(name: string): Document {
   const text = readFileSync(join(inventories, `${name}.yaml`), 'utf8')
   const document = parseDocument(
-    text.replace(/^(#.*\n)+/, '# The fields of `apps`: node_modules/andamio/docs/guides/apps.md\n'),
+    text.replace(
+      /^(#.*\n)+/,
+      '# yaml-language-server: $schema=node_modules/andamio/lab/inventory/schema.json\n# The fields of `apps`: node_modules/andamio/docs/guides/apps.md\n',
+    ),
   )
   if (document.hasIn(['vars', 'file-manager'])) document.deleteIn(['vars', 'file-manager'])
   if (Object.keys(document.toJS().vars ?? {}).length === 0) document.delete('vars')

@@ -16,7 +16,7 @@ const vars = z.record(text, z.record(text, z.json(), { error: 'variables of this
 })
 
 /** `undefined` is an unknown provider: its fields are not checked, so that the rest can be. */
-function shapeOf(provider: ProviderName | undefined) {
+export function shapeOf(provider: ProviderName | undefined) {
   const { settings, host } = provider ? providerFields[provider] : { settings: {}, host: {} }
   const settingsByProvider = provider
     ? { [provider]: only(`settings of provider ${provider}`, settings).optional() }

@@ -43,32 +43,32 @@ it.each([
   [
     'no control plane',
     text.replace('[control-plane], memory', '[workers], memory'),
-    /^lab\.yaml:9:1 hosts: no host is in the group control-plane \(give one host /,
+    /^lab\.yaml:10:1 hosts: no host is in the group control-plane \(give one host /,
   ],
   [
     'two control planes',
     text.replace('  cp:', '  cp[1:2]:'),
-    /^lab\.yaml:10:3 hosts\.cp\[1:2\]: is a second control plane beside cp1 .*use the plays of up/,
+    /^lab\.yaml:11:3 hosts\.cp\[1:2\]: is a second control plane beside cp1 .*use the plays of up/,
   ],
   [
     'nodes that are not in the cluster',
     text.replace('children: [control-plane, workers]', 'children: [workers]'),
-    /^lab\.yaml:10:3 hosts\.cp: node packages are installed on the group cluster, which does not contain cp \(add under groups/,
+    /^lab\.yaml:11:3 hosts\.cp: node packages are installed on the group cluster, which does not contain cp \(add under groups/,
   ],
   [
     'no storage',
     text.replace('[storage, registry]', '[registry]'),
-    /^lab\.yaml:9:1 hosts: no host is in the group storage \(give one host .* the data of probe/,
+    /^lab\.yaml:10:1 hosts: no host is in the group storage \(give one host .* the data of probe/,
   ],
   [
     'no registry',
     text.replace('[storage, registry]', '[storage]'),
-    /^lab\.yaml:9:1 hosts: no host is in the group registry \(give one host .* 1 image of the lab \(probe\)/,
+    /^lab\.yaml:10:1 hosts: no host is in the group registry \(give one host .* 1 image of the lab \(probe\)/,
   ],
   [
     'pods that would mount a folder that is not exported',
     `${text}  nfs-server: { path: /srv/share }\n  manifests: { storagePath: /srv/other }\n`,
-    /^lab\.yaml:19:23 vars\.nfs-server\.path: exports \/srv\/share, but pods would mount \/srv\/other .*remove manifests.storagePath/,
+    /^lab\.yaml:20:23 vars\.nfs-server\.path: exports \/srv\/share, but pods would mount \/srv\/other .*remove manifests.storagePath/,
   ],
 ])('refuses %s, at its line', (_, inventory, expected) => {
   expect(problemsOf(inventory)).toEqual([expect.stringMatching(expected)])
