@@ -96,7 +96,7 @@ describe('the first run on a bare machine', () => {
     for (const line of shownLines) expect(printed).toContain(plain(line))
 
     // The warning says who can run it.
-    expect(stderr.replaceAll(/\s+/g, ' ')).toMatch(/warning Without --check [^.]*\. [^.]* need root, [^.]* with sudo\./)
+    expect(stderr.replaceAll(/\s+/g, ' ')).toMatch(/! Without --check [^.]*\. [^.]* need root, [^.]* with sudo\./)
   })
 
   it('--help explains it', async () => {

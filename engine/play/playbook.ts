@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
+import { reportProxiesTo } from '../connection/proxy.ts'
 import { type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
 import { peakMemory, startup } from '../process/startup.ts'
@@ -102,12 +103,12 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
       ...(playbook.exclusive && !options.check && resumes(exit) ? { resume: context.command } : {}),
     })
   const remind = (exit: ExitCode): void => {
-    for (const text of run?.reminders ?? []) emit({ type: 'notice', level: 'warning', text })
+    for (const text of run?.reminders ?? []) emit({ type: 'notice', level: 'warning', text, closing: true })
     const expiry = run?.provider.expiryWarning?.()
-    if (expiry) emit({ type: 'notice', level: 'warning', text: expiry })
+    if (expiry) emit({ type: 'notice', level: 'warning', text: expiry, closing: true })
     if (options.check || exit === exitCode.done) return
     for (const words of run?.unlessDone.flatMap(tell => tell() ?? []) ?? [])
-      emit({ type: 'notice', level: 'warning', ...words })
+      emit({ type: 'notice', level: 'warning', ...words, closing: true })
   }
   const resumes = (exit: ExitCode): boolean =>
     !context.outdated && (exit === exitCode.interrupted || (begun && resumable.includes(exit)))
@@ -140,6 +141,7 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
     ...(plays.length > 0 ? { plays } : {}),
     ...(before.length > 0 ? { startup: before } : {}),
   })
+  reportProxiesTo(text => emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
   for (const text of context.warnings) emit({ type: 'notice', level: 'warning', text })
   try {
     const holds = playbook.exclusive && !options.check

@@ -12,16 +12,16 @@ const LABEL = 8
 /** The end of stderr is the most useful part. */
 const STDERR_LINES = 12
 
-/** Returns the last lines of a run: failures with their causes, the recap, the verdict, the next step. */
+/** Returns the last lines of a run: the recap, warnings, failures with their causes, losses, addresses, the verdict. */
 export function closing(event: RunEnd, tally: Tally, look: Look): readonly string[] {
   const { style } = look
-  const lines: string[] = []
+  const lines = [...recap(event, tally, look), ...warningLines(event, tally, look)]
   if (tally.failures.length > 0) {
     lines.push('', heading('FAILED', look))
     for (const [i, failed] of failuresTogether(tally.failures, Object.keys(event.hosts)).entries())
       lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, look))
   }
-  lines.push(...recap(event, tally, look), ...lossLines(event, tally, look), '')
+  lines.push(...lossLines(event, tally, look), ...hintLines(tally, look), '')
   const total = zero()
   for (const count of Object.values({ ...event.hosts, ...event.others })) {
     for (const [column, number] of Object.entries(count)) add(total, column as keyof HostCount, number)
@@ -33,6 +33,24 @@ export function closing(event: RunEnd, tally: Tally, look: Look): readonly strin
   lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
   if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
   return lines
+}
+
+/** Repeats those that plays have scrolled away, unless the user has interrupted the run. */
+function warningLines({ exit }: RunEnd, { notices, hasPlayed }: Tally, look: Look): readonly string[] {
+  const warnings = notices.filter(
+    ({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)),
+  )
+  const rows = [...new Set(warnings.map(({ text }) => text))].flatMap(text =>
+    wrap(withManuals(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? look.style.warn('!') : ' '} ${line}`),
+  )
+  return rows.length === 0 ? [] : ['', heading('WARNINGS', look), ...rows]
+}
+
+/** Next commands and addresses, each below the first line of its notice. */
+function hintLines({ notices }: Tally, { columns }: Look): readonly string[] {
+  const hints = notices.filter(({ level }) => level === 'info')
+  const rows = hints.flatMap(({ text }) => wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`)))
+  return rows.length === 0 ? [] : ['', ...rows]
 }
 
 /** Never shortened, and after the recap, where it does not scroll away. */

@@ -160,6 +160,8 @@ export type Notice = Stamped<
     text: string
     /** The text is a line as in a terminal: a command or its output. */
     shown?: true
+    /** Printed at the end of the run, below the recap. */
+    closing?: true
     /** A file that was written completely. */
     path?: string
     /** The content of the text, for programs. */

@@ -21,6 +21,8 @@ export class Lines {
   readonly #options: LineOptions
   #hosts: readonly string[] = []
   #labels = 4
+  #isNumbered = false
+  /** Plays in the order of their first heading. */
   #plays: readonly string[] = []
   /**
    * Differences already shown, with their resource and host: many hosts often have the same ones, and many files the
@@ -42,7 +44,7 @@ export class Lines {
   }: Extract<Event, { type: 'run.start' }>): readonly string[] {
     const { style, columns } = this.#options
     this.#hosts = hosts
-    this.#plays = plays
+    this.#isNumbered = plays.length > 1
     this.#makeRoom(hosts)
     const parts = [`lab ${lab}`, inventory, counted(hosts.length, 'host')]
     if (check) parts.push('check only: nothing is changed')
@@ -58,10 +60,10 @@ export class Lines {
     return ['', heading(`PLAY [${plays.map(oneLine).join(' | ')}]`, this.#options, this.#placeOf(plays))]
   }
 
-  /** `7 of 13`, `5, 6 of 13`; empty for a play that was not announced. */
+  /** `7`, or `5, 6`. There is no total: which plays have something to report is known only at the end. */
   #placeOf(plays: readonly string[]): string {
-    const places = plays.map(play => this.#plays.indexOf(play) + 1)
-    return this.#plays.length < 2 || places.includes(0) ? '' : `${places.join(', ')} of ${this.#plays.length}`
+    this.#plays = [...new Set([...this.#plays, ...plays])]
+    return this.#isNumbered ? plays.map(play => this.#plays.indexOf(play) + 1).join(', ') : ''
   }
 
   /** Returns the summary of a play, `named` if there are lines of other plays under the same heading. */

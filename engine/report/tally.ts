@@ -1,4 +1,4 @@
-import type { CheckEnd, Event, Failure, HostCount, HostLoss, NewestBackup, Progress } from './events.ts'
+import type { CheckEnd, Event, Failure, HostCount, HostLoss, NewestBackup, Notice, Progress } from './events.ts'
 import { oneLine, withThousands } from './text.ts'
 
 /** The current activity of a host. */
@@ -39,6 +39,9 @@ export class Tally {
   readonly checks = { passed: 0, failed: 0, skipped: 0 }
   /** Running plays, with their counts so far. */
   readonly plays = new Map<string, Play>()
+  /** Warnings, and what is printed only at the end. */
+  readonly notices: Notice[] = []
+  hasPlayed = false
   readonly losses: HostLoss[] = []
   newestBackup: NewestBackup | undefined
   check = false
@@ -52,6 +55,7 @@ export class Tally {
         this.since = at
         break
       case 'play.start':
+        this.hasPlayed = true
         this.plays.set(event.play, { hosts: event.hosts, count: zero(), since: at, untold: new Set(event.hosts) })
         break
       case 'play.end':
@@ -92,6 +96,7 @@ export class Tally {
         break
       case 'notice':
         if (event.loss) this.losses.push(event.loss)
+        else if (event.closing || event.level === 'warning') this.notices.push(event)
         this.newestBackup = event.newestBackup ?? this.newestBackup
         break
       case 'check.start':

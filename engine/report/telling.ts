@@ -19,7 +19,7 @@ const PATIENCE_MS = 5000
 interface Play {
   readonly hosts: readonly string[]
   readonly folding: Folding<Told>
-  /** Its lines so far, if the play is printed as a block. */
+  /** Its summary, if the play is printed as a block. */
   ended?: readonly string[]
 }
 
@@ -68,7 +68,7 @@ export class Telling {
         return this.#under(() => this.#lines.check(event))
       case 'notice':
         // A plan lists its losses at its end.
-        if (event.loss && this.#tally.check) return []
+        if (event.closing || (event.loss && this.#tally.check)) return []
         return this.#under(() => this.#lines.notice(event))
       case 'play.end':
         return this.#end(event.play, event.seconds)
@@ -115,7 +115,7 @@ export class Telling {
     const count = this.#tally.plays.get(title)?.count ?? zero()
     const none = Object.values(count).every(number => number === 0)
     if (this.#tally.check) {
-      play.ended = this.#block(title, none ? [] : this.#lines.playEnd([count, true], undefined, seconds))
+      play.ended = none ? [] : this.#lines.playEnd([count, true], undefined, seconds)
       return this.#inTurn()
     }
     const named = this.#headed.length > 1 ? title : undefined
@@ -131,7 +131,7 @@ export class Telling {
     const said: string[] = []
     for (const [title, { ended }] of this.#plays) {
       if (!ended) break
-      said.push(...ended)
+      said.push(...this.#block(title, ended))
       this.#plays.delete(title)
     }
     return said
@@ -139,7 +139,7 @@ export class Telling {
 
   /** For a run that ends within the play. */
   #rest(title: string): readonly string[] {
-    return this.#tally.check ? (this.#plays.get(title)?.ended ?? this.#block(title, [])) : this.#take(title, Infinity)
+    return this.#tally.check ? this.#block(title, this.#plays.get(title)?.ended ?? []) : this.#take(title, Infinity)
   }
 
   /** Returns a play as a block. */

@@ -95,7 +95,7 @@ export const appAddresses = (): Step => ({
         ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
         `${commandFor(run.lab, 'logs', system.name)} for its logs`,
       ]
-      run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+      run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
     }
   },
 })

@@ -32,12 +32,13 @@ it("suggests commands with the lab's inventory and the address of a node", async
   expect(await noticesOf('advanced2', 1)).toEqual([
     "Next:\nnpx zx playbooks/status.mjs --inventory 'my lab.yaml' for what is there\n" +
       "npx zx playbooks/kubectl.mjs --inventory 'my lab.yaml' get pods for kubectl\n" +
+      "npx zx playbooks/kubeconfig.mjs --inventory 'my lab.yaml' --merge for your own kubectl and Helm\n" +
       'npx clienteFileManager 192.0.2.10, or any other node, for the file manager',
   ])
 })
 
 it('does not mention the file manager if the lab has none', async () => {
-  expect((await noticesOf('none', 1)).join()).toMatch(/for kubectl$/)
+  expect((await noticesOf('none', 1)).join()).toMatch(/kubectl and Helm$/)
 })
 
 it('suggests nothing if nothing has changed, or in check mode', async () => {

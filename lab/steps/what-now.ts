@@ -20,16 +20,17 @@ export const whatNow = (): Step => ({
     if (run.options.check || !changed || !hasCluster(run.lab)) return
     if (run.limited) {
       const text = `Next: ${commandFor(run.lab, 'up')} without --limit and --only, for what was left out, such as the NFS export.`
-      run.emit({ type: 'notice', level: 'info', text })
+      run.emit({ type: 'notice', level: 'info', text, closing: true })
       return
     }
     const lines = [
       'Next:',
       `${commandFor(run.lab, 'status')} for what is there`,
       `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
+      `${commandFor(run.lab, 'kubeconfig', '--merge')} for your own kubectl and Helm`,
       ...(await reachableHints(run)),
     ]
-    run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+    run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
   },
 })
 
