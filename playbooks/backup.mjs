@@ -5,7 +5,7 @@ import { playbook } from './lib/playbook.mjs'
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: "Writes etcd, the cluster's keys, the lab's state and its volumes into one file, encrypted with age.",
-  uses: ['inventory', 'check', 'verbose', 'json', 'execLog'],
+  uses: ['inventory', 'check', 'yes', 'verbose', 'json', 'execLog'],
   extraOptions: [
     { flags: '--out <file>', help: 'default: a new file in ~/.local/share/andamio/backups' },
     { flags: '--key <file>', help: 'an age key; default: ~/.config/andamio/backup.key, which is created' },

@@ -5,7 +5,7 @@ import { playbook } from './lib/playbook.mjs'
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shows the systems of the lab at work, scene by scene.',
-  uses: ['inventory', 'yes', 'verbose', 'json', 'html'],
+  uses: ['inventory', 'yes', 'verbose', 'json', 'junit', 'html'],
   args: [{ name: 'system', help: 'show only this system, such as raft', required: false }],
   extraOptions: [
     { flags: '--keep', help: 'keep test1.txt, test2.txt and demo.txt on the file manager' },

@@ -16,6 +16,7 @@ const about = {
     'takeOver',
     'verbose',
     'json',
+    'junit',
     'html',
     'execLog',
   ],

@@ -5,7 +5,7 @@ import { playbook } from './lib/playbook.mjs'
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shuts the hosts down and keeps their disks with all data. up starts them again.',
-  uses: ['inventory', 'limit', 'check', 'forks', 'verbose', 'json', 'junit', 'html'],
+  uses: ['inventory', 'limit', 'check', 'yes', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
   examples: [
     '--inventory ec2    pay only for the disks until the next up',
     '--limit worker2    stop one host',

@@ -100,7 +100,7 @@ describe.each(readdirSync(releases))('release %s', release => {
     expect(
       missing(
         commands,
-        part(help, 'Commands').flatMap(line => /^ {2}(\S+)/.exec(line)?.[1] ?? []),
+        help.split('\n').flatMap(line => /^ {2}(\S+)/.exec(line)?.[1] ?? []),
       ),
     ).toEqual([])
     const exported = await runNode('-e', "import('andamio').then(all => console.log(Object.keys(all).join()))")

@@ -20,7 +20,6 @@ const about = {
     'site/ --group masters=control-plane --group nodes=workers    a folder, whose groups get the names of the lab',
   ],
   exits: [0, 64],
-  uses: [],
 } as const
 
 /** Groups that the lab's plays need, with their names in Kubespray, k3s-ansible and many kubeadm guides. */

@@ -43,7 +43,7 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
         .choices(['mirror', 'upstream'])
         .default('mirror'),
     )
-    .option('--check', 'list what is missing (with --prune, what would be removed), and change nothing')
+    .option('-C, --check', 'list what is missing (with --prune, what would be removed), and change nothing')
     .option('--prune', 'remove parts of earlier versions that no running lab uses, instead of building')
     .addOption(
       new Option('--export <file>', 'write the mirror and the built images to an archive').conflicts([

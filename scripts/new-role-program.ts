@@ -7,7 +7,7 @@ import { quietly } from '../engine/play/read-arguments.mjs'
 import { builtInNames } from '../lab/inventory/own-roles.ts'
 import { asProgram } from './program.ts'
 
-const about = { examples: ['role web    write roles/web/role.mjs'], exits: [0, 64], uses: [] } as const
+const about = { examples: ['role web    write roles/web/role.mjs'], exits: [0, 64] } as const
 
 /** Main program of scripts/new.mjs. Returns its exit status. */
 export function newRoleProgram(args: readonly string[]): Promise<number> {

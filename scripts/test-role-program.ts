@@ -27,7 +27,6 @@ const about = {
     'roles/web --keep             keep the host, to look at it',
   ],
   exits: [0, 64, 69, 70, 75, 130],
-  uses: [],
 } as const
 
 type Flags = { readonly provider?: string; readonly var?: readonly string[]; readonly keep?: true }

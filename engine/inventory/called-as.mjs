@@ -9,9 +9,12 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 /** Whether andamio is installed as a package of a project, not a checkout. */
 export const installed = /[\\/]node_modules[\\/]/.test(root)
 
+/** Set by the command `andamio`. A global, because the bundle has its own copy of this module. */
+export const launcher = Symbol.for('andamio.launcher')
+
 /**
  * Returns the command that starts a playbook or a script, without arguments, so that the user can copy it: `npx andamio
- * up` from a package, `npx zx playbooks/up.mjs` in a checkout, `node site.mjs` for a user's own playbook.
+ * up` if that was typed or from a package, `npx zx playbooks/up.mjs` in a checkout, `node site.mjs` for a user's own playbook.
  * @param {string} name
  * @param {readonly string[]} argv
  */
@@ -20,6 +23,7 @@ export function calledAs(name, argv = process.argv) {
   const ours = ['playbooks', 'scripts'].map(folder => join(root, folder, `${name}.mjs`)).find(path => existsSync(path))
   const own = basename(file, extname(file)) === name && !isOurs(file)
   if (own || ours === undefined) return `${runner} ${word(fromHere(file))}`
+  if (launcher in globalThis) return `${Reflect.get(globalThis, launcher)} ${name}`
   if (installed) return `npx andamio ${name}`
   // From another folder, npx would ask the registry for zx.
   const path = fromHere(ours)

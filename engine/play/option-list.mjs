@@ -32,7 +32,7 @@ export const sharedFlags = /** @type {const} */ ({
   },
   pruneData: { flags: '--prune-data', help: 'also let pruning remove volumes, claims, namespaces and definitions' },
   verbose: { flags: '-v, --verbose', help: 'one line per host, with unchanged resources and the output of commands' },
-  json: { flags: '--json', help: 'one event a line on stdout; words for people go to stderr' },
+  json: { flags: '--json', help: 'one event per line on stdout; messages go to stderr' },
   junit: { flags: '--junit <file>', help: 'write a JUnit report' },
   html: { flags: '--html <file>', help: 'write one HTML page: timeline, critical path, changes' },
   profile: { flags: '--profile', help: 'end with what took longest' },

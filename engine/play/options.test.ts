@@ -134,13 +134,6 @@ describe('options', () => {
     }
   })
 
-  it('explain words that are not from Ansible, where they are used', () => {
-    const words = (help: string) => [...help.matchAll(/^ {2}(assumed|round trip|MB) /gm)].map(([, word]) => word)
-    expect(words(helpOf())).toEqual(['assumed', 'round trip', 'MB'])
-    expect(words(helpOf({ uses: ['json'] }))).toEqual(['round trip', 'MB'])
-    expect(words(helpOf({ uses: ['inventory'] }))).toEqual([])
-  })
-
   it('list only the exit statuses that apply', () => {
     expect(helpOf({ exits: [0, 64] })).toMatch(/Exit codes:\n +0 .*\n +64 .*\n$/)
     expect(Object.keys(exitMeanings).map(Number)).toEqual(Object.values(exitCode))

@@ -7,31 +7,14 @@ import { helpWidth } from './read-arguments.mjs'
 /** @import { OptionsFor } from './options.ts' */
 
 /**
- * The part of `--help` that commander does not write: examples, words and exit codes.
+ * The part of `--help` that commander does not write: examples and exit codes.
  * @param {string} called
- * @param {Pick<OptionsFor, 'examples' | 'exits' | 'uses'>} about
+ * @param {Pick<OptionsFor, 'examples' | 'exits'>} about
  */
-export function teaching(called, { examples = [''], exits = every, uses }) {
+export function teaching(called, { examples = [''], exits = every }) {
   const shown = examples.flatMap(example => fitted(`  ${called} ${example}`.trimEnd()))
   const ends = exits.map(status => hanging(`  ${String(status).padStart(3)}  `, exitMeanings[status]))
-  return `\nExamples:\n${shown.join('\n')}\n${meanings(uses)}\nExit codes:\n${ends.join('\n')}\n`
-}
-
-/**
- * Explains words that Ansible users do not know.
- * @param {OptionsFor['uses']} uses
- */
-function meanings(uses) {
-  if (uses && !uses.includes('json')) return ''
-  const all = [
-    ...(uses && !uses.includes('check')
-      ? []
-      : [['assumed', 'expected to be ok, judging by the image of a host that does not exist yet']]),
-    ['round trip', 'a script or request to a host or API, and its answer'],
-    ['MB', 'peak memory use of this program'],
-  ]
-  const lines = all.map(([word = '', meaning = '']) => hanging(`  ${word.padEnd(10)}  `, meaning))
-  return `\nWords (more in docs/reference/output.md):\n${lines.join('\n')}\n`
+  return `\nExamples:\n${shown.join('\n')}\n\nExit codes:\n${ends.join('\n')}\n`
 }
 
 /**

@@ -1,9 +1,11 @@
 #!/usr/bin/env node
+import { readFileSync } from 'node:fs'
 // @ts-check
 // The command `andamio` of the package: `npx andamio up --check` runs playbooks/up.mjs.
-import { readFileSync } from 'node:fs'
+import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
+import { launcher } from '../../engine/inventory/called-as.mjs'
 import { quietly, readArguments } from '../../engine/play/read-arguments.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 
@@ -25,7 +27,7 @@ const commands = {
   test: 'test a role on a scratch host',
   forward: 'forward local ports to the lab, for clients and browsers',
   kubectl: 'run kubectl on the cluster; it need not be installed',
-  kubeconfig: 'fetch the kubeconfig',
+  kubeconfig: 'fetch the kubeconfig, or --merge it into yours',
   dashboard: 'print the address of the dashboard, and a read-only token',
   doctor: 'look for problems that would stop an up',
   drift: 'list what differs from the inventory, for cron and CI',
@@ -46,8 +48,25 @@ const folders = {
   'import-ansible': 'scripts',
 }
 
-const [name = '--help', ...args] = process.argv.slice(2)
-if (name in commands) {
+/** Headings of the help. */
+const groups = {
+  Lab: 'init up status list stop down backup restore',
+  Application: 'logs restart forward dashboard',
+  Access: 'kubectl kubeconfig ssh exec',
+  Diagnostic: 'doctor verify drift diagnose',
+  Teaching: 'demo drill',
+  Role: 'new test',
+  Other: 'cost expired mirror import-ansible',
+}
+
+const [, file = '', ...words] = process.argv
+const isLink = basename(file) === 'andamio'
+// npx and npm scripts find the link in node_modules/.bin, which is not on the user's PATH.
+const typed = isLink && !file.includes('node_modules') ? 'andamio' : 'npx andamio'
+if (isLink) Reflect.set(globalThis, launcher, typed)
+
+const [name = '--help', ...args] = words[0] === 'help' ? [...words.slice(1, 2), '--help'] : words
+if (Object.hasOwn(commands, name)) {
   const folder = Reflect.get(folders, name) ?? 'playbooks'
   const program = new URL(`../../${folder}/${name}.mjs`, import.meta.url)
   process.argv = [process.execPath, fileURLToPath(program), ...args]
@@ -57,9 +76,11 @@ if (name in commands) {
   process.stdout.write(`${JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version}\n`)
 } else {
   watchOutput()
-  const command = quietly(new Command('npx andamio').description('Builds real Kubernetes labs over SSH.'))
+  const command = quietly(new Command(typed).description('Builds real Kubernetes labs over SSH.'))
   command.usage('<command> [options]').option('-V, --version', 'show the version').helpCommand(false)
-  for (const [name, summary] of Object.entries(commands)) command.command(name).summary(summary)
+  for (const [group, names] of Object.entries(groups))
+    for (const [name, summary] of Object.entries(commands).filter(([name]) => names.split(' ').includes(name)))
+      command.command(name).summary(summary).helpGroup(`${group} commands:`)
   const read = readArguments(command, [name])
   if ('help' in read)
     process.stdout.write(

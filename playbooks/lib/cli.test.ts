@@ -1,7 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { scratchFolder } from '../../mirror/testing/fixtures.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const cli = fileURLToPath(new URL('./cli.mjs', import.meta.url))
@@ -30,4 +32,18 @@ test('refuses an unknown command, and suggests the closest one', () => {
     stderr: expect.stringContaining('did you mean status?'),
   })
   expect(execFileSync(process.execPath, [cli, '--version'], { encoding: 'utf8' })).toMatch(/^\d+\.\d+\.\d+\n$/)
+})
+
+const folder = scratchFolder()
+
+test.each([
+  ['bin/andamio', 'andamio'],
+  ['node_modules/.bin/andamio', 'npx andamio'],
+])('called as %s, help and errors say `%s`', (path, typed) => {
+  const link = join(folder.path, path)
+  mkdirSync(dirname(link), { recursive: true })
+  symlinkSync(cli, link)
+  const call = (...args: string[]) => spawnSync(process.execPath, [link, ...args], { encoding: 'utf8' })
+  expect(call('help', 'stop').stdout).toContain(`Usage: ${typed} stop [options]`)
+  expect(call('stop', '--yes', '--what').stderr).toMatch(new RegExp(`'--what'\\s+place +${typed} stop`))
 })
