@@ -5,6 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { compose } from '../../engine/resource/questions.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { renderAndamio } from '../peers/render/andamio.ts'
 import { writeFiles } from '../peers/render/files.ts'
 import { workOf } from '../peers/work.ts'
@@ -12,6 +13,8 @@ import { type Answer, answerTo, nonceOf, withoutNonce } from './answers.ts'
 import { runWork } from './run-work.ts'
 import { describe as describeHosts, makeKeys, simulateHosts } from './simulated-hosts.ts'
 import { startSshServer } from './ssh-server.ts'
+
+suiteNeeds('ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-scale-test-'))
 afterAll(() => rmSync(folder, { recursive: true }))

@@ -14,7 +14,7 @@ import { sshEndpoint } from './testing/endpoint.ts'
 import { startFakeHost } from './testing/fake-host.ts'
 import { makeKey } from './testing/keys.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-interrupt-'))
 afterAll(() => rmSync(folder, { recursive: true }))

@@ -13,7 +13,7 @@ import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, startFakeHost } from './testing/fake-host.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-known-'))
 const file = join(folder, 'known_hosts')

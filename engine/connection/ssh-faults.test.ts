@@ -16,7 +16,7 @@ import { type KeyPair, makeKey } from './testing/keys.ts'
 import { freePort } from './testing/sshd.ts'
 import { upload } from './upload.ts'
 
-suiteNeeds('root', 'sudo')
+suiteNeeds('root', 'sudo', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-faults-'))
 const knownHostsFile = join(folder, 'known_hosts')

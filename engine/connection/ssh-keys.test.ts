@@ -15,7 +15,7 @@ import { type SshAgent, startAgent } from './testing/agent.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { type Sshd, startSshd } from './testing/sshd.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-keys-'))
 const path = (name: string): string => join(folder, name)

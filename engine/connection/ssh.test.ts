@@ -16,7 +16,7 @@ import { type KeyPair, makeKey } from './testing/keys.ts'
 import { type Sshd, startSshd } from './testing/sshd.ts'
 import { upload } from './upload.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-ssh-'))
 const knownHostsFile = join(folder, 'known_hosts')

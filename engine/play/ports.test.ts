@@ -6,9 +6,11 @@ import { buffer } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { freePort } from '../connection/testing/sshd.ts'
-import { needs } from '../testing/needs.ts'
+import { needs, suiteNeeds } from '../testing/needs.ts'
 import { loopback } from './ports.ts'
 import { directPorts, firewalledHost } from './testing/ports.ts'
+
+suiteNeeds('ssh-keygen')
 
 async function startEcho(): Promise<number> {
   const server = createServer({ allowHalfOpen: true }, socket => socket.on('error', () => undefined).pipe(socket))

@@ -20,7 +20,7 @@ import { type Answer, present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { cluster } from './cluster.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-tunnel-'))
 /** An address of this machine where nothing listens: a request that bypasses the tunnel is refused. */

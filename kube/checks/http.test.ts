@@ -5,8 +5,11 @@ import { runInNewContext } from 'node:vm'
 import { afterEach, expect, it } from 'vitest'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { until } from './cluster-reader.ts'
 import { ask, untilAllAnswer } from './http.ts'
+
+suiteNeeds('ssh-keygen')
 
 let server: Server
 afterEach(() => new Promise(resolve => server.close(resolve)))

@@ -9,7 +9,10 @@ import { afterEach, expect, it } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { describeLoad, expectServed, noneLost, underLoad } from './load.ts'
+
+suiteNeeds('ssh-keygen')
 
 const run = { signal: new AbortController().signal, ports: directPorts() } as Run
 let server: Server

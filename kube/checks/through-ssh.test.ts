@@ -6,9 +6,11 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { firewalledHost } from '../../engine/play/testing/ports.ts'
-import { needs } from '../../engine/testing/needs.ts'
+import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { resolveAt } from './dns.ts'
 import { ask } from './http.ts'
+
+suiteNeeds('ssh-keygen')
 
 async function listen(server: Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening')

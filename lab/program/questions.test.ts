@@ -10,7 +10,7 @@ import { quote } from '../../engine/shell/quote.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { inProcess } from '../testing/in-process.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'ssh-keygen')
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')

@@ -13,7 +13,7 @@ import { optionsOf } from '../../engine/play/options.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { commandOf, connector } from './run-playbook.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'ssh-keygen')
 
 it('the command to resume has every flag, whether zx or node runs the playbook', () => {
   const given = ['--check', '--limit', 'workers']

@@ -18,7 +18,7 @@ import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { kubeconfig, login } from './login.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../playbooks/ssh.mjs', import.meta.url))

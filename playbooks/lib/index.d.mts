@@ -78,7 +78,7 @@ declare const sharedFlags: {
   };
   readonly json: {
     readonly flags: '--json';
-    readonly help: 'one event a line on stdout; words for people go to stderr';
+    readonly help: 'one event per line on stdout; messages go to stderr';
   };
   readonly junit: {
     readonly flags: '--junit <file>';
@@ -115,6 +115,8 @@ interface Options {
   readonly inventory: string;
   /** Nothing has selected an inventory, so suggested commands need not name it. */
   readonly isDefaultInventory?: boolean;
+  /** A project's inventory in this folder or above it, which a command without `--inventory` does not use. */
+  readonly ignoredInventory?: string | undefined;
   readonly limit?: string;
   /** Role names, separated by commas. */
   readonly only?: string;
@@ -186,7 +188,22 @@ interface Change {
   readonly text?: string;
   /** Why there is no diff in spite of `--diff`: `a secret`, `too large (1.2 MB)`. */
   readonly noText?: string;
+  /** `attribute` names an object that is deleted. Reports list each one. */
+  readonly deletes?: true;
+  /** Data that this change destroys, including what is deleted along with it. */
+  readonly loses?: readonly Loss[];
 }
+/** Data that cannot be made again from the user's files. */
+type Loss = {
+  /** In the user's terms: `its disk`. Identifies the loss on its target, so it has no size or time. */readonly what: string; /** Follows after a comma: `with the volume of claim shop/db (412 MB)`. */
+  readonly detail?: string;
+  /**
+   * The flag that permits it. Without the flag, a terminal is asked and a script is refused. With `none`, a terminal is
+   * asked unless `--yes` is given, and a script is warned. With `given`, nobody is asked: the user's role demands it.
+   */
+  readonly consent: 'yes' | 'prune-data' | 'take-over' | 'none' | 'given'; /** Where the data is. Default: the target of the resource. */
+  readonly host?: string;
+};
 /** Everything that a person needs to act on a failure. */
 interface Failure {
   /** Stable name such as `host-key-changed`; documented in docs/errors.md. */
@@ -204,16 +221,32 @@ interface AppEntry {
   /** Searched for what the other fields leave open. */
   readonly folder?: string | undefined;
   readonly manifests?: readonly string[] | undefined;
+  /** The flag of kustomize. */
+  readonly loadRestrictor?: string | undefined;
   readonly chart?: string | undefined;
   readonly repository?: string | undefined;
   readonly version?: string | undefined;
   readonly values?: Readonly<Record<string, unknown>> | undefined;
   readonly valuesFiles?: readonly string[] | undefined;
   readonly namespace?: string | undefined;
-  readonly images?: Readonly<Record<string, ImageEntry>> | undefined;
+  readonly images?: Readonly<Record<string, ImageEntry | ArchiveEntry>> | undefined;
   /** Images that are not built, even if the folder has a Dockerfile for them. */
   readonly pull?: readonly string[] | undefined;
   readonly requires?: readonly string[] | undefined;
+  readonly secrets?: Readonly<Record<string, DataEntry>> | undefined;
+  readonly configMaps?: Readonly<Record<string, DataEntry>> | undefined;
+  /** Objects to leave out, as `Kind` or `Kind/name`. */
+  readonly omit?: readonly string[] | undefined;
+  /** The controller that the app's Ingress objects are written for. */
+  readonly ingress?: 'nginx' | 'traefik' | undefined;
+}
+/** The sources of a Secret or ConfigMap. */
+interface DataEntry {
+  readonly envFile?: readonly string[] | undefined;
+  /** Files and folders, or files by key. `FILE.age#NAME` is one value of an encrypted file. */
+  readonly files?: readonly string[] | Readonly<Record<string, string>> | undefined;
+  readonly namespace?: string | undefined;
+  readonly type?: string | undefined;
 }
 interface ImageEntry {
   readonly context: string;
@@ -221,6 +254,10 @@ interface ImageEntry {
   readonly dockerfile?: string;
   readonly target?: string;
   readonly args?: Readonly<Record<string, string>>;
+}
+/** An image from `docker save`. */
+interface ArchiveEntry {
+  readonly archive: string;
 }
 interface InventoryHost {
   readonly name: string;
@@ -247,6 +284,8 @@ interface RoleEntry {
 interface LabHosts {
   /** The lab's name: `[a-z][a-z0-9-]{0,19}`. */
   readonly name: string;
+  /** Set during a run; see `labKey`. */
+  readonly key?: string | undefined;
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string;
   /** The command line's options for it; left out if there were none. */
@@ -259,6 +298,8 @@ interface LabHosts {
   readonly settings: Readonly<Record<string, Json>>;
   /** Source of packages and images. */
   readonly source: 'mirror' | 'upstream';
+  /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
+  readonly protect?: boolean;
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
   readonly hosts: readonly InventoryHost[];
   /** Names of the hosts that match `--limit`, by default all: plays run only on these. */
@@ -292,6 +333,10 @@ interface UploadDirectory {
 /** A file with its whole content. Its directory must exist. */
 interface UploadFile extends UploadDirectory {
   readonly content: string | Uint8Array;
+  /** The path that it will be renamed to after a check. Default: `path`. */
+  readonly destination?: string;
+  /** Adds it to the host's list of `secretFiles`. */
+  readonly isSecret?: true;
 }
 type UploadEntry = UploadFile | UploadDirectory;
 /** Lets `apply` act on one host. */
@@ -473,6 +518,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true;
+  /** Its losses need consent before anything in its list is applied, so that a no leaves nothing half changed. */
+  readonly asksEarly?: true;
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string;
   /**
@@ -489,6 +536,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * an impossible change. Called only if `diff` found something.
    */
   refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined;
+  /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
+  warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[];
   /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
   unsure?(is: Present<S> | Absent, will: WillChange): string | undefined;
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
@@ -546,7 +595,8 @@ interface RoleView {
     readonly pruneData: boolean;
   };
   readonly lab: {
-    readonly name: string;
+    readonly name: string; /** Name of the lab's files on this machine; it differs from `name` beside another lab of that name. */
+    readonly key?: string | undefined;
     readonly source: 'mirror' | 'upstream';
     hostsOf(group: string): readonly string[]; /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>; /** Address for clients outside the hosts' network. In a cloud it is another one, and changes at each start. */
@@ -565,11 +615,11 @@ interface RoleView {
   varsOf<V extends Vars>(role: Pick<Role<V>, 'name' | 'vars'>): Resolved<V>;
 }
 type Var = Json | AddressesOf;
-type Vars = Readonly<Record<string, Var>>;
+type Vars = Readonly<Record<string, any>>;
 type Widened<V> = V extends string ? string : V extends number ? number : V extends boolean ? boolean : V;
 /** The variables that a role receives: the shape of its defaults, with generated values resolved as late ones. */
 type Resolved<V> = { readonly [K in keyof V]: V[K] extends AddressesOf ? Late<readonly string[]> : Widened<V[K]> };
-interface Role<V extends Readonly<Record<string, Var>> = Readonly<Record<string, Var>>> {
+interface Role<V extends Vars = Readonly<Record<string, Var>>> {
   readonly name: string;
   /** One sentence for `--help` and the docs. */
   readonly summary: string;
@@ -649,6 +699,8 @@ interface About extends OptionsFor {
   readonly patienceSeconds?: number;
   /** Its own flags `--app` and `--watch` mean what they do for `up`. */
   readonly editLoop?: boolean;
+  /** Its own flag `--orphans` means what it does for `down`. */
+  readonly removesOrphans?: boolean;
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean;
 }
@@ -669,8 +721,7 @@ declare function confirmName(consequence: string): Step;
 declare function askToSpend(): Step;
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host, unless they are meant to stay. The lock file stays, because this run holds it until the
- * end.
+ * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
  */
 declare function forgetLab({
   hostsStay
@@ -766,7 +817,7 @@ declare function groupAbsent(name: string): Resource<GroupState>;
 interface UserOptions {
   readonly name: string;
   readonly uid?: number;
-  /** Name of the primary group, which must exist; default: a new one with the user's name. */
+  /** Name of the primary group, which must exist; default: the one with the user's name, created if it is missing. */
   readonly group?: string;
   /** Created with the user, unless it is a system user. Default `/home/NAME`. */
   readonly home?: string;
@@ -799,7 +850,8 @@ type PackageState = {
    * `installed`, or the state that a killed dpkg left: `unpacked`, `half-configured` ...; `in the way` if the
    * installation of a desired package would remove this one.
    */
-  readonly status: string;
+  readonly status: string; /** It was installed as a dependency, so autoremove may take it. */
+  readonly automatic?: true;
 };
 /** By name; without packages that are not installed or have only configuration left. */
 type PackagesState = {
@@ -839,7 +891,8 @@ interface AptPackagesOptions {
 }
 /**
  * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. `aptUpgrade` keeps packages at their latest versions.
+ * others. One that came as a dependency is marked as manually installed, so that autoremove leaves it.
+ * `aptUpgrade` keeps packages at their latest versions.
  */
 declare function aptPackages(packages: readonly (string | AptPackage)[], {
   starts,
@@ -865,7 +918,14 @@ type PathState = {
   readonly ids: string;
   readonly names: string; /** `sha256:<hex>` of a regular file. */
   readonly sha256?: string; /** Target of a symbolic link. */
-  readonly target?: string;
+  readonly target?: string; /** Where the link at the declared path leads, if it was followed. The rest describes that path. */
+  readonly resolved?: string; /** Not even root can change it: it is immutable or append-only, or its file system is read-only. */
+  readonly readOnly?: true; /** The number of a file's hard links, if it has several. */
+  readonly links?: number; /** Another file is bind-mounted here. */
+  readonly mountPoint?: true; /** Where this file is bind-mounted. */
+  readonly mountedAt?: string; /** Flags of chattr(1) that a new file would not have. */
+  readonly flags?: string; /** A secret was written to it. */
+  readonly secret?: true;
 };
 interface AptRepositoryOptions {
   /** Name of its files: `kubernetes`. */
@@ -952,7 +1012,7 @@ type ArchiveState = {
  * differs in size, time, mode or owner; files that a new version no longer has are removed. An archive with a path or a
  * link that leaves the folder is refused.
  */
-declare function archive(options: ArchiveOptions): Resource<ArchiveState>;
+declare const archive: (options: ArchiveOptions) => Resource<ArchiveState>;
 /** Removes the files that `archive` has unpacked into `path`. Folders and other files stay. */
 declare function archiveAbsent(path: string, {
   name
@@ -984,7 +1044,9 @@ interface AuthorizedKeysOptions {
   readonly exclusive?: boolean;
 }
 type AuthorizedKeysState = {
-  readonly text: string;
+  /** One character for each byte, because comments may have any encoding. */readonly text: string; /** Without links. */
+  readonly path: string;
+  readonly file: PathState;
 };
 /** SSH keys that may log in as a user. A key is recognized by itself: its options and comment are updated in place. */
 declare function authorizedKeys({
@@ -1091,19 +1153,45 @@ interface AttemptOptions {
 declare function attempt(resources: ResourceList, {
   rescue
 }?: AttemptOptions): AnyResource[];
-interface DirectoryOptions {
+interface CronJobOptions {
+  /** Of its file in /etc/cron.d: letters, digits, `_` and `-`. */
+  readonly name: string;
+  /** As in crontab(5), in the host's time zone: `30 2 * * mon-fri`, `@daily`, `@reboot`. */
+  readonly schedule: string;
+  /** One line of POSIX sh, as typed in a shell: `%` needs no backslash. cron logs it, so it cannot be a secret. */
+  readonly run: Eventual<string>;
+  /** Default `root`. */
+  readonly user?: string;
+  /** Variables of the command, or of cron, such as `MAILTO`. On Debian, `PATH` is only `/usr/bin:/bin` by default. */
+  readonly env?: Readonly<Record<string, Eventual<string | Secret>>>;
+}
+/** A command that runs on a schedule. The host needs the package cron. With `env`, only root can read the job. */
+declare function cronJob({
+  name,
+  schedule,
+  run,
+  user,
+  env
+}: CronJobOptions): Resource<PathState>;
+/** Removes a job of `cronJob`. */
+declare const cronJobAbsent: (name: string) => Resource<PathState>;
+interface PreserveOption {
+  /** If the path exists, it keeps its mode and its owner, unless they are declared. */
+  readonly preserve?: boolean;
+}
+interface FollowOption {
+  /** If the path is a symbolic link, this applies to its target, which must exist. The link stays. */
+  readonly follow?: boolean;
+}
+interface DirectoryOptions extends PreserveOption, FollowOption {
   readonly path: string;
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number;
-  /** Default `0755`. */
+  /** Default `0755`, with a warning if that opens an existing directory to more users. */
   readonly mode?: string;
 }
 /** A directory; its content is ignored. Missing parents are created, owned by root and readable for all. */
-declare function directory({
-  path,
-  owner,
-  mode
-}: DirectoryOptions): Resource<PathState>;
+declare const directory: (options: DirectoryOptions) => Resource<PathState>;
 /** A symbolic link at `path` to `target`, which need not exist. Replaces a file, never a directory. */
 declare function symlink({
   path,
@@ -1124,7 +1212,7 @@ type TreeState = PathState & {
 /** Removes a directory. One with content is refused unless `recursive` is set, because the content may be needed. */
 declare function directoryAbsent(path: string): Resource<TreeState>;
 declare function directoryAbsent(path: string, options?: DirectoryAbsentOptions): Resource<TreeState>;
-interface DownloadOptions extends Download {
+interface DownloadOptions extends Download, PreserveOption {
   readonly path: string;
   /** Default `0644`. */
   readonly mode?: string;
@@ -1137,8 +1225,8 @@ interface DownloadOptions extends Download {
  * A file that the host downloads. It replaces the old one only if it has the checksum. Its directory must exist.
  * `--check` cannot promise that the server will answer.
  */
-declare function download(options: DownloadOptions): Resource<PathState>;
-interface CopyOptions {
+declare const download: (options: DownloadOptions) => Resource<PathState>;
+interface CopyOptions extends PreserveOption {
   /** A file on the same host, or a link to one. */
   readonly from: string;
   readonly path: string;
@@ -1154,9 +1242,33 @@ interface CopyOptions {
 }
 type CopyState = PathState & {
   readonly isCopy: boolean;
+  readonly sourceMode?: string;
 };
 /** A copy of another file on the host. Reports show no checksum, because the file may be secret. */
-declare function copy(options: CopyOptions): Resource<CopyState>;
+declare const copy: (options: CopyOptions) => Resource<CopyState>;
+interface WriteOptions {
+  /**
+   * Overwrites an existing file instead of replacing it, so that its hard links and bind mounts get the new content.
+   * This is not atomic: a reader may see a mixture, and a crash may leave one.
+   */
+  readonly inPlace?: boolean;
+  /** Lets `--diff` show the text of a file that not everyone may read. It never shows one with a `Secret`. */
+  readonly showDiff?: boolean;
+}
+/** A key of an INI file or a systemd unit. Comments, order and spacing stay. */
+interface IniEdit {
+  /** Without brackets. It is added if it is missing. Default: the lines before the first section. */
+  readonly section?: string;
+  /** A new key follows its commented-out example, or else the section's last key. */
+  readonly key: string;
+  /** Written as it is, without added quotes. A list gives one line for each item; `[]` removes the key. */
+  readonly value: Eventual<string | Secret> | number | readonly string[];
+  /**
+   * With `ini`, a comment may follow a value. With the others, a final backslash continues a line; `samba` also ignores
+   * case. Default: `systemd` or `samba` below a folder of that name, else `ini`.
+   */
+  readonly syntax?: 'ini' | 'systemd' | 'samba';
+}
 /** A line that the file must have. */
 interface LineEdit {
   /** The whole line, without its end. */
@@ -1195,11 +1307,13 @@ interface RemoveEdit {
   /** A whole line, or a pattern. */
   readonly remove: string | RegExp;
 }
-type Edit = LineEdit | BlockEdit | ReplaceEdit | RemoveEdit;
-interface EditFileOptions {
+type Edit = LineEdit | BlockEdit | IniEdit | ReplaceEdit | RemoveEdit;
+interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string;
-  /** Applied in order: `{ line }`, `{ block }`, `{ replace, with }` or `{ remove }`. */
+  /** Applied in order: `{ line }`, `{ block }`, `{ section, key, value }`, `{ replace, with }` or `{ remove }`. */
   readonly edits: readonly Edit[];
+  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Other bytes stay in any case. */
+  readonly encoding?: 'latin1';
   /** Starts with an empty file if there is none. By default a missing file is an error. */
   readonly create?: boolean;
   /** Default: unchanged; `0644` for a new file. */
@@ -1213,16 +1327,16 @@ interface EditFileOptions {
   readonly after?: readonly Ref[];
 }
 /**
- * Changes lines of a file that a package or a person owns: UTF-8 text of at most 1 MiB. All edits of one path in a play
+ * Changes lines of a file that a package or a person owns: text of at most 1 MiB. All edits of one path in a play
  * are written together, at the position of the first, and only if the file is still as it was read. Edits that would
  * change the file again on every run are refused.
  */
 declare function editFile(options: EditFileOptions): Resource<PathState>;
-interface FileOptions {
+interface FileOptions extends PreserveOption, FollowOption, WriteOptions {
   readonly path: string;
   /** The complete content: text, bytes or a `Secret`. `editFile` changes single lines. */
   readonly content: Content;
-  /** Default `0644`. */
+  /** Default `0644`, with a warning if that opens an existing file to more users. */
   readonly mode?: string;
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number;
@@ -1237,14 +1351,11 @@ interface FileOptions {
   readonly backup?: boolean;
   readonly after?: readonly Ref[];
 }
-/** A regular file, replaced atomically if it differs. Its directory must exist. */
-declare function file$1({
-  path,
-  content,
-  mode,
-  owner,
-  ...options
-}: FileOptions): Resource<PathState>;
+/**
+ * A regular file, replaced atomically if it differs. It keeps its ACL and extended attributes. Its directory must
+ * exist.
+ */
+declare function file$1(declared: FileOptions): Resource<PathState>;
 /** Removes a file or symbolic link. A directory is refused. */
 declare function fileAbsent(path: string): Resource<PathState>;
 /** Incoming traffic that meets all given conditions. */
@@ -1288,7 +1399,7 @@ declare function firewall({
 }: FirewallOptions): Resource<FirewallState>;
 /** Removes the rules of `firewall`, now and at boot. */
 declare function firewallAbsent(): Resource<FirewallState>;
-interface FolderOptions {
+interface FolderOptions extends PreserveOption {
   /** Path on the host. */
   readonly path: string;
   /** The local folder: `new URL('./site/', import.meta.url)` or a path. */
@@ -1304,13 +1415,7 @@ interface FolderOptions {
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
  * host's directory stay. Each file is in memory while it is sent: use `download` for large ones.
  */
-declare function folder({
-  path,
-  from,
-  owner,
-  mode,
-  fileMode
-}: FolderOptions): Resource<PathState>[];
+declare function folder(options: FolderOptions): Resource<PathState>[];
 interface GitCheckoutOptions {
   /** A URL that the host can fetch without a prompt. */
   readonly repository: string;
@@ -1367,7 +1472,8 @@ type Mounted = {
   readonly type: string;
 };
 type UnitState = {
-  /** `loaded`, `not-found`, `masked`, `bad-setting` ... */readonly load: string; /** `active`, `reloading`, `inactive`, `failed`, `activating`, `deactivating`. */
+  /** Its own name, if the declared one is an alias. */readonly id?: string; /** `loaded`, `not-found`, `masked`, `bad-setting` ... */
+  readonly load: string; /** `active`, `reloading`, `inactive`, `failed`, `activating`, `deactivating`. */
   readonly active: string; /** `enabled`, `disabled`, `static`, `masked` ...; empty if systemd knows no file. */
   readonly enabled: string; /** Its inputs that have changed since it read them. */
   readonly stale: readonly string[]; /** The unit's own file, if the resource writes it. */
@@ -1455,7 +1561,7 @@ type PermissionsState = {
   };
 };
 /** The owner or mode of something whose content is not managed. Symbolic links are never followed. */
-declare function permissions(options: PermissionsOptions): Resource<PermissionsState>;
+declare const permissions: (options: PermissionsOptions) => Resource<PermissionsState>;
 interface PipOptions {
   /** The virtual environment. It is created if it is missing, for which the host needs the package python3-venv. */
   readonly venv: string;
@@ -1585,7 +1691,7 @@ declare function waitFor(options: WaitForOptions): Resource<{
   readonly detail: string;
 }>;
 declare namespace index_d_exports {
-  export { AptPackage, Content, HostsEntry, TemplateData, aptAutoremove, aptHold, aptHoldAbsent, aptPackages, aptPackagesAbsent, aptRepository, aptRepositoryAbsent, aptUpgrade, archive, archiveAbsent, assertion, attempt, authorizedKeys, authorizedKeysAbsent, command, composeProject, composeProjectAbsent, copy, directory, directoryAbsent, download, editFile, file$1 as file, fileAbsent, firewall, firewallAbsent, folder, gitCheckout, group$1 as group, groupAbsent, hostname$1 as hostname, hostsEntries, kernelModules, kernelModulesAbsent, mount, mountAbsent, nfsExport, nfsExportAbsent, operatorFile, operatorFileAbsent, permissions, pipPackages, pipPackagesAbsent, read, reboot, render, sh, swapOff, symlink, sysctl, sysctlAbsent, systemdUnit, systemdUnitAbsent, template, text, unitRef, user$1 as user, userAbsent, waitFor };
+  export { AptPackage, Content, HostsEntry, TemplateData, aptAutoremove, aptHold, aptHoldAbsent, aptPackages, aptPackagesAbsent, aptRepository, aptRepositoryAbsent, aptUpgrade, archive, archiveAbsent, assertion, attempt, authorizedKeys, authorizedKeysAbsent, command, composeProject, composeProjectAbsent, copy, cronJob, cronJobAbsent, directory, directoryAbsent, download, editFile, file$1 as file, fileAbsent, firewall, firewallAbsent, folder, gitCheckout, group$1 as group, groupAbsent, hostname$1 as hostname, hostsEntries, kernelModules, kernelModulesAbsent, mount, mountAbsent, nfsExport, nfsExportAbsent, operatorFile, operatorFileAbsent, permissions, pipPackages, pipPackagesAbsent, read, reboot, render, sh, swapOff, symlink, sysctl, sysctlAbsent, systemdUnit, systemdUnitAbsent, template, text, unitRef, user$1 as user, userAbsent, waitFor };
 }
 type Functions = typeof index_d_exports;
 /**
@@ -1630,14 +1736,10 @@ interface RegistryReader {
 interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>;
 }
-/** `what` is the name of a drill to start, or `list`, `random`, `hint`, `judge` or `undo`. */
-declare function drill(what: string): Step;
-/** Command line flags without their dashes. */
-type Flags = {
-  readonly [name: string]: Json;
-};
-/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
-declare const remindOfDrill: () => Step;
+interface Volume {
+  readonly host: string;
+  readonly path: string;
+}
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
   readonly out?: string | undefined;
@@ -1645,11 +1747,31 @@ interface BackupOptions {
   readonly key?: string | undefined;
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean;
+  /**
+   * For a backup before a change of the hosts: the folders of those that have left the inventory. With it, even if it is
+   * empty, hosts that do not exist yet are left out.
+   */
+  readonly also?: readonly Volume[];
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string;
 }
 /** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
 declare const backup$1: (options?: BackupOptions) => Step;
+interface RestoreOptions {
+  readonly file: string;
+  readonly key?: string | undefined;
+  /** Whether the backup's volumes replace those of the hosts. Default true, unless `snapshot` is given. */
+  readonly volumes?: boolean;
+  /** Name of a snapshot on one of the hosts, which replaces the backup's own. */
+  readonly snapshot?: string | undefined;
+}
+interface RestoreSteps {
+  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  readonly begin: Step;
+  readonly beforeControlPlane: Step;
+  readonly afterControlPlane: Step;
+}
+declare function restore(options: RestoreOptions): RestoreSteps;
 /** Shows what the inventory's lab would cost; needs no account. */
 declare const estimate: () => Step;
 /** Shows the cost of each lab in the account, per hour and so far. */
@@ -1688,6 +1810,10 @@ declare function diagnose(file: string | undefined): Step;
  * between them. Reports everything that it finds; exits with 70 if there is anything.
  */
 declare function doctor(plays: readonly Step[]): Step;
+/** Lists what `down` destroys, and asks for the lab's name. */
+declare const confirmDown: () => Step;
+/** `what` is the name of a drill to start, or `list`, `random`, `hint`, `judge` or `undo`. */
+declare function drill(what: string): Step;
 /** Runs a command on the hosts that match `pattern`, and reports each different result once, with its hosts. */
 declare function exec(pattern: string, words: readonly string[], {
   user,
@@ -1700,19 +1826,6 @@ declare function exec(pattern: string, words: readonly string[], {
 declare function forward(args?: readonly string[]): Step;
 /** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
 declare function kubectl(args: readonly string[]): Step;
-/**
- * Opens a shell on a host with the system's ssh, the lab's key and the host's known key, or runs `command` there, which
- * the remote shell parses as one line. The run exits with the status of the shell; with 69 if there was none, and if it
- * ended with 255 or by a signal, because ssh does not distinguish these.
- */
-declare function login(host: string, command?: readonly string[], stdio?: StdioOptions): Step;
-/** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
-declare function kubeconfig(file: string | undefined): Step;
-/**
- * Ends a run that needs a cluster if there is none, or if not all hosts are built and started, with one error instead
- * of one per check. Throws `no-cluster` or `host-not-running`, exit 69.
- */
-declare function needCluster(): Step;
 interface LogOptions {
   /** Start of the pods' names. */
   readonly pod: string;
@@ -1724,28 +1837,22 @@ interface LogOptions {
 declare function logs(name: string, options: LogOptions): Step;
 /** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
 declare const deletePods: (name: string) => Step;
-interface RestoreOptions {
-  readonly file: string;
-  readonly key?: string | undefined;
-  /** Whether the backup's volumes replace those of the hosts. Default true, unless `snapshot` is given. */
-  readonly volumes?: boolean;
-  /** Name of one of the timer's snapshots, which replaces the backup's own. */
-  readonly snapshot?: string | undefined;
-}
-interface RestoreSteps {
-  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
-  readonly begin: Step;
-  readonly beforeControlPlane: Step;
-  readonly afterControlPlane: Step;
-}
-declare function restore(options: RestoreOptions): RestoreSteps;
-declare const needNoRestore: () => Step;
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
  * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
  * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
  */
 declare function status(): Step;
+/** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
+declare const needLaterVersion: () => Step;
+/**
+ * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
+ * upgrade keeps the backup from its start.
+ */
+declare const prepareUpgrade: () => Step;
+/** Before any host joins, because that has the new version already. */
+declare const upgradeControlPlanes: () => Step;
+declare const upgradeNodes: () => Step;
 interface Choice {
   /** Also checks that delete, stop and restart things. */
   readonly disturb: boolean;
@@ -1786,6 +1893,10 @@ declare const fileManager: Role<{
   readonly variant: "none";
 }>;
 declare const containerd: Role<{}>;
+/** Command line flags without their dashes. */
+type Flags = {
+  readonly [name: string]: Json;
+};
 declare const controlPlane: Role<{
   certSANs: readonly string[];
   ignorePreflightErrors: readonly string[];
@@ -1829,7 +1940,8 @@ declare const loadBalancer: Role<{
   readonly installed: false;
 }>;
 declare const localStorage: Role<{
-  /** As in the nfs-server role: pods run as this user. */readonly uid: 10001;
+  /** As in the nfs-server role: pods run as this user. */readonly uid: 10001; /** Further folders of the nodes that a backup saves and a restore replaces, such as a pod's hostPath. */
+  readonly backup: readonly string[];
 }>;
 declare const manifests: Role<{
   /** In addition to those of the lab's systems. */readonly folders: readonly string[]; /** Seconds until the objects of an app, or of a numbered file, must be ready. */
@@ -1856,9 +1968,12 @@ declare const nodeImages: Role<{}>;
 declare const registry: Role<{
   readonly folder: "/var/lib/docker-registry";
 }>;
+declare const serviceNetwork: Role<{
+  /** Addresses or networks in the Service range that belong to machines outside the lab. */readonly except: readonly string[];
+}>;
 declare const worker: Role<{}>;
 declare namespace roles_d_exports {
-  export { addons, apiProxy, base, clients, containerd, controlPlane, etcdSnapshotStore, etcdSnapshots, fileManager, flannel, images, kubelet, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, worker };
+  export { addons, apiProxy, base, clients, containerd, controlPlane, etcdSnapshotStore, etcdSnapshots, fileManager, flannel, images, kubelet, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, serviceNetwork, worker };
 }
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;
@@ -1869,7 +1984,7 @@ declare const needRunningHosts: () => Step;
  * meanwhile, and so does the request for the lease that the push will need.
  */
 declare const buildAhead: () => Step;
-/** Prints where the apps answer, with the NodePorts that the cluster has given them. */
+/** Prints where the apps answer and what, with the NodePorts that the cluster has given them. */
 declare const appAddresses: () => Step;
 /** Before any setting changes: without leader election, only one control plane may be left. */
 declare const removeControlPlanes: () => Step;
@@ -1884,6 +1999,11 @@ declare const joinControlPlanes: () => Step;
 declare const encryptSecrets: () => Step;
 /** After every client has the address of the one control plane. That host is last, because the survey asks it. */
 declare const removeApiProxy: () => Step;
+/**
+ * Lets a run succeed only if etcd accepts writes, and the kubelets report the control plane's pods as Ready. It comes last,
+ * because those reports lag behind a restart. Changes nothing.
+ */
+declare const checkControlPlane: () => Step;
 /** This machine as a target of plays, under the name that summaries use for what hosts share. */
 declare const thisMachine: {
   group?: string;
@@ -1897,6 +2017,10 @@ declare const thisMachine: {
 declare function credentials(): Step;
 /** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
 declare function noClients(): Step;
+/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
+declare const remindOfDrill: () => Step;
+/** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
+declare const needExportedData: () => Step;
 /**
  * Decides where and for which platform images are built. If this machine builds them, it makes sure that it can before
  * anything is created, and on a machine of local hosts it installs what is missing.
@@ -1904,11 +2028,31 @@ declare function noClients(): Step;
 declare function imageBuilder(): Step;
 /**
  * Points the kubeconfig in the lab's folder at a control plane that runs, whose public address or published port changes
- * when it is started again, and renews its certificate. Does nothing if none was fetched.
+ * when it is started again, renews its certificate, and copies both to a merged context. Does nothing if none was fetched.
  */
 declare const updateKubeconfig: () => Step;
+/**
+ * Opens a shell on a host with the system's ssh, the lab's key and the host's known key, or runs `command` there, which
+ * the remote shell parses as one line. The run exits with the status of the shell; with 69 if there was none, and if it
+ * ended with 255 or by a signal, because ssh does not distinguish these.
+ */
+declare function login(host: string, command?: readonly string[], stdio?: StdioOptions): Step;
+/** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
+declare function kubeconfig(file: string | undefined, {
+  merge
+}?: {
+  merge?: boolean | undefined;
+}): Step;
+/**
+ * Ends a run that needs a cluster if there is none, or if not all hosts are built and started, with one error instead
+ * of one per check. Throws `no-cluster` or `host-not-running`, exit 69.
+ */
+declare function needCluster(): Step;
 /** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 declare function mirror(): Step;
+/** Stores `protect:` with the lab. An inventory without the key changes nothing: it may be the wrong one. */
+declare const storeProtection: () => Step;
+declare const needNoRestore: () => Step;
 /**
  * Asks, before anything is done, whether to remove what the inventory no longer lists: the user need not wait for the
  * question, and a run that cannot ask has changed nothing. Tells roles that nodes will leave; they are served until
@@ -1920,33 +2064,24 @@ declare function askToRetire(): Step;
  * if no earlier step has. Prints nothing if there are none.
  */
 declare function retire(after?: Step): Step;
-/** Ends the run before a host is created, and costs money, if this machine cannot reach upstream. */
-declare function needUpstream(): Step;
 /** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
 declare function supply(): Step;
 /** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
 declare function noSupply(): Step;
 /**
  * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
- * and whether a cluster is to be founded. Refuses what would lose the quorum or found a second cluster. Changes nothing.
+ * and whether a cluster is to be founded. Refuses what would lose the quorum, abandon data or found a second cluster.
+ * Changes nothing.
  */
 declare const surveyControlPlane: () => Step;
 /** Asks, then removes what `up` has installed from hosts that existed before the lab. */
 declare function uninstall(): Step;
-/** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
-declare const needLaterVersion: () => Step;
-/**
- * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
- * upgrade keeps the backup from its start.
- */
-declare const prepareUpgrade: () => Step;
-/** Before any host joins, because that has the new version already. */
-declare const upgradeControlPlanes: () => Step;
-declare const upgradeNodes: () => Step;
+/** Ends the run before a host is created, and costs money, if upstream lacks something that the lab needs. */
+declare function needUpstream(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, cluster, confirmDemo, confirmDisturbing, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, checkControlPlane, cluster, confirmDemo, confirmDisturbing, confirmDown, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needExportedData, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, storeProtection, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;
@@ -1973,13 +2108,13 @@ declare function refuseUnknownTakeOver(takeOver: readonly string[], {
  * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
  */
 type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly Step[] | Promise<readonly Step[]>;
-/** @type {import('./program/steps.ts').Steps} */
+/** @type {import('../../lab/program/steps.ts').Steps} */
 declare const labPlays: Steps;
 /**
  * Runs a playbook as a program.
  * @param {string} name
- * @param {import('./program/about.ts').About} about
- * @param {import('./program/steps.ts').Steps} steps
+ * @param {import('../../lab/program/about.ts').About} about
+ * @param {import('../../lab/program/steps.ts').Steps} steps
  */
 declare function playbook(name: string, about: About, steps: Steps): Promise<void>;
 export { type About, type Late, type Options, type Role, type RoleView, Secret, type Step, type Steps, ageSecrets, askSecret, defineRole, labPlays, playbook, resources, secretFile };

@@ -11,7 +11,7 @@ import { labLayout } from '../lab/layout.ts'
 import { answers, endpointTo, loginOf } from './login.ts'
 import { seenInstance } from './seen.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const home = mkdtempSync(join(tmpdir(), 'ec2-login-'))
 const realHome = process.env.HOME

@@ -5,9 +5,12 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { ApiProbe } from '../../resource/probe.ts'
 import { absent, type Present } from '../../resource/resource.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { type HostKeyState, hostKey, type KeyState, loginKey, noHostKey, noLoginKey } from './keys.ts'
 import { labLayout } from './layout.ts'
 import { readRecord, writeRecord } from './subnet.ts'
+
+suiteNeeds('ssh-keygen')
 
 let folder: string
 beforeEach(async () => {

@@ -18,7 +18,7 @@ import { parseInventory } from '../../inventory/parse.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
 import { configOf, loginOf, refuseUnplaced, staticProvider } from './static.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const home = mkdtempSync(join(tmpdir(), 'static-'))
 let keys: { readonly host: readonly KeyPair[]; readonly user: KeyPair }

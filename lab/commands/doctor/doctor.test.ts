@@ -21,7 +21,7 @@ import { doctor } from './doctor.ts'
 import { daysOf, newerPatches, twins } from './hosts.ts'
 import { listening, udpKnock, waysOf } from './network.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const home = mkdtempSync(join(tmpdir(), 'doctor-home-'))
 let hosts: readonly Sshd[]

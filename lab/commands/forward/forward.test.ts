@@ -9,7 +9,10 @@ import type { Run } from '../../../engine/play/run.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { directPorts } from '../../../engine/play/testing/ports.ts'
 import { present } from '../../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { forward } from './forward.ts'
+
+suiteNeeds('ssh-keygen')
 
 /** A lab whose Service shop/web is a server on this machine. `start` returns the first notice of `forward`. */
 async function openLab() {

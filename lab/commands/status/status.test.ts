@@ -15,7 +15,7 @@ import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 
-suiteNeeds('root', '/usr/sbin/sshd', 'sudo')
+suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../../playbooks/status.mjs', import.meta.url))

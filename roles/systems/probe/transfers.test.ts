@@ -6,8 +6,11 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { Run } from '../../../engine/play/run.ts'
 import { directPorts } from '../../../engine/play/testing/ports.ts'
 import { present } from '../../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { ask } from '../../../kube/checks/http.ts'
 import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
+
+suiteNeeds('ssh-keygen')
 
 const servers: Server[] = []
 afterEach(async () => {
