@@ -82,7 +82,7 @@ function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
   const folders = volumeFolders(run)
   const hasPlace = (volume: Volume): boolean =>
     folders.some(folder => contains(folder, volume)) && !volume.path.split('/').includes('..')
-  return backup.volumes.flatMap(volume => {
+  const placed = backup.volumes.flatMap(volume => {
     const section = sectionOf(volume)
     const place = `${volume.path} on ${volume.host}`
     if (hasPlace(volume)) return [{ ...volume, section }]
@@ -99,6 +99,8 @@ function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
     )
     return []
   })
+  // A backup from before a change of the storage host may have the folders of both. The export is the later one.
+  return [...new Map(placed.map(volume => [sectionOf(volume), volume])).values()]
 }
 
 const isRunning = (run: Run, host: string): boolean => run.found.get(host)?.is === 'running'

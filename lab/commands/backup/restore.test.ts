@@ -80,10 +80,11 @@ it.each<[string, Partial<Contents>]>([
 
 it('restores the volumes that have a host, and names the others', async () => {
   const nodes = ['worker1', 'worker9'].map(host => ({ host, path: '/srv/volumes', diskBytes: 1 }))
-  await write({ volumes: [...nodes, { ...exported, host: 'renamed' }] })
+  await write({ volumes: [...nodes, exported, { ...exported, host: 'renamed', diskBytes: 7e6 }] })
   const { exit, stdout } = await run('restore', at('backup'), '--check')
   expect(stdout).toMatch(/would change +worker1 +backup: restore \/srv\/volumes/)
   expect(stdout).toMatch(/would change +nfs +backup: restore \/mnt\/nfs-share/)
+  expect(stdout.match(/files [57] MB/g)).toEqual(['files 7 MB'])
   expect(stdout).toContain('Not restored: the inventory has no /srv/volumes on worker9')
   expect(exit).toBe(2)
 })
