@@ -88,7 +88,8 @@ describe('while a run holds the lab', () => {
     holding(async () => {
       const ended = await look(playbook, '--json', ...args)
       const notices = events(ended).flatMap(event => (event.type === 'notice' ? [event] : []))
-      expect(notices[0]).toMatchObject({
+      // From some date on, warnings about the end of support come first.
+      expect(notices.find(({ text }) => !text.startsWith('Support for '))).toMatchObject({
         level: 'warning',
         text: expect.stringMatching(
           `^A run is changing this lab: up by \\S+, process ${process.pid}, since 20\\S+Z\\. `,

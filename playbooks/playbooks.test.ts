@@ -64,7 +64,7 @@ describe('refuses invalid input before anything is done', () => {
     ['a mistyped flag', ['--chekc'], 'usage', '--check'],
     ['a missing inventory', ['--inventory', 'nowhere'], 'inventory-not-found', 'local'],
     ['an unknown host', ['--inventory', 'local', '--limit', 'worker9'], 'limit-unknown', 'worker'],
-    ['a missing key file', ['--inventory', 'static'], 'inventory-invalid', 'static.yaml:9:8'],
+    ['a missing key file', ['--inventory', 'static'], 'inventory-invalid', 'static.yaml:10:8'],
     ['an unknown host to take over', ['--check', '--take-over', 'worker9'], 'unknown-host', 'worker'],
   ])('%s', async (_, args, code, hint) => {
     const { exit, stdout, stderr } = await bare('up', ...args)
