@@ -1,4 +1,6 @@
 import { beforeAll, expect, test } from 'vitest'
+import type { Connection } from '../connection/connection.ts'
+import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { user } from './accounts.ts'
 import { authorizedKeys, authorizedKeysAbsent } from './authorized-keys.ts'
@@ -44,6 +46,25 @@ test('a concurrent change stays, and a link leads to nothing that the user may n
   await expect(key.apply(root().writer, read)).rejects.toMatchObject({ failure: { code: 'file-changed' } })
   await root().sh(`ln -sf /srv/ecdsa ${path}`)
   expect((await failureOf(root(), [key]))?.cause).toContain('Permission denied')
+})
+
+test("a link to another user's keys is replaced, and that user keeps them", async () => {
+  const theirs = 'stat -c %U /srv/theirs/keys; cat /srv/theirs/keys'
+  const before = await root().sh(`mkdir -m 777 /srv/theirs; echo '${one}' >/srv/theirs/keys
+chown nobody /srv/theirs/keys; chmod 644 /srv/theirs/keys; ln -sf /srv/theirs/keys ${path}; ${theirs}`)
+  await runAsPredicted(root(), authorizedKeys({ user: 'ana', keys: [two], exclusive: true }))
+  expect(await root().sh(theirs)).toBe(before)
+  expect(await root().sh(`cat ${path}`)).toBe(two)
+})
+
+test.each(['700', '755'])('root needs no rights in a home, as with root_squash of NFS: mode %s', async mode => {
+  await root().sh(`rm ${path}; echo '${one}' >${path}; chown ana: ${path}; chmod -R ${mode} /home/ana`)
+  const exec: Connection['exec'] = (command, options) =>
+    root().connection.exec(sh`setpriv --bounding-set -dac_override,-dac_read_search sh -c ${command}`, options)
+  const key = authorizedKeys({ user: 'ana', keys: [two] })
+  const read = await answerOf({ connection: { exec } as Connection }, key)
+  expect(read).toMatchObject({ state: { text: `${one}\n` } })
+  expect(key.refuse?.(read, { change: () => false })).toBeUndefined()
 })
 
 test('a path in place of a key, and an empty exclusive list, are refused', () => {

@@ -23,9 +23,10 @@ export interface AuthorizedKeysOptions {
 export type AuthorizedKeysState = {
   /** One character for each byte, because comments may have any encoding. */
   readonly text: string
-  /** Without links. */
+  /** The path that is written. */
   readonly path: string
-  readonly file: PathState
+  /** Null if root has fewer rights there than the user, as on NFS. */
+  readonly file: PathState | null
 }
 
 /** Lines by the fingerprints of their keys. */
@@ -87,6 +88,8 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
 }
 
 function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): readonly string[] {
+  if (!file) return []
+  if (file.target) return [`${path} becomes a file, in place of a link to ${file.target}, which stays as it is.`]
   return [
     ...replacementWarnings(path, file),
     ...(file.names.startsWith(`${user}:`) ? [] : [`${path} gets the owner ${user}, in place of ${file.names}.`]),
@@ -95,7 +98,9 @@ function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): rea
 }
 
 // The file is read and written as its user, who could otherwise lead root to any file by a link.
-const locateScript = 'file=$(realpath -m "$HOME/.ssh/authorized_keys")'
+// A link to someone else's keys is replaced, because writing through it could lock them out.
+const locateScript = sh`file=$(realpath -m "$HOME/.ssh/authorized_keys")
+[ -O "$file" ] && [ -w "\${file%/*}" ] || file=$(realpath -m "$HOME/.ssh")/authorized_keys`
 
 const writeScript = sh`umask 077; mkdir -p "$HOME/.ssh"; ${raw(locateScript)}
 read -r expected
@@ -112,11 +117,13 @@ const keysProbe = (user: string): HostProbe<AuthorizedKeysState> => ({
   script: () => sh`getent passwd ${user} >/dev/null || exit 0
 found=$( ${raw(asUser(user, `${locateScript}; [ ! -e "$file" ] || { base64 -w 0 "$file"; printf ' %s' "$file"; }`))} ) || exit
 [ -n "$found" ] || exit 0
-printf '%s\n' "$found"; real=\${found#* }${raw(batchScript('"$real"'))}`,
+printf '%s\n' "$found"; export real="\${found#* }"
+[ -r "$real" ] && { [ -w "$real" ] || ${raw(asUser(user, '[ ! -w "$real" ]'))}; } || exit 0${raw(batchScript('"$real"'))}`,
   parse: output => {
-    const [, content, path = '', rest = ''] = /^(\S+) (.*)\n([\s\S]*)/.exec(output) ?? []
-    const file = content && readPath(rest, path)
-    return file ? present({ text: Buffer.from(content, 'base64').toString('latin1'), path, file }) : absent
+    const [, content, path = '', rest = ''] = /^(\S+) (.*)\n?([\s\S]*)/.exec(output) ?? []
+    if (!content) return absent
+    const file = rest === '' ? null : readPath(rest, path)
+    return present({ text: Buffer.from(content, 'base64').toString('latin1'), path, file })
   },
 })
 
