@@ -53,6 +53,9 @@ export function setKey(physical: readonly string[], values: readonly string[], e
   const range = findSection(lines, edit)
   if (!range) {
     if (values.length === 0) return lines
+    const names = lines.flatMap(line => header.exec(line)?.[1] ?? [])
+    const similar = names.find(name => name.toLowerCase() === section?.toLowerCase())
+    if (similar) throw new EditError(`the section [${section}] is spelled [${similar}] there`)
     const gap = /\S/.test(lines.at(-1) ?? '') ? ['\n'] : []
     return [...lines.map(terminated), ...gap, `[${section}]\n`, ...renderLike(lines, key, values)]
   }
@@ -62,6 +65,9 @@ export function setKey(physical: readonly string[], values: readonly string[], e
   if (body.some(line => pattern.test(line)))
     return [...lines.slice(0, start), ...replaceValues(body, values, edit), ...lines.slice(end)]
   if (values.length === 0) return lines
+  const isInSection = () => lines.slice(end).some(line => pattern.test(line.replace(commentMark, '')))
+  if (section === undefined && !body.some(isSetting) && (syntax === 'systemd' || isInSection()))
+    throw new EditError(`${key} needs its section: this file has no keys outside of one`)
   const at = start + findPlace(body, pattern)
   const added = renderLike(body.some(isSetting) ? body : lines, key, values)
   return [...lines.slice(0, at).map(terminated), ...added, ...lines.slice(at)]
