@@ -2,7 +2,7 @@ import { type Eventual, known, Late } from '../resource/late.ts'
 import { type Absent, type Present, present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
-import { partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
+import { partBlocker, partChanges, partText, partWarnings, removalBlocker, rootFile, withFile } from './file-part.ts'
 import { checkName, checkPath } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -107,6 +107,7 @@ export function nfsExportAbsent(path: string): Resource<ExportState> {
     id: path,
     probe: exportProbe(path, file),
     diff: is => (is.is === 'present' && (is.state.file || Object.keys(is.state.exported).length > 0) ? removal() : []),
+    refuse: removalBlocker(file),
     apply: async on => {
       const script = sh`rm -f -- ${file}; if command -v exportfs >/dev/null; then exportfs -ra; fi`
       await on.run(script, { what: `stop exporting ${path}` })
