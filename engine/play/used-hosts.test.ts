@@ -13,7 +13,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { defineRole } from './role.ts'
 import { runRole } from './testing/run-role.ts'
 
-suiteNeeds('setfacl', 'setfattr', 'chattr', 'curl')
+suiteNeeds('setfacl', 'setfattr', 'chattr', 'curl', 'git')
 const root = usePrivateRoot()
 let state: string
 beforeAll(() => {
@@ -126,6 +126,11 @@ describe('accounts', () => {
     expect(await sh('id -gn team; stat -c %U:%G f')).toBe('team\njohn.doe:john.doe')
   })
 
+  it('warns if its name puts a new user into a system group', async () => {
+    await sh('groupadd --system wardens')
+    expect(await converge(r.user({ name: 'wardens' }))).toContain('rights of the system group wardens')
+  })
+
   it("takes an owner's primary group if none has its name", async () => {
     await sh('useradd -N -g users bob; touch g')
     const owner = 'bob'
@@ -171,6 +176,23 @@ describe('links and mounts', () => {
     )
     expect(await sh('readlink f l; cat g; stat -c %a d; rm g')).toBe('g\nd\na\nb\n700')
     expect(await refusal(r.file({ path, content: '', follow: true }))).toBe('prerequisite-missing')
+  })
+
+  it('does not turn a link to a private file into a public file with preserve', async () => {
+    await sh('echo a >g; chmod 600 g; ln -s g f')
+    const options = { path, content: 'b', preserve: true }
+    expect(await refusal(r.directory({ path: '/srv/first' }), r.file(options))).toBe('path-occupied')
+    await converge(r.file({ ...options, follow: true }))
+    expect(await sh('stat -Lc %a f')).toBe('600')
+  })
+
+  it("updates a user's checkout behind their link to a shared folder", async () => {
+    await sh(`git init -q origin; git -C origin -c user.name=lab -c user.email=lab@example.org commit -qm 1 --allow-empty
+git clone -q origin shared/code; git -C shared/code remote set-url origin /moved; ln -s shared l
+chown -hR daemon origin shared/code l`)
+    const options = { repository: '/srv/origin', user: 'daemon' }
+    await converge(r.gitCheckout({ ...options, path: '/srv/l/code' }))
+    expect(await refusal(r.gitCheckout({ ...options, path: '/srv/l/new' }))).toBe('link-untrusted')
   })
 
   const below = '/srv/l/f'
@@ -227,6 +249,19 @@ it.each([
   expect(await sh('ls -A; cat f; stat -c %a f')).toBe('f\na\n600')
 })
 
+it('keeps a copy if a write in place fails and cannot be undone', async ({ onTestFinished }) => {
+  onTestFinished(async () => void (await sh('rm /usr/local/sbin/truncate')))
+  await sh('echo a >f; ln -s /bin/false /usr/local/sbin/truncate')
+  const { failure } = await run(r.file({ path, content: 'longer', inPlace: true }))
+  expect(String(failure?.stderr)).toContain(await sh('grep -lx a /srv/.andamio-*/old'))
+})
+
+it('lists the purge of what a removed package has left as a loss', () => {
+  const state = { postgresql: { version: '15', held: false, status: 'config-files' } }
+  const [change] = r.aptPackagesAbsent(['postgresql']).diff({ is: 'present', state }, { change: () => false })
+  expect(change?.loses).toMatchObject([{ what: 'the configuration and data of postgresql' }])
+})
+
 it('warns of a file that cron ignores', async () => {
   await sh('mkdir -p /etc/cron.d')
   expect(await converge(r.file({ path: '/etc/cron.d/a.b', content: '* * * * * root true' }))).toMatch(
@@ -238,6 +273,7 @@ it('keeps the bytes of another encoding, and does not guess it', async () => {
   await sh("printf 'caf\\351\\n' >f")
   await converge(r.editFile({ path, edits }))
   expect(await refusal(r.editFile({ path, edits: [{ line: 'ñ' }] }))).toBe('edit-refused')
+  expect(await refusal(r.editFile({ path, edits: [{ remove: /contraseña/ }] }))).toBe('edit-refused')
   expect(await refusal(r.editFile({ path, edits: [{ line: '€' }], encoding: 'latin1' }))).toBe('edit-refused')
   await converge(r.editFile({ path, edits: [{ line: 'ñ' }], encoding: 'latin1' }))
   expect(atob(await sh('base64 f'))).toBe('café\nb\nñ\n')

@@ -75,7 +75,7 @@ const groupProbe = (
     return { ...(gid === undefined ? absent : present({ gid: Number(gid) })), ...(lacks.length > 0 && { lacks }) }
   })
 
-/** Also reports which of the groups in `needed` the host does not have, and whether a missing user `hasGroup` of its name. */
+/** Also reports which of the groups in `needed` the host does not have, and for a missing user the `namesakeGid`. */
 const userProbe = (
   name: string,
   needed: readonly string[] = [],
@@ -91,7 +91,8 @@ const userProbe = (
       keys.map(key => `? ${key}`),
     ).concat(takenId(entries(output, 'passwd'), name, 'uid', declaredUid))
     const missing = lacks.length > 0 && { lacks }
-    if (!found) return { ...absent, ...missing, ...(groups.some(entry => entry.name === name) && { hasGroup: true }) }
+    const namesakeGid = groups.find(entry => entry.name === name)?.fields[1]
+    if (!found) return { ...absent, ...missing, ...(namesakeGid && { namesakeGid }) }
     const [, uid, gid = '', comment, home = '', shell = ''] = found.fields
     const group = groups.find(entry => entry.fields[1] === gid)?.name ?? gid
     const further = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
@@ -151,6 +152,9 @@ export function groupAbsent(name: string): Resource<GroupState> {
   }
 }
 
+/** GID_MIN of login.defs(5). */
+const firstUserGid = 1000
+
 export interface UserOptions {
   readonly name: string
   readonly uid?: number
@@ -187,7 +191,7 @@ export function user(options: UserOptions): Resource<UserState> {
       return compare(
         {
           uid: 'chosen by the host',
-          ...('hasGroup' in is && { group: name }),
+          ...('namesakeGid' in is && { group: name }),
           ...fixed,
           ...(groups.length > 0 && { groups }),
         } as Wish,
@@ -203,6 +207,11 @@ export function user(options: UserOptions): Resource<UserState> {
     kind: 'user',
     id: name,
     probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups], password, uid),
+    // On Ubuntu, the group admin may use sudo.
+    warnings: is =>
+      !system && group === undefined && 'namesakeGid' in is && Number(is.namesakeGid) < firstUserGid
+        ? [`The user ${name} gets the rights of the system group ${name}. To avoid that, declare another group.`]
+        : [],
     diff: is => {
       const after = newPassword(is)?.digest()
       const before = is.is === 'present' ? 'different' : null
@@ -214,7 +223,7 @@ export function user(options: UserOptions): Resource<UserState> {
       const add = () => [
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
-        ...(group !== undefined ? [] : 'hasGroup' in is ? ['--gid', name] : ['--user-group']),
+        ...(group !== undefined ? [] : 'namesakeGid' in is ? ['--gid', name] : ['--user-group']),
         ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
       ]
       const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []

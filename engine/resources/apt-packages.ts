@@ -247,16 +247,19 @@ export function aptPackagesAbsent(
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     probe: remainsProbe(names),
-    diff: is =>
-      is.is === 'absent'
-        ? []
-        : Object.entries(is.state).map(([name, { version }]) => ({ attribute: name, before: version, after: null })),
+    diff: is => (is.is === 'absent' ? [] : Object.entries(is.state).map(([name, state]) => describePurge(name, state))),
     apply: async (on, is) => {
       // In this order, because a package whose configuration fails can only be removed.
       if (is.is === 'present') await purge(on, Object.keys(is.state))
       await repairDpkg(on)
     },
   }
+}
+
+/** Someone may have removed a package without purging it in order to keep its data, such as a database. */
+function describePurge(name: string, { version, status }: PackageState): Change {
+  const loses = [{ what: `the configuration and data of ${name}`, consent: 'given' }] as const
+  return { attribute: name, before: version, after: null, ...(status === 'config-files' && { loses }) }
 }
 
 /** Installed packages that no upgrade may change. */

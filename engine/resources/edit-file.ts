@@ -182,7 +182,10 @@ function readText(options: EditFileOptions, is: Found): string {
 function checkCharacters({ edits, encoding }: EditFileOptions): void {
   const texts = edits
     .filter(edit => !isLate(edit))
-    .flatMap(edit => [bytes(textOf(edit)), ...Object.values(edit).filter(value => typeof value === 'string')])
+    .flatMap(edit => [
+      bytes(textOf(edit)),
+      ...Object.values(edit).filter(value => typeof value === 'string' || value instanceof RegExp),
+    ])
   if (encoding && /[^\0-\xff]/.test(texts.join())) throw new EditError('an edit has a character that Latin-1 lacks')
   if (!encoding && /[^\0-\x7f]/.test(texts.join()))
     throw new EditError(

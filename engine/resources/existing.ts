@@ -1,5 +1,5 @@
 /** Options whose meaning depends on what a host has: an owner without a group, `preserve` and `follow`. */
-import type { Json } from '../report/events.ts'
+import type { Failure, Json } from '../report/events.ts'
 import type { Absent, Present, Resource, WillChange } from '../resource/resource.ts'
 import type { Lack } from './obstacles.ts'
 import type { PathState } from './path-state.ts'
@@ -36,14 +36,28 @@ export function adaptToHost<O extends Options, S extends Json>(
   return {
     ...declared,
     diff: (is, will) => adapt(is, will).diff(is, will),
-    refuse: (is, will) => adapt(is, will).refuse?.(withoutGroup(is), will),
+    refuse: (is, will) => adapt(is, will).refuse?.(withoutGroup(is), will) ?? refuseLink(options, is),
     warnings(is, changes) {
       return adapt(is).warnings?.call(this, is, changes) ?? []
     },
     apply: (on, is) => adapt(is).apply(on, is),
     ...(declared.puts && {
-      puts: is => (is.lacks?.some(lack => isImpliedGroup(options, lack)) ? undefined : adapt(is).puts?.(is)),
+      puts: is =>
+        refuseLink(options, is) || is.lacks?.some(lack => isImpliedGroup(options, lack))
+          ? undefined
+          : adapt(is).puts?.(is),
     }),
+  }
+}
+
+/** A link to a private file would become a file with the default mode. */
+function refuseLink({ path, preserve, follow, mode }: Options, is: Present<Json> | Absent): Failure | undefined {
+  const target = is.is === 'present' && (is.state as PathState).target
+  if (!target || !preserve || follow || mode !== undefined) return undefined
+  return {
+    code: 'path-occupied',
+    message: `${path} is a link to ${target}, so it has no mode to preserve`,
+    next: 'Declare the path that it leads to, or give file() the option follow. With a mode, a file replaces the link.',
   }
 }
 

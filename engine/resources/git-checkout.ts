@@ -8,6 +8,7 @@ import { checkAccount } from './accounts.ts'
 import { compare } from './content.ts'
 import { refusePassword } from './fetch.ts'
 import { checkName, checkPath } from './names.ts'
+import { lacksForUser } from './obstacles.ts'
 import { heading, section } from './path-state.ts'
 import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
 
@@ -76,7 +77,9 @@ ${raw(asUser(user, [environment, resolved ? '' : resolve, stateScript(path)].joi
     diff: is => compare({ commit, origin: repository, local: null }, is.is === 'present' ? is.state : {}),
     refuse: (is, will) => {
       if (is.is === 'present' && is.state.local) return localChanges(path, is.state.local)
-      return resolved === null ? unknownRef(repository, ref) : prerequisiteMissing(`git ${path}`, is.lacks, will)
+      return resolved === null
+        ? unknownRef(repository, ref)
+        : prerequisiteMissing(`git ${path}`, lacksForUser(user, is), will)
     },
     apply: async on => {
       const checkOut = sh`${raw(environment)}; cd ${path}

@@ -1,6 +1,6 @@
 /** Things on a host that are in the way of a resource. Probes report them among the prerequisites that a host lacks. */
-import type { Failure } from '../report/events.ts'
-import type { Ref } from '../resource/resource.ts'
+import type { Failure, Json } from '../report/events.ts'
+import type { Absent, Present, Ref } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 
 /** A missing prerequisite, and what the probe found in its place. */
@@ -52,6 +52,10 @@ until [ -z "$link" ] || [ -L "$link" ]; do link=\${link%/*}; done
     (*) printf '? trusted-path %s\tthe link %s belongs to %s\n' "$path" "$name" "$user" ;;
   esac
 done`
+
+/** For a folder that root only creates and `user` fills: once it exists, no link can mislead root. */
+export const lacksForUser = (user: string, is: Present<Json> | Absent): readonly Ref[] | undefined =>
+  user !== 'root' && is.is === 'present' ? is.lacks?.filter(({ kind }) => kind !== 'trusted-path') : is.lacks
 
 /** Prints `? writable $path` if it exists and root cannot write to it. */
 export const readOnlyScript: string = sh`[ -w "$path" ] || [ ! -e "$path" ] || printf '? writable %s\n' "$path"`

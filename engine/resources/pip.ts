@@ -5,6 +5,7 @@ import { raw, sh } from '../shell/sh.ts'
 import { checkAccount } from './accounts.ts'
 import { refusePassword } from './fetch.ts'
 import { checkPath } from './names.ts'
+import { lacksForUser } from './obstacles.ts'
 import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
 
 export interface PipOptions {
@@ -41,7 +42,7 @@ export function pipPackages(packages: readonly string[], options: PipOptions): R
         const isMet = before !== null && (version === undefined || isSameVersion(before, version))
         return isMet ? [] : { attribute: name, before, after: version ?? 'installed' }
       }),
-    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, is.lacks, will),
+    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, is), will),
     apply: async on => {
       // All of them, so that pip keeps the declared version of one that another depends on.
       const install = sh`[ -x ${`${venv}/bin/pip`} ] || python3 -m venv ${venv}
@@ -60,7 +61,7 @@ export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOpt
   return {
     ...identify(names.map(parseRequirement), options),
     diff: is => Object.entries(versionsOf(is)).map(([attribute, before]) => ({ attribute, before, after: null })),
-    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, is.lacks, will),
+    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, is), will),
     apply: async on => {
       await on.run(asUser(user, sh`${pip(venv)} uninstall --yes -- ${names}`), {
         what: `pip uninstall ${names.join(' ')}`,

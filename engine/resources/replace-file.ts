@@ -70,7 +70,11 @@ if [ -f ${path} ] && [ ! -L ${path} ]; then
       truncate -r "$1" -- ${path} && keep_attributes "$1" ${path}
   }
   trap '' HUP INT TERM PIPE
-  overwrite new ${owner} || { overwrite old "$(stat -c %u:%g old)"; exit 1; }
+  overwrite new ${owner} || {
+    overwrite old "$(stat -c %u:%g old)" || cmp -s old ${path} ||
+      { trap - EXIT; rm new; echo "The file is damaged. Its previous version is $stage/old" >&2; }
+    exit 1
+  }
   ${raw(backup ? sh`cmp -s old new || mv -fT old ${`${path}~`}` : '')}
   exit 0
 fi`

@@ -163,7 +163,7 @@ export const oddities: readonly (readonly [name: string, chance: number, script:
   ['default ACL', 0.3, '/var/tools/setfacl -dm u:daemon:rwx /srv/odd; chmod g+s /srv/odd'],
   ['attribute', 0.5, '/var/tools/setfattr -n user.k -v v $f'],
   ['hard link', 0.25, 'ln $f /srv/odd/twin'],
-  ['symbolic link', 0.15, 'mv $f $f.target; ln -s $f.target $f', 'edit-refused'],
+  ['symbolic link', 0.15, 'mv $f $f.target; ln -s $f.target $f', 'edit-refused', 'path-occupied'],
   ['bind mount', 0.12, 'cp -aL $f /srv/odd/source; mount --bind /srv/odd/source $f', 'path-mounted'],
   ['immutable', 0.08, 'chattr +i $(realpath $f)', 'path-read-only'],
 ]
