@@ -203,7 +203,14 @@ export const recoverOrphans =
   async (providerAt, { name, key, isNew }) => {
     const provider = await providerAt(stateFolder(key))
     if (!isRequested && !(await provider.isOrphaned?.())) return undefined
-    if (!isNew && !(await provider.another?.())) return undefined
+    if (!isNew && !(await provider.another?.())) {
+      if (!isRequested) return undefined
+      throw usageError({
+        message: `The lab ${name} still has its state folder, so --orphans removed nothing`,
+        place: stateFolder(key),
+        next: 'To remove only the hosts that have left the inventory, run up. To remove the lab with all its data, leave out --orphans.',
+      })
+    }
     if (!provider.recover)
       throw usageError({
         message: `--orphans cannot find hosts of the provider ${provider.name}`,

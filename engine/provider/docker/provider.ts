@@ -15,7 +15,7 @@ import { addressIn, readRecord } from '../lab/subnet.ts'
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../provider.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../tool/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
-import { DockerClient, docker, type Engine, ownerFile, ownerOf, podman } from './client.ts'
+import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
 import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
@@ -107,10 +107,21 @@ export async function dockerProvider(
     },
     async find(also = []): Promise<ReadonlyMap<string, Found>> {
       // If nothing was ever begun, docker is not called.
-      const begun = ownerOf(layout) !== undefined
+      const owner = ownerOf(layout)
+      const begun = owner !== undefined
       const list = begun ? await client.containers(true).catch((error: Error) => error) : []
       const reached = begun && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
-      return new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
+      const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
+      // `docker system prune` deletes the containers of a stopped lab, but not the volumes with its data.
+      let volumes: readonly string[] | Error | undefined
+      for (const [name, host] of found) {
+        if (!begun || host.is !== 'absent') continue
+        volumes ??= await client.volumes(owner).catch((error: Error) => error)
+        if (volumes instanceof Error) found.set(name, { is: 'unknown', why: volumes.message })
+        else if (volumes.includes(nameOf(lab.name, name)))
+          found.set(name, { ...host, is: 'stopped', why: 'only its volume was found' })
+      }
+      return found
     },
     operatorAddress() {
       if (known?.by === 'port') return known.operator

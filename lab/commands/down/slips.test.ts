@@ -1,0 +1,40 @@
+import { rmSync, writeFileSync } from 'node:fs'
+import { beforeEach, expect, test } from 'vitest'
+import { protectionFile } from '../../../engine/play/loss-gate.ts'
+import { readTree, TestMachine } from '../../../engine/play/testing/machine.ts'
+import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { recoverOrphans } from '../../program/run-playbook.ts'
+
+suiteNeeds('linux')
+
+let machine: TestMachine
+beforeEach(() => {
+  machine = new TestMachine()
+})
+
+test('a volume is still protected after its container was pruned', async () => {
+  const lab = machine.lab('docker')
+  writeFileSync(protectionFile((await machine.up(lab)).folder), '')
+  machine.docker.containers.clear()
+  expect((await machine.down(lab)).failure?.code).toBe('lab-protected')
+  expect(machine.docker.volumes.size).toBe(1)
+  expect(await machine.up(lab)).toMatchObject({ exit: 0, warnings: [] })
+})
+
+test('--orphans names the disks of containers', async () => {
+  const lab = machine.lab('docker')
+  rmSync((await machine.up(lab)).folder, { recursive: true })
+  const questions = typeAnswers('yes')
+  expect((await machine.down(lab, { recover: recoverOrphans(true), yes: false })).exit).toBe(0)
+  expect(questions).toEqual([expect.stringContaining('cp: its disk')])
+  expect(machine.docker.volumes.size).toBe(0)
+})
+
+test('--orphans leaves a lab that has its state folder', async () => {
+  const lab = machine.lab('local')
+  const { folder } = await machine.up(lab)
+  const files = readTree(folder)
+  expect((await machine.down(lab, { recover: recoverOrphans(true) })).exit).toBe(64)
+  expect(readTree(folder)).toEqual(files)
+})
