@@ -47,7 +47,9 @@ export function hosts(): Step {
 /** `down` removes a host's key with it. The data is gone already, so there is nothing to consent to. */
 function remindOfVanished(run: Run, hosts: readonly string[]): void {
   const layout = labLayout(run.stateFolder)
-  const vanished = hosts.filter(host => run.found.get(host)?.is === 'absent' && existsSync(layout.host(host).hostKey))
+  const vanished = hosts.filter(
+    host => run.found.get(host)?.is === 'absent' && existsSync(layout.host(host).knownHosts),
+  )
   if (vanished.length === 0) return
   run.remind(
     `Missing, although an earlier run began to create them: ${vanished.join(', ')}. They start with empty disks. ` +

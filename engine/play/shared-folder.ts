@@ -44,6 +44,9 @@ function findCopy({ name, key, provider, region }: StoredLab): StoredLab | undef
   )
 }
 
+/** An unfinished restore may be that of either lab, so it stops both. */
+const sharedEntries = /^(pki|vagrant|id_ed25519.*|unfinished-restore|.*\.json)$/
+
 /** Both labs keep the login key, the CA and the tokens, because the hosts of both trust them. */
 function copyLab(guest: StoredLab, owner: StoredLab): string {
   const shared = stateFolder(owner.key)
@@ -53,7 +56,7 @@ function copyLab(guest: StoredLab, owner: StoredLab): string {
   mkdirSync(copy, { mode: 0o700 })
   const hasNetwork = ['local', 'docker', 'vagrant'].includes(guest.provider)
   const isNeeded = (entry: string): boolean =>
-    entry === 'network.json' ? hasNetwork : /^(pki|vagrant|id_ed25519.*|.*\.json)$/.test(entry)
+    entry === 'network.json' ? hasNetwork : sharedEntries.test(entry) && entry !== 'backups.json'
   const isForeign = (path: string): boolean =>
     Object.entries(providerFiles).some(([provider, files]) => provider !== guest.provider && files.test(basename(path)))
   const paths = [
