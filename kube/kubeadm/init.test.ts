@@ -182,10 +182,25 @@ describe('applying', () => {
   const failed = new AndamioError({ code: 'command-failed', message: 'kubeadm init failed on cp' })
   const resource = kubeadmInit(wish)
 
-  test.each([false, true])('a repair that fails resets nothing (--take-over: %s)', async takeOver => {
+  test('--take-over declares the loss of a cluster that does not start, and copies it before the reset', async () => {
+    const secondInit = new Error('reached the second init')
+    const { host } = strictHost([
+      { what: 'start the kubelet', gives: failed },
+      { what: "copy etcd's data and the keys", gives: '' },
+      { what: 'kubeadm reset', gives: '' },
+      { what: 'kubeadm init', gives: secondInit },
+    ])
+    const taking = kubeadmInit({ ...wish, takeOver: true })
+    const is = present({ ...whole, api: 'down' as const, lacking: [] })
+    expect(taking.diff(present({ ...whole, api: 'ready', lacking: [] }), never)).toEqual([])
+    expect(taking.diff(is, never)).toMatchObject([{ loses: [{ consent: 'take-over' }] }])
+    await expect(taking.apply(host, is)).rejects.toBe(secondInit)
+  })
+
+  test('without --take-over, a repair that fails resets nothing', async () => {
     const { host } = strictHost([{ what: 'kubeadm init', gives: failed }])
     const is = present({ ...whole, finalized: false, api: 'down' as const, lacking: [] })
-    await expect(kubeadmInit({ ...wish, takeOver }).apply(host, is)).rejects.toMatchObject({
+    await expect(resource.apply(host, is)).rejects.toMatchObject({
       failure: { code: 'control-plane-down' },
     })
   })

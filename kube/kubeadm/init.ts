@@ -27,7 +27,7 @@ interface KubeadmInit extends WantedSettings {
   readonly hasPeers?: boolean
   /** Runs before each `kubeadm init`. */
   readonly prepare?: ((on: HostWriter) => Promise<void>) | undefined
-  /** Removes another cluster from this host, after a copy of its data and keys. */
+  /** Removes another cluster from this host, or ours if it does not start, after a copy of its data and keys. */
   readonly takeOver: boolean
 }
 
@@ -42,13 +42,15 @@ const apiLimitSeconds = 480
  * A control plane made by `kubeadm init`, judged by the API and the state of the host, not by a single file. An
  * incomplete one is completed by the same `kubeadm init`, with those preflight checks disabled that fail because of its
  * own leftovers: each phase keeps correct certificates, kubeconfigs, manifests and objects and writes the missing ones.
- * The host is reset only if the diff says so, never because a repair has failed.
+ * The host is reset only if the diff says so.
  */
 export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   const { host, lab, takeOver } = desired
   const paths = nodePaths()
   const settings = resolveSettings(desired)
   const foreign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
+  // With an external etcd, a reset would leave objects without their keys.
+  const mayGiveUp = takeOver && !desired.hasPeers && !desired.etcdServers
 
   const probe: JointProbe<ControlPlane> = {
     of: 'both',
@@ -63,7 +65,10 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     probe,
     diff(is) {
       if (is.is === 'absent') return [{ attribute: 'control plane', before: null, after: 'ready' }]
-      return differences(is.state, lab)
+      const changes = differences(is.state, lab)
+      if (!mayGiveUp || foreign(is.state) || mayReset(is.state)) return changes
+      const loses = [{ ...lostCluster, detail: `only if it does not start, ${lostCluster.detail}` }]
+      return changes.map((change, index) => (index === 0 ? { ...change, loses } : change))
     },
     refuse(is) {
       if (is.is !== 'absent' && !takeOver && foreign(is.state)) return foreignControlPlane(host, is.state.cluster)
@@ -78,8 +83,12 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
         await clear(on)
         return bringUp(on, true)
       }
-      await bringUp(on, isUnfinished(is.state)).catch(error => {
-        throw isStartupFailure(error) ? controlPlaneDown(host, error) : error
+      await bringUp(on, isUnfinished(is.state)).catch(async error => {
+        if (!isStartupFailure(error)) throw error
+        if (!mayGiveUp) throw controlPlaneDown(host, error)
+        await copyCluster(on)
+        await resetNode(on, paths)
+        await bringUp(on, true)
       })
     },
   }
@@ -107,11 +116,14 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     })
   }
 
+  function copyCluster(on: HostWriter): Promise<string> {
+    return on.run(copyClusterScript(paths), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+  }
+
   /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
     const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
-    if (foreign(evidence))
-      await on.run(copyClusterScript(paths), { what: "copy etcd's data and the keys", timeoutSeconds: 300 })
+    if (foreign(evidence)) await copyCluster(on)
     else if (!mayReset(evidence)) return
     await resetNode(on, paths)
   }
