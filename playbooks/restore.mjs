@@ -45,6 +45,6 @@ await playbook('restore', about, (words, options) => {
   })
   // What the plays of up would do depends on the objects in the snapshot, which only a running cluster can read.
   return options.check
-    ? [restore.begin, words.hosts(), restore.beforeControlPlane, restore.afterControlPlane]
-    : [restore.begin, ...clusterPlays(words, restore), words.whatNow()]
+    ? [restore.begin, words.storeProtection(), words.hosts(), restore.beforeControlPlane, restore.afterControlPlane]
+    : [restore.begin, words.storeProtection(), ...clusterPlays(words, restore), words.whatNow()]
 })
