@@ -10,6 +10,9 @@ import { runHere } from '../engine/provider/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
+
+suiteNeeds('ssh-keygen')
 
 let folder: string
 let keys: Server

@@ -73,7 +73,8 @@ describe.each(readdirSync(releases))('release %s', release => {
     helps.set(file, help)
     const options = part(help, 'Options').flatMap(line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [])
     const exits = part(help, 'Exit codes').flatMap(line => /^ +(\d+) {2}/.exec(line)?.[1] ?? [])
-    expect(missing(program.options, options)).toEqual([])
+    // A flag may gain a short form.
+    expect(missing(program.options, [...options, ...options.map(flags => flags.replace(/^-\w, /, ''))])).toEqual([])
     expect(missing(program.exits.map(String), exits)).toEqual([])
     expect(help).toContain(`[options]${program.args && ` ${program.args}`}`)
   })

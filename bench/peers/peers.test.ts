@@ -19,6 +19,9 @@ import { applyScript, lookScript } from './render/shell.ts'
 import type { Stage } from './stage.ts'
 import { childrensSeconds, timedRun } from './timed-run.ts'
 import { countOf, spoiled, type Work, workOf } from './work.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+
+suiteNeeds('ssh-keygen')
 
 const folder = mkdtempSync(join(tmpdir(), 'andamio-peers-test-'))
 afterAll(() => rmSync(folder, { recursive: true }))

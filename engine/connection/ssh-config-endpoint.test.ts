@@ -6,6 +6,9 @@ import { afterAll, afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { SshConfig } from './ssh-config.ts'
 import { type AskedLogin, endpointOf } from './ssh-config-endpoint.ts'
 import { readJump } from './ssh-jump.ts'
+import { suiteNeeds } from '../testing/needs.ts'
+
+suiteNeeds('ssh')
 
 const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2']
 const home = mkdtempSync(join(tmpdir(), 'ssh-home-'))

@@ -4,6 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { SshConfig } from './ssh-config.ts'
+import { suiteNeeds } from '../testing/needs.ts'
+
+suiteNeeds('ssh')
 
 const folder = mkdtempSync(join(tmpdir(), 'ssh-spelling-'))
 afterAll(() => rmSync(folder, { recursive: true }))

@@ -5,6 +5,9 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, expect, it, vi } from 'vitest'
 import { type Keyword, SshConfig } from './ssh-config.ts'
+import { suiteNeeds } from '../testing/needs.ts'
+
+suiteNeeds('ssh')
 
 const folder = mkdtempSync(join(tmpdir(), 'ssh-config-'))
 afterAll(() => rmSync(folder, { recursive: true }))

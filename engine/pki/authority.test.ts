@@ -10,6 +10,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { existingAuthority, openAuthority } from './authority.ts'
 import { whyRenew } from './standing.ts'
 import { makeAuthority } from './x509.ts'
+import { suiteNeeds } from '../testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const run = promisify(execFile)
 const names = ['registry.lab.internal', '127.0.0.1']

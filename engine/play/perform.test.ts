@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
@@ -185,6 +185,7 @@ describe('exit status', () => {
 })
 
 it('reads a text again and shows its differences only with --diff', async () => {
+  await chmod(folder, 0o755) // a diff hides what others may not read
   await writeFile(join(folder, 'text'), 'old\n')
   const text = file({ path: join(folder, 'text'), content: 'new\n', mode: '0644' })
   const steps = [play('p', { on: 'all', roles: [role('r', text as Resource<never>)] })]

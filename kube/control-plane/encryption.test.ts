@@ -58,7 +58,7 @@ class Servers {
   #nodes(): NodesWriter {
     const read = async (host: string, script: string) => {
       if (script.includes('member list')) return present(recordedEtcd('healthy'))
-      if (script.includes('kube-apiserver.yaml')) return present('kind: Pod')
+      if (script.includes('kube-apiserver.yaml')) return present('{ kind: Pod, spec: { containers: [{}] } }')
       return present((this.files.get(host) ?? '').trimEnd().replace(/^/gm, `${encryption}:`))
     }
     const run =

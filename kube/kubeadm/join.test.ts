@@ -23,7 +23,7 @@ import {
 } from './join.ts'
 import { useNodeRoot, write } from './testing/node-root.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'openssl')
 
 const authority = await makeAuthority('kubernetes', 1)
 const ca = fingerprint(authority.certificate)

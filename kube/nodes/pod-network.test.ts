@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { podNetworkGone } from './pod-network.ts'
 
-suiteNeeds('root')
+suiteNeeds('root', 'ip')
 
 /** Runs a script in network and mount namespaces of its own, where it cannot remove anything of this machine. */
 const inNamespace = (script: string): string => {

@@ -84,11 +84,14 @@ it.each([
 ] as const)('%s at a prompt of %s is an interrupt, and leaves no lock', async (key, playbook, question, start) => {
   const state = join(folder, 'state', 'andamio')
   const kept = join('questioned', 'hosts')
+  await rm(state, { recursive: true, force: true })
   await mkdir(join(state, kept), { recursive: true }) // `down` does not ask if the lab does not exist
   const { code, output } = await start(playbook, question, keys[key])
   expect(output).toContain(question)
   expect(output).not.toMatch(/bug|FAILED/)
   expect(output).toContain('Interrupted')
   expect(code).toBe(130)
-  expect((await readdir(state, { recursive: true })).sort()).toEqual(['questioned', kept])
+  // `down` adopts the folder before it asks.
+  const record = playbook === 'down' ? ['questioned/identity.json'] : []
+  expect((await readdir(state, { recursive: true })).sort()).toEqual(['questioned', kept, ...record])
 })

@@ -110,6 +110,6 @@ async function confirm(run: Run, leaving: readonly string[]): Promise<void> {
   )
   await run.consent([...disks, ...memberships, ...pods], {
     reason: `The inventory no longer lists ${leaving.join(', ')}.`,
-    next: 'To keep them, list them again, or give the --inventory that does.',
+    next: 'To keep them, list them again, or use the inventory that does (--inventory FILE).',
   })
 }

@@ -14,7 +14,7 @@ import { vagrantProvider } from './provider.ts'
 import { type Guest, hostKey, nat } from './testing/guest.ts'
 import { type Box, VagrantStandIn } from './testing/stand-in.ts'
 
-suiteNeeds('root')
+suiteNeeds('root', 'ip')
 
 let folder: string
 let there: VagrantStandIn

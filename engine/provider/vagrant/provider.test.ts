@@ -15,7 +15,7 @@ import { vagrantProvider } from './provider.ts'
 import { guestAt } from './testing/guest.ts'
 import { type Box, exitsWith, VagrantStandIn } from './testing/stand-in.ts'
 
-suiteNeeds('root')
+suiteNeeds('root', 'ip')
 
 let home: string
 let state: string

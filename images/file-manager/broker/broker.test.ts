@@ -2,6 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { times } from '../protocol/limits.ts'
 import { serving } from '../testing/serving.ts'
 import { Register } from './broker.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { made, lines, folder, broker, server, session } = serving()
 

@@ -3,6 +3,9 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { clientSources, type Ended, homeOf, startClient } from '../testing/client.ts'
 import { serving } from '../testing/serving.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { made, folder } = serving()
 

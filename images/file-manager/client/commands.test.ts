@@ -8,6 +8,9 @@ import { partialPrefix } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
 import { labs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { lab, folder, broker: startBroker, server: startServer, lines, made } = labs()
 

@@ -6,6 +6,9 @@ import { TestClient } from '../testing/client.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { sha256 } from '../testing/transfer.ts'
 import { forPeople } from './people.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { scratch, server, made } = pairs()
 const content = Buffer.from('content')

@@ -9,6 +9,9 @@ import { labs } from '../testing/lab.ts'
 import { pairs } from '../testing/pair.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { sha256 } from '../testing/transfer.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { lab, lines } = labs()
 const { server, made, scratch } = pairs()

@@ -9,6 +9,9 @@ import { makeCredentials } from '../testing/credentials.ts'
 import { labs } from '../testing/lab.ts'
 import { oneFile } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { lab, folder, made } = labs()
 const program = await oneFile('client', folder())

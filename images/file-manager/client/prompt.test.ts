@@ -10,7 +10,7 @@ import { oneFile } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { keys, Terminal } from '../testing/terminal.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'openssl')
 
 const { lab, folder, made } = labs()
 const program = await oneFile('client', folder())

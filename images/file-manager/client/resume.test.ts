@@ -7,6 +7,9 @@ import { partialPrefix } from '../protocol/messages.ts'
 import { labs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { Leftovers } from './download.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { lab, folder } = labs()
 

@@ -6,6 +6,9 @@ import { FileManagerError } from '../protocol/errors.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { openSource } from './source.ts'
 import { CutOff, uploadFile } from './upload.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { server, session, scratch } = pairs()
 

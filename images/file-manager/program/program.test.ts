@@ -5,6 +5,9 @@ import { Program } from '../testing/program.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, sha256, uploadRequest } from '../testing/transfer.ts'
 import { address, listenAddress, number, oneLine, quoted, readArguments, UsageError } from './program.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { made, folder, session } = serving()
 /** Bundled as in the images. */

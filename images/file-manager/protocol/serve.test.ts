@@ -8,6 +8,9 @@ import { type Answer, pairs } from '../testing/pair.ts'
 import { credentialsOf } from './credentials.ts'
 import { dial } from './dial.ts'
 import type { ConnectOptions } from './session.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { scratch, made, server, session } = pairs()
 

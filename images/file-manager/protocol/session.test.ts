@@ -4,6 +4,9 @@ import { type Answer, pairs } from '../testing/pair.ts'
 import { FileManagerError } from './errors.ts'
 import { flow } from './limits.ts'
 import type { Session } from './session.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { server, session } = pairs()
 

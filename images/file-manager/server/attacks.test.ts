@@ -11,6 +11,9 @@ import { Random } from '../testing/random.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { answersTo, sessionBytes } from '../testing/split.ts'
 import { get, put } from '../testing/transfer.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { made, folder, server, session, lines } = serving()
 

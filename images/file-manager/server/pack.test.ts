@@ -9,6 +9,9 @@ import { readRecord } from '../protocol/messages.ts'
 import type { Session } from '../protocol/session.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, packOf, put, sha256, uploadRequest } from '../testing/transfer.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { folder, server, session, lines, made } = serving()
 

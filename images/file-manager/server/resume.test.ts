@@ -4,6 +4,9 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, get, put, sha256, uploadRequest } from '../testing/transfer.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { folder, server, session } = serving()
 

@@ -6,6 +6,9 @@ import { describe, expect, test } from 'vitest'
 import { partialPrefix } from '../protocol/messages.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, get, put, sha256, uploadRequest } from '../testing/transfer.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const { folder, server, session, lines } = serving()
 

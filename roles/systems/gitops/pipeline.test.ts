@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
-suiteNeeds('linux')
+suiteNeeds('linux', 'git')
 
 interface Workflow {
   readonly jobs: { readonly publish: { readonly steps: readonly { readonly run?: string }[] } }

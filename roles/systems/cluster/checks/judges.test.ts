@@ -18,6 +18,9 @@ import { type EtcdClient, healthyMembers, judgeEncryption, judgeMembers, judgeTo
 import { judgeSubnets, wrongLookups } from './network.ts'
 import { compareKubelet, judgeNamespaces, parseContainers } from './nodes.ts'
 import { judgeLimits, missingSteps } from './workloads.ts'
+import { suiteNeeds } from '../../../../engine/testing/needs.ts'
+
+suiteNeeds('openssl')
 
 const recorded = (name: string) =>
   parseMembers(readFileSync(new URL(`../../../../kube/control-plane/fixtures/${name}.txt`, import.meta.url), 'utf8'))
