@@ -9,13 +9,16 @@ import { remindOfKeys } from './control-plane.ts'
 import { checkControlPlane } from './control-plane-health.ts'
 
 /** Returns the reminders. A wait ends at its first answer. */
-async function check(lab: FakeLab): Promise<readonly string[]> {
+async function check(lab: FakeLab, hosts = ['cp']): Promise<readonly string[]> {
+  const metadata = { namespace: 'kube-system', name: 'kube-apiserver-cp', labels: { tier: 'control-plane' } }
+  const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] }
+  lab.objects.set('api', { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status })
   const run = lab.run()
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   const until = (_: string, __: number, ask: () => Promise<true | string>) =>
     ask().then(met => met === true || Promise.reject(new Error(met)))
   await checkControlPlane().perform(
-    Object.assign(run, { hostsIn: () => ['cp'], apiWriter: async () => ({ ...reader, until }) }),
+    Object.assign(run, { hostsIn: () => hosts, apiWriter: async () => ({ ...reader, until }) }),
   )
   return run.reminders
 }
@@ -33,6 +36,10 @@ test("a run waits for the control plane's pods, and for no others", async () => 
   expect(await check(lab)).toEqual([])
   lab.edit('Pod', 'kube-dns-1', { metadata: { labels: { tier: 'control-plane' } } })
   await expect(check(lab)).rejects.toThrow('pod kube-dns-1')
+})
+
+test('a run waits for a control plane whose kubelet reports no pod', async () => {
+  await expect(check(new FakeLab(), ['cp', 'cp2'])).rejects.toThrow('the kubelet of cp2 reports none')
 })
 
 test.each([

@@ -9,7 +9,7 @@ import { alarmFailures, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { podTroubles } from '../../kube/nodes/pods-ready.ts'
-import { readerOf } from '../../kube/nodes/target.ts'
+import { expectPresent, readerOf } from '../../kube/nodes/target.ts'
 
 const title = 'Check the control plane'
 const readyLimitSeconds = 300
@@ -35,8 +35,9 @@ export const checkControlPlane = (): Step => ({
 
 async function requireNoAlarm(run: Run): Promise<void> {
   const members = run.hostsIn(surveyOf(run.view(cluster.name)).etcd ? etcdGroup : controlPlaneGroup)
-  const alarm = await readAlarm(readerOf(run.reach()), members)
-  if (alarm.is === 'present' && alarm.state) throw new AndamioError(alarmFailures[alarm.state])
+  if (members.length === 0) return // --limit leaves out the hosts of an external etcd
+  const alarm = expectPresent(await readAlarm(readerOf(run.reach()), members), "etcd's alarms")
+  if (alarm) throw new AndamioError(alarmFailures[alarm])
 }
 
 async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
@@ -49,6 +50,9 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
       api.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
     ])
     const troubles = await podTroubles(api, pods.filter(isComponent))
+    const reporting = pods.filter(isComponent).map(({ spec }) => spec.nodeName)
+    const silent = hosts.filter(host => !reporting.includes(host))
+    if (silent.length > 0) return `the kubelet of ${silent.join(', ')} reports none`
     if (troubles.length > 0) return troubles.join('; ')
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
