@@ -8,9 +8,9 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { stringify } from 'yaml'
 import { runHere } from '../engine/provider/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
-import { suiteNeeds } from '../engine/testing/needs.ts'
 
 suiteNeeds('ssh-keygen')
 

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { afterAll, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { parseInventory } from '../../engine/inventory/parse.ts'
-import { needs } from '../../engine/testing/needs.ts'
+import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
 import { contenders } from './contenders.ts'
@@ -19,7 +19,6 @@ import { applyScript, lookScript } from './render/shell.ts'
 import type { Stage } from './stage.ts'
 import { childrensSeconds, timedRun } from './timed-run.ts'
 import { countOf, spoiled, type Work, workOf } from './work.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
 
 suiteNeeds('ssh-keygen')
 

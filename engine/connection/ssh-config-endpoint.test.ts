@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { SshConfig } from './ssh-config.ts'
 import { type AskedLogin, endpointOf } from './ssh-config-endpoint.ts'
 import { readJump } from './ssh-jump.ts'
-import { suiteNeeds } from '../testing/needs.ts'
 
 suiteNeeds('ssh')
 

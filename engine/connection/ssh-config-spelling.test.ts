@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { SshConfig } from './ssh-config.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { SshConfig } from './ssh-config.ts'
 
 suiteNeeds('ssh')
 

@@ -4,8 +4,8 @@ import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, expect, it, vi } from 'vitest'
-import { type Keyword, SshConfig } from './ssh-config.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { type Keyword, SshConfig } from './ssh-config.ts'
 
 suiteNeeds('ssh')
 

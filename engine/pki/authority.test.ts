@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { suiteNeeds } from '../testing/needs.ts'
 import { existingAuthority, openAuthority } from './authority.ts'
 import { whyRenew } from './standing.ts'
 import { makeAuthority } from './x509.ts'
-import { suiteNeeds } from '../testing/needs.ts'
 
 suiteNeeds('openssl')
 

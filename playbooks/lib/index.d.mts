@@ -1044,9 +1044,9 @@ interface AuthorizedKeysOptions {
   readonly exclusive?: boolean;
 }
 type AuthorizedKeysState = {
-  /** One character for each byte, because comments may have any encoding. */readonly text: string; /** Without links. */
-  readonly path: string;
-  readonly file: PathState;
+  /** One character for each byte, because comments may have any encoding. */readonly text: string; /** The path that is written. */
+  readonly path: string; /** Null if root has fewer rights there than the user, as on NFS. */
+  readonly file: PathState | null;
 };
 /** SSH keys that may log in as a user. A key is recognized by itself: its options and comment are updated in place. */
 declare function authorizedKeys({

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { times } from '../protocol/limits.ts'
 import { serving } from '../testing/serving.ts'
 import { Register } from './broker.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

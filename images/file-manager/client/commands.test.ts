@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { credentialsOf } from '../protocol/credentials.ts'
 import { partialPrefix } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
 import { labs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -1,12 +1,12 @@
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix, record } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { sha256 } from '../testing/transfer.ts'
 import { forPeople } from './people.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

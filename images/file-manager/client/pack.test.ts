@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import type { AnyExchange } from '../protocol/guest.ts'
 import { record } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
@@ -9,7 +10,6 @@ import { labs } from '../testing/lab.ts'
 import { pairs } from '../testing/pair.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { sha256 } from '../testing/transfer.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

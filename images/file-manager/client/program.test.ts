@@ -3,13 +3,13 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix } from '../protocol/messages.ts'
 import { clientSources, homeOf, performed, startClient } from '../testing/client.ts'
 import { makeCredentials } from '../testing/credentials.ts'
 import { labs } from '../testing/lab.ts'
 import { oneFile } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { flow } from '../protocol/limits.ts'
 import { partialPrefix } from '../protocol/messages.ts'
 import { labs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { Leftovers } from './download.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -2,11 +2,11 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { FileManagerError } from '../protocol/errors.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { openSource } from './source.ts'
 import { CutOff, uploadFile } from './upload.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { oneFile } from '../testing/one-file.ts'
 import { Program } from '../testing/program.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, sha256, uploadRequest } from '../testing/transfer.ts'
 import { address, listenAddress, number, oneLine, quoted, readArguments, UsageError } from './program.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

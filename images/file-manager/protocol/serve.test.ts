@@ -3,12 +3,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { makeCredentials } from '../testing/credentials.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { credentialsOf } from './credentials.ts'
 import { dial } from './dial.ts'
 import type { ConnectOptions } from './session.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

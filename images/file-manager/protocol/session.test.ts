@@ -1,10 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { type Answer, pairs } from '../testing/pair.ts'
 import { FileManagerError } from './errors.ts'
 import { flow } from './limits.ts'
 import type { Session } from './session.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { connect as connectPlain } from 'node:net'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { credentialsOf } from '../protocol/credentials.ts'
 import { dial } from '../protocol/dial.ts'
 import { whyNotName } from '../protocol/messages.ts'
@@ -11,7 +12,6 @@ import { Random } from '../testing/random.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { answersTo, sessionBytes } from '../testing/split.ts'
 import { get, put } from '../testing/transfer.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { dial } from '../protocol/dial.ts'
 import { type ControlKind, controlFrame, FrameReader } from '../protocol/frames.ts'
 import { PartReader } from '../protocol/incoming.ts'
@@ -9,7 +10,6 @@ import { readRecord } from '../protocol/messages.ts'
 import type { Session } from '../protocol/session.ts'
 import { everythingIn, serving } from '../testing/serving.ts'
 import { begin, packOf, put, sha256, uploadRequest } from '../testing/transfer.ts'
-import { suiteNeeds } from '../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Run } from '../../../../engine/play/run.ts'
 import { present, unknown } from '../../../../engine/resource/resource.ts'
+import { suiteNeeds } from '../../../../engine/testing/needs.ts'
 import type { Event, Node, Pod } from '../../../../kube/api/objects.ts'
 import { parseMembers } from '../../../../kube/control-plane/etcd.ts'
 import { recordedEtcd } from '../../../../kube/control-plane/testing/recorded.ts'
@@ -18,7 +19,6 @@ import { type EtcdClient, healthyMembers, judgeEncryption, judgeMembers, judgeTo
 import { judgeSubnets, wrongLookups } from './network.ts'
 import { compareKubelet, judgeNamespaces, parseContainers } from './nodes.ts'
 import { judgeLimits, missingSteps } from './workloads.ts'
-import { suiteNeeds } from '../../../../engine/testing/needs.ts'
 
 suiteNeeds('openssl')
 
