@@ -12,7 +12,7 @@ import { suiteNeeds } from '../engine/testing/needs.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
-suiteNeeds('ssh-keygen')
+suiteNeeds('gpg')
 
 let folder: string
 let keys: Server

@@ -14,6 +14,7 @@ import { controlFlow, startApplicationBed } from '../support/dry-run/application
 import { applicationStates } from '../support/dry-run/application-states.ts'
 import { RealHost } from '../support/law-host.ts'
 import { servedPort } from '../support/native-host.ts'
+import { differences, takeSnapshot } from '../support/roles/odd-states.ts'
 import { step } from '../support/step.ts'
 
 const [states = 20, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
@@ -54,6 +55,19 @@ step('a tag that names a new image recreates its containers (community.docker#79
   ).toBe(2)
   await bed.account('run')
   expect(await host.sh('docker inspect -f {{.Image}} app_web_1'), 'image of the container').toEqual(image)
+})
+
+step('a Compose project leaves files, its volumes and the containers of others as they are', async () => {
+  const service = '{ image: box, command: [/bin/busybox, sleep, 1d], stop_signal: SIGKILL, volumes: ["data:/data"] }'
+  await host.sh(`echo '{ services: { web: ${service} }, volumes: { data: {} } }' >/srv/app-2.yaml; ln /srv/app-2.yaml /srv/twin.yaml
+docker volume create app-2_data; echo kept >/var/lib/docker/volumes/app-2_data/_data/file`)
+  const look = () =>
+    host.sh(`docker inspect -f '{{.Id}} {{.State.StartedAt}} {{.State.Status}}' $(docker ps -aq)
+docker network ls -q; docker images -q; cat /var/lib/docker/volumes/app-2_data/_data/file`)
+  const [docker, files] = [await look(), await takeSnapshot(host)]
+  await runAsPredicted(host, resources.composeProject({ name: 'app-2', file: '/srv/app-2.yaml' }))
+  await runAsPredicted(host, resources.composeProjectAbsent('app-2'))
+  expect([await look(), differences(files, await takeSnapshot(host))]).toEqual([docker, []])
 })
 
 step('a run that undoes a manual edit recreates the containers, and reboots, as it reports', async () => {

@@ -48,7 +48,7 @@ export function recordResult(file: TestFile, { args, isSuccess, passed, failed, 
   const cells = [
     `\`${[file.name, ...args].join(' ').replaceAll('|', '\\|')}\``,
     file.level,
-    `${isSuccess ? '' : '**failed**: '}${passed} of ${passed + failed + skipped} passed`,
+    `${isSuccess ? '' : '**failed**: '}${passed} of ${passed + failed} passed${skipped > 0 ? `, ${skipped} not run` : ''}`,
     `${git('rev-parse', '--short=8', 'HEAD')}${isEdited ? ' with edits' : ''}`,
     (seconds / 60).toFixed(1),
     `${cpus().length} × ${cpus()[0]?.model.replace(/\(R\)| Processor/g, '')}`,
