@@ -43,6 +43,7 @@ const reach = (adminConf: () => string): Reach => ({
     present(script.includes('admin.conf') ? adminConf() : await runKubernetes('sh', ['-c', script])),
   takesPart: () => true,
   ...noOtherTargets,
+  consent: async () => undefined,
   tunnelTo: () => undefined,
   mayWrite: async () => undefined,
   waiting: (_, what, __, detail) => waits.push(`${what}: ${detail}`),
