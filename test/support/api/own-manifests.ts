@@ -11,7 +11,15 @@ import { play } from './stage.ts'
 export function own(): void {
   step("the project's own manifests are accepted unchanged, and a second run changes nothing", async () => {
     const storage = { address: '10.0.0.20', path: '/srv' }
-    const data = { images, podSubnet, apiAddress: '10.0.0.10', workers: 3, image: (name: string) => name, storage }
+    const data = {
+      images,
+      podSubnet,
+      apiAddress: '10.0.0.10',
+      apiPort: 6443,
+      workers: 3,
+      image: (name: string) => name,
+      storage,
+    }
     const resources = applied(new Catalog('lab', [readFolder('flannel', data), readFolder('probe', data)]))
     expect((await play(resources)).length, 'objects').toEqual(resources.length)
     expect(await play(resources), 'changes of the second run').toEqual([])
