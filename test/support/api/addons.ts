@@ -77,7 +77,7 @@ export function addonsOf(): void {
     for (const phase of ['upload-config all', 'bootstrap-token', 'addon all'])
       await runKubernetes('kubeadm', ['init', 'phase', ...phase.split(' '), ...files])
     await allAvailable()
-    expect((await readParts(session.reader, 'cp')).missing, 'what misses').toEqual(['mark of its control plane'])
+    expect((await readParts(session.reader, 'cp')).missing, 'what misses').toEqual(['the mark of its control plane'])
     for (const name of names)
       expect(await readAddon(session.reader, name), name).toEqual({ missing: [], off: false, ready: true })
     expect(await play(list), 'changes').toEqual([])
