@@ -82,9 +82,13 @@ async function takeOverSystem(cluster: Cluster, commit: string): Promise<void> {
   })
 }
 
-/** Their manifests differ from the release's: Helm's image names are variables now, and the search indexes this manual. */
+/**
+ * Their manifests differ from the release's: Helm's image names are variables now, the search indexes this manual, and
+ * Prometheus restarts for its alerts on etcd.
+ */
 const isIntended = (text: string): boolean =>
-  /(ConfigMap default\/charts|ConfigMap search\/manual:|Deployment search\/page:)( |$)/.test(text)
+  /(ConfigMap default\/charts|ConfigMap search\/manual:|Deployment search\/page:)( |$)/.test(text) ||
+  /Deployment monitoring\/prometheus: .*config-revisions/.test(text)
 
 async function takeOverShipped(cluster: Cluster, commit: string, names: readonly string[]): Promise<void> {
   const { load, play } = await openRelease(cluster, commit)
