@@ -27,7 +27,7 @@ export function quietly(command) {
 }
 
 /** Number of columns for a program's help. */
-export const helpWidth = () => Math.min(process.stdout.columns ?? widest, widest)
+export const helpWidth = () => Math.min(process.stdout.columns || widest, widest)
 
 /**
  * Reads `argv` with a command made by `quietly`.

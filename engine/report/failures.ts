@@ -17,7 +17,7 @@ export function failureText(
   stream: Output,
   env: Readonly<Record<string, string | undefined>>,
 ): string {
-  const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns ?? 120 }
+  const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
   const lines = [...failureBlock({ where: '', failure: harmless(failure) }, look)]
   if (env.GITHUB_ACTIONS === 'true') lines.push(annotation('error', failure))
   return `${lines.join('\n')}\n`
@@ -74,7 +74,7 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
   let [passed, found] = [0, 0]
   const say = (line: string): void => void stream.write(`${line}\n`)
   const lines = (label: string, text: string): void => {
-    const width = Math.max(40, Math.min(stream.columns ?? 120, 120) - 11)
+    const width = Math.max(40, Math.min(stream.columns || 120, 120) - 11)
     for (const [i, line] of wrap(text, width).entries()) say(`  ${(i === 0 ? label : '').padEnd(8)} ${line}`)
   }
   const finding = (title: string, saw: string, next: string | undefined): void => {

@@ -27,11 +27,12 @@ const TICK_MS = 1000
 export function prettyReporter(options: PrettyOptions): Reporter {
   const { stream, tty, verbose, diff } = options
   const style = styleOf(stream, tty)
-  const columns = () => options.columns ?? stream.columns ?? 120
+  // A terminal whose size was never set reports 0.
+  const columns = () => options.columns || stream.columns || 120
   const tally = new Tally()
   const timeline = options.profile ? new Timeline() : undefined
   const telling = new Telling(new Lines({ style, columns, verbose, diff }), tally, { style, verbose, live: tty })
-  const live = () => liveLines(tally, { style, columns: columns(), rows: stream.rows ?? 24, now: Date.now() })
+  const live = () => liveLines(tally, { style, columns: columns(), rows: stream.rows || 24, now: Date.now() })
   const terminal = tty ? createTerminal(stream, live) : undefined
   let lastLine = Date.now()
 
