@@ -40,6 +40,14 @@ test.each([
   await expect(check(settings)).rejects.toMatchObject({ failure: { code: 'inventory-invalid' } })
 })
 
+test('a web page is not taken for the box', async () => {
+  const url = await serve(({ url }, response) =>
+    response.writeHead(200, { 'content-type': url === '/page' ? 'text/html' : 'application/gzip' }).end(),
+  )
+  await expect(check(`box: ${url}/page, boxSha256: ${checksum}`)).rejects.toThrow('a web page')
+  expect(await check(`box: ${url}/file, boxSha256: ${checksum}`)).toContain('has it')
+})
+
 test('a name needs the registry only until Vagrant has the box', async () => {
   vi.stubEnv('VAGRANT_SERVER_URL', await serve((_, response) => response.writeHead(410).end()))
   await expect(check('')).rejects.toMatchObject({ failure: { next: expect.stringContaining('2026-12-31') } })

@@ -51,11 +51,14 @@ export async function checkBox(box: Box, signal: AbortSignal): Promise<string> {
   const registry = process.env.VAGRANT_SERVER_URL || 'https://vagrantcloud.com'
   // Versions of Vagrant differ in the path that they ask for.
   const urls = download ? [download.url] : [`${registry}/api/v2/vagrant/${name}`, `${registry}/${name}`]
-  const statuses = await Promise.all(
-    urls.map(async url => (await httpStream(url, signal, { accept: 'application/json, */*' })).destroy().statusCode),
+  const responses = await Promise.all(
+    urls.map(async url => (await httpStream(url, signal, { accept: 'application/json, */*' })).destroy()),
   )
+  const statuses = responses.map(({ statusCode }) => statusCode)
   const server = new URL(download?.url ?? registry).host
-  if (statuses.includes(200)) return `${server} has it`
+  const found = responses.filter(({ statusCode }) => statusCode === 200)
+  if (found.some(({ headers }) => !headers['content-type']?.startsWith('text/html'))) return `${server} has it`
+  if (found.length > 0) throw new Error(`${server} answered with a web page, such as a download page or a login`)
   const cause = `${server} answered ${statuses[0]}`
   const isGone = statuses.every(status => status === 404 || status === 410)
   if (!isGone || (!download && mayBePrivate())) throw new Error(cause)
