@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto'
 import { cpSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
+import { parseDocument } from 'yaml'
 import { defaultInventory } from '../inventory/command-for.ts'
 import { writeFileAtomically } from '../provider/lab/atomic.ts'
 import { foldersIn, type HostLayout, labLayout } from '../provider/lab/layout.ts'
@@ -93,8 +94,9 @@ function findRestoredProvider({ name, key }: StoredLab): string | undefined {
   const [, quoted, inventory = quoted ?? defaultInventory] = / --inventory (?:'([^']*)'|(\S+))/.exec(command) ?? []
   if (inventory in providerFiles) return inventory
   const text = statSync(inventory, { throwIfNoEntry: false })?.isFile() ? readText(inventory) : ''
-  const read = (field: string) => new RegExp(`^${field}: *([\\w-]+)`, 'm').exec(text)?.[1]
-  return read('lab') === name ? read('provider') : undefined
+  const document = parseDocument(text)
+  const provider = document.get('provider')
+  return document.get('lab') === name && typeof provider === 'string' ? provider : undefined
 }
 
 function isNeededBy(guest: StoredLab, entry: string): boolean {
