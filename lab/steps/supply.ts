@@ -1,10 +1,9 @@
 import { existingAuthority, openAuthority } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { playList } from '../../engine/play/play-roles.ts'
+import { playResources } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { Step } from '../../engine/play/step.ts'
-import { stopIfFailed } from '../../engine/play/stop.ts'
+import { defineStep, type Step } from '../../engine/play/step.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
@@ -32,10 +31,8 @@ const title = 'Supply packages and images'
 
 /** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
 export function supply(): Step {
-  return {
+  return defineStep({
     title,
-    roles: [],
-    groups: [],
     plays: [title],
     async perform(run: Run): Promise<void> {
       // In check mode, the hosts may not have their new settings yet.
@@ -50,7 +47,7 @@ export function supply(): Step {
       } else await serve(run)
       await tellRegistry(run)
     },
-  }
+  })
 }
 
 /** Provides the source, and the versions that hosts without packages will get: `packages of HOST`. */
@@ -102,16 +99,14 @@ function controlPlaneVersion(nodes: readonly Answer<Installed>[], isCheck: boole
 
 /** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
 export function noSupply(): Step {
-  return {
+  return defineStep({
     title: 'Stop supplying packages and images',
-    roles: [],
-    groups: [],
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (run.limited) return
       await playServer(run, noServer(run))
     },
-  }
+  })
 }
 
 async function serve(run: Run): Promise<void> {
@@ -129,13 +124,8 @@ const unlessChecking =
     return undefined
   }
 
-async function playServer(run: Run, resource: Resource<ServerState, undefined>): Promise<void> {
-  const began = performance.now()
-  run.emit({ type: 'play.start', play: title, hosts: [sharedTarget] })
-  await playList(run, title, sharedTarget, false, async () => [{ resource, role: 'mirror' }])
-  run.emit({ type: 'play.end', play: title, seconds: (performance.now() - began) / 1000 })
-  stopIfFailed(run)
-}
+const playServer = (run: Run, resource: Resource<ServerState, undefined>): Promise<void> =>
+  playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
 
 type ServerState = { readonly [server: string]: string }
 const identity = { kind: 'mirror-server', id: 'packages and images' } as const

@@ -7,7 +7,7 @@ import { existingAuthority } from '../../engine/pki/authority.ts'
 import { CheckFailed } from '../../engine/play/checks.ts'
 import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
-import type { Step } from '../../engine/play/step.ts'
+import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Source } from '../../kube/source.ts'
@@ -28,10 +28,8 @@ interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
 
 /** Ends the run before a host is created, and costs money, if upstream lacks something that the lab needs. */
 export function needUpstream(): Step {
-  return {
+  return defineStep({
     title: 'Check upstream',
-    roles: [],
-    groups: [],
     async perform(run: Run): Promise<void> {
       for (const host of run.hostsIn('all')) readAccess(run.view(host))
       const { playbook, check } = run.options
@@ -46,7 +44,7 @@ export function needUpstream(): Step {
       if (failure && !check) throw new AndamioError(failure)
       if (failure) run.remind(endsAtOnce(failure))
     },
-  }
+  })
 }
 
 /** Static hosts exist before their lab does, whose first run creates its CA. */

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { usageError } from '../../../engine/errors.ts'
-import type { Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { redactAsItIs } from '../../../engine/shell/redact.ts'
 import type { KubeObject, Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -22,10 +22,8 @@ export interface LogOptions {
 export function logs(name: string, options: LogOptions): Step {
   if (!Number.isInteger(options.tail) || options.tail < 0)
     throw usageError({ message: '--tail takes a whole number of lines', next: 'For example: --tail 100' })
-  return {
+  return defineStep({
     title: 'Print the logs',
-    roles: [],
-    groups: [],
     async perform(run) {
       chosenSystems(run, name)
       await needCluster().perform(run)
@@ -38,7 +36,7 @@ export function logs(name: string, options: LogOptions): Step {
         signal: AbortSignal.any([run.signal, unread.signal]),
       })
     },
-  }
+  })
 }
 
 export interface LogOutput {
