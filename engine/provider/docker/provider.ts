@@ -14,7 +14,7 @@ import { everyHost, gigabytes, inBytes, labLayout } from '../lab/layout.ts'
 import { addressIn, readRecord } from '../lab/subnet.ts'
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../provider.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../tool/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
+import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../tool/foreseen.ts'
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
@@ -166,7 +166,7 @@ export async function dockerProvider(
       record: new ImageRecord(join(cacheFolder, 'docker', 'images'), neverOfAnImage),
       image: () => `${image} ${process.arch}`,
       fresh,
-      sure: (host, kind, id) => (settings.image === undefined ? pristineGuest(host, kind, id) : undefined),
+      sure: settings.image === undefined ? pristineGuest : pristineCustomGuest,
     }),
   }
 }

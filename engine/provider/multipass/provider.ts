@@ -9,7 +9,7 @@ import { hostKey, loginKey, noHostKey, noLoginKey } from '../lab/keys.ts'
 import { everyHost, gigabytes, inBytes, type LabLayout, labLayout } from '../lab/layout.ts'
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../provider.ts'
 import { isOlder, type Patience, toolTooOld } from '../tool/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
+import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../tool/foreseen.ts'
 import { MultipassClient } from './client.ts'
 import { multipassInstance, noMultipassInstance, stoppedMultipassInstance } from './instance.ts'
 import { findInstance, type Instances, looksLike, recordedName, recordName } from './instances.ts'
@@ -94,8 +94,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
       // Images of a release are updated every few weeks, but these answers stay the same.
       image: host => `${release} ${process.arch} ${diskOf.get(host) ?? defaults.disk}`,
       fresh,
-      // Nothing is certain for another release or a custom image.
-      sure: (host, kind, id) => (release === defaults.release ? pristineGuest(host, kind, id) : undefined),
+      sure: release === defaults.release ? pristineGuest : pristineCustomGuest,
     }),
   }
 }

@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { AndamioError } from '../../errors.ts'
 import type { Failure, Json } from '../../report/events.ts'
 import type { Answer } from '../../resource/resource.ts'
+import { keyOf } from '../lab/image-record.ts'
 import { pristineAnswer } from '../local/pristine.ts'
 import type { Provider } from '../provider.ts'
 import { once } from './call-tool.ts'
@@ -43,3 +44,7 @@ export function pristineGuest(host: string, kind: string, id: string): Answer<Js
   const answer = pristineAnswer(host, kind, id)
   return answer?.is === 'absent' || alike.includes(kind) ? answer : undefined
 }
+
+/** For an image of the user's choice. No record has the clock, which would otherwise stay unknown in every plan. */
+export const pristineCustomGuest = (host: string, kind: string, id: string): Answer<Json> | undefined =>
+  neverOfAnImage.test(keyOf(kind, id)) ? pristineAnswer(host, kind, id) : undefined

@@ -159,10 +159,12 @@ it('reports errors of Vagrant, with advice', async () => {
   expect(await provider().foresee?.()).toMatchObject([{ code: 'tool-too-old', message: 'vagrant 2.1.5 is too old' }])
 })
 
-it('predicts some answers of a missing machine with the default box, and none with another box', () => {
+it('predicts some answers of a missing machine with the default box, and only the clock with another box', () => {
   const nfs = ['cp', 'apt-packages', 'nfs-kernel-server'] as const
   expect(provider().pristine(...nfs)).toEqual({ is: 'absent' })
-  expect(provider({ cp: size }, { box: 'generic/debian12' }).pristine(...nfs)).toBeUndefined()
+  const custom = provider({ cp: size }, { box: 'generic/debian12' })
+  expect(custom.pristine(...nfs)).toBeUndefined()
+  expect(custom.pristine('cp', 'assertion', "clock within 30 s of the operator's")).toEqual(present('right'))
 })
 
 it('records the answers of the first machine of a box, by the version of the box', async () => {

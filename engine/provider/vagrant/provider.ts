@@ -14,7 +14,7 @@ import { readRecord } from '../lab/subnet.ts'
 import type { Provider, ProviderContext } from '../provider.ts'
 import { besideInventory } from '../static/static.ts'
 import { type CallTool, isOlder, type Patience, toolTooOld } from '../tool/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineGuest } from '../tool/foreseen.ts'
+import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../tool/foreseen.ts'
 import { boxOf, defaultBox, installedVersion } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
 import { findMachines, machineBegun } from './find.ts'
@@ -147,8 +147,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
         return version === undefined ? undefined : `${box.name} ${version}`
       },
       fresh,
-      // Nothing is certain for a custom box or the operator's own Vagrantfile.
-      sure: (host, kind, id) => (own && box.name === defaultBox ? pristineGuest(host, kind, id) : undefined),
+      sure: own && box.name === defaultBox ? pristineGuest : pristineCustomGuest,
     }),
   }
 }
