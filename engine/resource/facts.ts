@@ -3,8 +3,8 @@ import { cloudInitScript, type HostFacts, readCloudInit } from './host.ts'
 import type { FragmentAnswer } from './questions.ts'
 
 /**
- * Reads a host's facts in one fragment. Uses shell builtins and /proc if possible, because a process takes milliseconds
- * on a small host. Prints lines of `key=value`, and those of `ip`.
+ * Reads a host's facts in one fragment. A process takes milliseconds on a small host, but `read` makes a system call for
+ * each byte, so it only suits short files. Prints lines of `key=value`, and those of `ip`.
  */
 export const factsScript = `
 read -r bootId </proc/sys/kernel/random/boot_id; echo "bootId=$bootId"
@@ -13,8 +13,8 @@ machineId=; [ -r /etc/machine-id ] && read -r machineId </etc/machine-id; echo "
 while IFS='=' read -r key value; do
   case $key in ID|VERSION_ID|VERSION_CODENAME|PRETTY_NAME) value=\${value#\\"}; echo "os.$key=\${value%\\"}" ;; esac
 done </etc/os-release
-while read -r key value _; do case $key in MemTotal:) echo "memoryKiB=$value" ;; esac; done </proc/meminfo
-cpus=0; while read -r key _; do case $key in processor) cpus=$((cpus + 1)) ;; esac; done </proc/cpuinfo; echo "cpus=$cpus"
+while read -r key value _; do case $key in MemTotal:) echo "memoryKiB=$value"; break ;; esac; done </proc/meminfo
+printf cpus=; grep -cw ^processor /proc/cpuinfo
 echo "uname=$(uname -mr)"
 stat -fc '%n=%T %a %S' /sys/fs/cgroup /var
 ip -o -4 address show scope global
