@@ -250,6 +250,13 @@ it('plays in parallel, but a host that is in both plays in turn', async () => {
   expect(order).toEqual(['resource.start x', 'resource.end x', 'resource.start y', 'resource.end y'])
 })
 
+it('leaves a host out of a parallel play once it has failed', async () => {
+  const failing = play('one', { on: 'all', roles: [role('r', made('x', 'exit 1'))] })
+  const { exit } = await run([parallel(failing, play('other', { on: 'all', roles: [role('s', made('y'))] }))])
+  expect(exit).toBe(70)
+  expect(await readdir(folder)).not.toContain('y')
+})
+
 it('plays in order beside another play, and begins no further play after a failure there', async () => {
   const vain = command({ id: 'try', run: 'echo nothing to do', creates: join(folder, 'never') }) as Resource<never>
   const untilFailed: Step = {

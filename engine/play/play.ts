@@ -111,7 +111,11 @@ async function playOn(
   await withPlay(run, title, [...rolesOf.keys()], () =>
     Promise.all(
       [...rolesOf].map(([target, roles]) =>
-        run.inTurn(target, () => limit(() => playRoles(run, title, target, areHosts, roles))),
+        run.inTurn(target, async () => {
+          // It may have failed in a parallel play, on which this one builds. `doctor` reads on after a failure.
+          if (run.failures.has(target) && !run.options.check) return
+          await limit(() => playRoles(run, title, target, areHosts, roles))
+        }),
       ),
     ),
   )

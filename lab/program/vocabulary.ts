@@ -40,6 +40,7 @@ export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../ste
 export {
   encryptSecrets,
   joinControlPlanes,
+  overlapIfNew,
   prepareEtcdHosts,
   removeApiProxy,
   removeControlPlanes,

@@ -1,5 +1,5 @@
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { inOrder, type PlayOptions, play } from '../../engine/play/play.ts'
+import { inOrder, type PlayOptions, parallel, play } from '../../engine/play/play.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -26,6 +26,22 @@ export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => b
     if (hasWork(surveyOf(view), view, run)) await step.perform(run)
   },
 })
+
+/**
+ * Performs `prepare`, then the other steps. In a new cluster, they overlap: `kubeadm init` waits only for its own host.
+ * Otherwise a change of the control plane may need the workers' API proxy, or the hosts of etcd.
+ */
+export function overlapIfNew(prepare: Step, ...steps: readonly Step[]): Step {
+  const ordered = inOrder(prepare, ...steps)
+  return {
+    ...ordered,
+    perform(run: Run): Promise<void> {
+      const { isNew, etcd, resets } = surveyOf(run.view(sharedTarget))
+      const overlaps = isNew && !etcd && !resets && !run.options.check
+      return (overlaps ? parallel(prepare, inOrder(...steps)) : ordered).perform(run)
+    },
+  }
+}
 
 /** Before any setting changes: without leader election, only one control plane may be left. */
 export const removeControlPlanes = (): Step =>

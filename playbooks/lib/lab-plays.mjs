@@ -38,6 +38,11 @@ export function clusterPlays(words, restore) {
     }),
     words.prepareEtcdHosts({ isRestore: restore !== undefined }),
   )
+  const startControlPlane = [
+    words.removeControlPlanes(),
+    words.startExternalEtcd(),
+    play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
+  ]
   const ownRolesFirst = ownRoles.plays('Apply your roles before the cluster', 'before-cluster')
   return [
     words.askToRetire(),
@@ -62,11 +67,9 @@ export function clusterPlays(words, restore) {
           play('Push images', { on: registry, roles: [roles.images] }),
         ),
         inOrder(
-          ...(restore ? [] : [prepareNodes]),
-          words.removeControlPlanes(),
-          words.startExternalEtcd(),
-          play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
-          ...(restore ? [restore.afterControlPlane] : []),
+          restore
+            ? inOrder(...startControlPlane, restore.afterControlPlane)
+            : words.overlapIfNew(prepareNodes, ...startControlPlane),
           play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
           words.upgradeControlPlanes(),
           words.joinControlPlanes(),
