@@ -81,6 +81,16 @@ function storesOf(workload: AnyObject): ReadonlyMap<string, string | undefined> 
   )
 }
 
+const mountsOf = (workload: AnyObject): readonly (readonly string[])[] =>
+  valuesAt(podSpecOf(workload), 'containers.volumeMounts').map(mount => stringsAt(mount, 'name', 'mountPath'))
+
+/** The names of the volumes that stand for this one after an update: its own, and any that takes over a mount path. */
+function findSuccessors(name: string, live: AnyObject, desired: AnyObject): readonly string[] {
+  const pathsIn = (workload: AnyObject) => mountsOf(workload).flatMap(([own, path]) => (own === name ? [path] : []))
+  const vacated = pathsIn(live).filter(path => !pathsIn(desired).includes(path))
+  return [name, ...mountsOf(desired).flatMap(([other = '', path]) => (vacated.includes(path) ? other : []))]
+}
+
 const dataVolumesOf = ({ metadata }: AnyObject): readonly string[] =>
   metadata.annotations?.[dataVolumesAnnotation]?.split(/\s*,\s*/) ?? []
 
@@ -107,7 +117,9 @@ export async function findUpdateLosses(
   const isReplaced =
     kindOf(live) !== 'Job' && changes.some(({ before, after }) => before === 'applied' && after === 'replaced')
   const [before, after] = [storesOf(live), storesOf(desired)]
-  const moved = [...before].filter(([name, store]) => after.has(name) && after.get(name) !== store)
+  const moved = [...before].filter(([name, store]) =>
+    findSuccessors(name, live, desired).some(other => after.has(other) && after.get(other) !== store),
+  )
   const names = isReplaced ? before.keys() : moved.map(([name]) => name)
   const hidden = moved.filter(([, store]) => store?.startsWith('claim') && ![...after.values()].includes(store))
   return [
