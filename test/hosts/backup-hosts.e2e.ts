@@ -165,6 +165,12 @@ describe('backup and restore', () => {
     }
   })
 
+  step("a backup of an etcd without kubeadm's objects warns, and is not recorded", async () => {
+    expect((await succeed('backup', '--no-volumes', '--out', at('empty.tar.age'))).stderr).toContain('started empty')
+    expect((await newestBackup({ stateFolder })).file).toBeUndefined()
+    await etcdctl('put /registry/configmaps/kube-system/kubeadm-config founded')
+  })
+
   step('a backup is taken while etcd is full, is recorded, and opens with age and tar', async () => {
     await cp.sh(`${etcdctlScript}\nwhile ${putFiller}; do :; done 2>&1`)
     expect(await etcdctl('alarm list')).toContain('NOSPACE')

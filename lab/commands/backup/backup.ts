@@ -19,8 +19,9 @@ import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { volumesOutside } from '../../../kube/backup/objects.ts'
 import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
+import { etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
-import { expectPresent } from '../../../kube/nodes/target.ts'
+import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
@@ -61,6 +62,8 @@ export const backup = (options: BackupOptions = {}): Step =>
       if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
 
       const { sources, etcdBytes, ...identity } = await findSources(run)
+      const isEmpty = await hasStartedEmpty(run, sources.member)
+      if (isEmpty) run.remind(`${startedEmpty} Find the cause: ${commandFor(run.lab, 'status')}`)
       const hasVolumes = options.volumes !== false
       const found = hasVolumes ? await findVolumes(run, options.also) : []
       const exported = found.findLast(({ path }) => path === exportOf(run)?.path)
@@ -78,7 +81,7 @@ export const backup = (options: BackupOptions = {}): Step =>
         const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
         await mkdir(dirname(file), { recursive: true, mode: 0o700 })
         await writeBackup(file, await readKey(keyFile), contents)
-        await recordBackup(run, { file, time, hasVolumes })
+        if (!isEmpty) await recordBackup(run, { file, time, hasVolumes })
       }
       const { occasion } = options
       const changes = [...sizes].map(([attribute, size]) => ({
@@ -117,6 +120,15 @@ async function findSources(run: Run) {
   const { diskBytes = 0, freeBytes } = await measure(run, { host: member, path })
   needSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
   return { sources: { controlPlane, member }, etcdBytes: diskBytes, ...parseIdentity(output) }
+}
+
+const startedEmpty =
+  "etcd has started empty, so this backup lacks the cluster's objects and does not count as the newest. Keep the earlier ones."
+
+async function hasStartedEmpty(run: Run, member: string): Promise<boolean> {
+  const output = expectPresent(await run.reach().readOn(member, etcdDataScript(nodePaths()), 60), "etcd's data")
+  const { isEmpty, otherFolder } = parseEtcdData(parseFiles(output), nodePaths())
+  return isEmpty && otherFolder === undefined
 }
 
 /** A member that etcd has found corrupt is the last choice. */
