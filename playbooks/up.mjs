@@ -23,6 +23,7 @@ const about = {
 
 /** @type {import('../lab/program/steps.ts').Steps} */
 const appPlays = ({
+  needNoRestore,
   needRunningHosts,
   imageBuilder,
   mirror,
@@ -35,6 +36,7 @@ const appPlays = ({
   cluster,
   roles,
 }) => [
+  needNoRestore(),
   needRunningHosts(),
   imageBuilder(),
   mirror(),
