@@ -42,14 +42,18 @@ export function commandFor(
   return [calledAs(playbook), ...[...words, ...more].map(quote)].join(' ')
 }
 
-/** A line of advice with the command that restores the whole lab. */
-export function adviseRestore({
-  asked,
-  backup,
-}: {
-  readonly asked?: Asked
-  readonly backup?: NewestBackup | undefined
-}): string {
-  const command = commandFor({ asked: { inventory: asked?.inventory } }, 'restore', backup?.file ?? 'FILE')
+/** A line of advice with the command that restores what is lost. Volumes that are intact are newer than any backup. */
+export function adviseRestore(
+  lab: { readonly asked?: Asked; readonly backup?: NewestBackup | undefined },
+  lost: 'objects' | 'volumes',
+): string {
+  const backup = (lost === 'volumes' && lab.backup?.withVolumes) || lab.backup
+  const flags = lost === 'objects' ? ['--no-volumes'] : []
+  const command = commandFor(
+    { asked: { inventory: lab.asked?.inventory } },
+    'restore',
+    backup?.file ?? 'FILE',
+    ...flags,
+  )
   return `Restore a backup${backup?.file ? ` (newest: ${backup.summary})` : ''}: ${command}`
 }

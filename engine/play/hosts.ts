@@ -51,7 +51,7 @@ async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<voi
   if (vanished.length === 0 || run.options.playbook === 'restore') return
   run.remind(
     `Missing, although an earlier run began to create them: ${vanished.join(', ')}. They start with empty disks. ` +
-      `Did they have data? ${adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() })}`,
+      `Did they have data? ${adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')}`,
   )
 }
 

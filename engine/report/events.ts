@@ -54,6 +54,8 @@ export interface NewestBackup {
   /** ISO 8601. */
   readonly time?: string
   readonly file?: string
+  /** If this one has no volumes: the newest that has them. */
+  readonly withVolumes?: NewestBackup
 }
 
 /** Everything that a person needs to act on a failure. */

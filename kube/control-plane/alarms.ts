@@ -69,7 +69,7 @@ export const alarmFailures: Readonly<Record<Alarm, Failure & { readonly next: st
   CORRUPT: {
     code: 'etcd-alarm',
     message: "etcd's members disagree about its data (alarm CORRUPT), and it refuses every write",
-    next: 'Restore a backup.',
+    next: 'Restore a backup, with --no-volumes to keep the files of the volumes.',
   },
 }
 

@@ -125,7 +125,9 @@ test.each(['missing', 'empty'] as const)('keys with %s data are refused with bot
   const host: Host = { reach: 'answers', keys: true, manifest: 'in place', data }
   expect(decideFor([host]).failure).toMatchObject({
     code: 'etcd-data-lost',
-    next: expect.stringMatching(/restore\S* --inventory my.yaml FILE\n.*my.yaml --take-over cp --take-over worker1$/),
+    next: expect.stringMatching(
+      /restore\S* --inventory my.yaml FILE --no-volumes\n.*my.yaml --take-over cp --take-over worker1$/,
+    ),
   })
   expect(decideFor([host], ['cp']).resets).toEqual(['cp'])
   expect(decideFor([host, host, host], ['cp']).failure?.code).toBe('etcd-data-lost')

@@ -76,7 +76,7 @@ const command = ({ asked }: AdvisedLab, playbook: string, ...args: readonly stri
 /** A new cluster has a new CA, so every node must be taken over. */
 export function adviseRestoreOrRestart(lab: AdvisedLab): string {
   const flags = (lab.groups.get('cluster') ?? []).flatMap(host => ['--take-over', host])
-  return `${adviseRestore(lab)}\nOr give up all of the cluster's objects, and start an empty one: ${command(lab, 'up', ...flags)}`
+  return `${adviseRestore(lab, 'objects')}\nOr give up all of the cluster's objects, and start an empty one: ${command(lab, 'up', ...flags)}`
 }
 
 /** Each stops etcd, leaves one state in /var/lib/etcd, and moves the other to /var/backups/andamio. */

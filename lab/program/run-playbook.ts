@@ -41,6 +41,7 @@ import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { loadOwnRoles } from '../inventory/own-roles.ts'
 import { providerFor, providers } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
+import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
 import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
@@ -61,6 +62,7 @@ const labFacts = [
   workshopFact,
   surveyFact,
   upgradeFact,
+  fillsExportFact,
 ]
 
 /** Only the version of Kubernetes is a variable. */

@@ -18,6 +18,12 @@ import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { isOnHost, listVolumes, tryRead } from './host-data.ts'
 
+/** Name of the fact that a restore publishes: whether it fills the export. */
+export const fillsExportFact = 'restore fills the export'
+
+/** Undefined outside a restore. */
+const fillsExport = (run: Run): boolean | undefined => run.view(cluster.name).lab.fact<boolean>(fillsExportFact).value
+
 /** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
 export const needExportedData = (): Step =>
   defineStep({
@@ -30,8 +36,7 @@ export const needExportedData = (): Step =>
 /** Throws `export-moved` if the lab's volumes have their files elsewhere, and the inventory's export has none. */
 export async function refuseEmptyExport(run: Run): Promise<void> {
   const [host] = run.lab.groups.get('storage') ?? []
-  // A restore fills the new export.
-  if (host === undefined || !run.takesPart(host) || run.options.playbook === 'restore') return
+  if (host === undefined || !run.takesPart(host) || fillsExport(run)) return
   const { path } = run.view(host).varsOf(nfsServer)
   const { storagePath } = run.view(cluster.name).varsOf(manifests)
   const folders = storagePath === nfsServer.vars.path ? [path] : [path, storagePath]
@@ -44,8 +49,8 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
 
   const left: string[] = []
   await withRetiredHosts(run, async () => {
-    for (const [old, { is }] of run.found)
-      for (const volume of stranded.filter(volume => is !== 'absent' && isOnHost(run, volume, old)))
+    for (const old of run.found.keys())
+      for (const volume of stranded.filter(volume => mayHold(run, old, volume)))
         if ((await hasFiles(run, old, folderOf(volume))) !== false)
           left.push(`${showVolume(volume)} has its files in ${old}:${folderOf(volume)}`)
   })
@@ -63,6 +68,14 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
         : `To move, do that too, keep ${host} in the inventory, and run up to start it. Then copy them (docs/guides/data.md).`,
     ].join('\n'),
   })
+}
+
+/** Some providers do not know the address of a stopped host. */
+function mayHold(run: Run, host: string, volume: PersistentVolume): boolean {
+  const found = run.found.get(host)
+  if (isOnHost(run, volume, host)) return found?.is !== 'absent'
+  const hasNoAddress = found?.is === 'unknown' || (found?.is === 'stopped' && found.address === undefined)
+  return hasNoAddress && ![...run.found.keys()].some(other => isOnHost(run, volume, other))
 }
 
 const folderOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
@@ -95,13 +108,14 @@ export function forgetExports(run: Run, hosts: readonly string[]): void {
   if (!run.options.check) for (const host of hosts) rmSync(exportMarker(run, host), { force: true })
 }
 
-/** Throws `export-lost` if the storage host has vanished from a cluster that still exists. */
+/** Throws `export-lost` if the storage host has vanished from a cluster that still exists, or is being restored. */
 export async function refuseLostExport(run: Run): Promise<void> {
-  const { lab, found, options } = run
+  const { lab, found } = run
   const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
   const host = lab.groups.get('storage')?.find(host => isAbsent(host) && existsSync(exportMarker(run, host)))
-  const hasCluster = lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
-  if (host === undefined || !hasCluster || !run.takesPart(host) || options.playbook === 'restore') return
+  const isRestore = fillsExport(run) !== undefined
+  const hasCluster = isRestore || lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
+  if (host === undefined || !hasCluster || !run.takesPart(host) || fillsExport(run)) return
   throw new AndamioError({
     code: 'export-lost',
     message: `The storage host ${host} is gone, so its export would start empty`,
@@ -109,7 +123,7 @@ export async function refuseLostExport(run: Run): Promise<void> {
     cause: 'It was not removed by down, and the pods of the cluster expect their files on it.',
     next: [
       'Put its disk back if you have moved it.',
-      adviseRestore({ ...lab, backup: await run.gate.newestBackup() }),
+      adviseRestore({ ...lab, backup: await run.gate.newestBackup() }, 'volumes'),
       `Or give up its files with this, and run up again: ${commandFor(lab, 'down', '--limit', host)}`,
     ].join('\n'),
   })

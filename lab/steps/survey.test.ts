@@ -48,6 +48,9 @@ test("keys without etcd's data stop the run, which names the newest backup", asy
   const lab = labWithEtcdIn('/var/lib/etcd')
   lab.kill('cp', 'etcd', paths.etcdMember, manifest)
   await expect(survey(lab)).rejects.toMatchObject({
-    failure: { code: 'etcd-data-lost', next: expect.stringMatching(/restore\S* \/monday.tar.age\n.*--take-over cp$/) },
+    failure: {
+      code: 'etcd-data-lost',
+      next: expect.stringMatching(/restore\S* \/monday.tar.age --no-volumes\n.*--take-over cp$/),
+    },
   })
 })

@@ -264,6 +264,10 @@ test('the export does not move to an empty folder or host, and down names what i
   expect(next).toContain('keep new in the inventory, and run up')
   expect(next).not.toContain('exec')
 
+  const renamed = labOf(['cp', 'new'], { storage: ['new'] })
+  const lab = { hosts: renamed.hosts, groups: renamed.groups, selected: renamed.selected }
+  expect(await perform(refuseEmptyExport, { lab, retired: { nfs: { is: 'stopped' } } })).toEqual(['export-moved'])
+
   const questions = typeAnswers('yes')
   expect(await perform(confirmDown().perform, { lab: { selected: ['nfs'] } })).toEqual(['not-confirmed'])
   expect(questions[0]).toMatch(/^This removes nfs from the lab demo\..*claim shop\/files \(3 MB\)/s)

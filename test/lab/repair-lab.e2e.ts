@@ -53,13 +53,24 @@ test('an offline lab grows to three control planes, and status advises up for on
   expect((await lab.run('status')).end?.failure?.next).toMatch(/\bup\b/)
 })
 
+const loseEtcd = `cd /etc/kubernetes/manifests; mv etcd.yaml kube-apiserver.yaml /root
+while pidof -q etcd; do sleep 1; done; mv /var/lib/etcd/member /root`
+
+test("the advised restore brings etcd's data back, and keeps newer files", async () => {
+  lab.discard()
+  await lab.kubectl('create configmap thesis')
+  await lab.succeed('backup')
+  await lab.on('nfs', 'echo newer >/mnt/nfs-share/thesis.txt')
+  await lab.on('cp', loseEtcd)
+  const [advised = ''] = /\S+\.tar\.age.*/.exec((await lab.run('status')).end?.failure?.next ?? '') ?? []
+  await lab.succeed('restore', ...advised.split(' '), '--yes')
+  await lab.kubectl('get configmap thesis')
+  expect(await lab.on('nfs', 'cat /mnt/nfs-share/thesis.txt')).toContain('newer')
+})
+
 test("without etcd's data, only --take-over starts an empty cluster", async () => {
   lab.discard()
-  await lab.on(
-    'cp',
-    `cd /etc/kubernetes/manifests; mv etcd.yaml kube-apiserver.yaml /root
-while pidof -q etcd; do sleep 1; done; mv /var/lib/etcd/member /root`,
-  )
+  await lab.on('cp', loseEtcd)
   expect((await lab.run('status')).end?.failure?.next).toContain('Restore a backup')
   for (const flag of ['--check', '--yes']) expect((await lab.run('up', flag)).end?.failure?.code).toBe('etcd-data-lost')
   await lab.succeed('up', '--take-over', 'cp', '--take-over', 'worker1')

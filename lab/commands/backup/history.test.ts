@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { writeFileAtomically } from '../../../engine/provider/lab/atomic.ts'
 import { newestBackup, recordBackup } from './history.ts'
 
@@ -31,6 +32,15 @@ it('does not let a backup without volumes hide the age of the last full one', as
   await record('full', 9 * 24)
   await record('upgrade', 2, false)
   expect((await newest()).summary).toBe('2 hours ago, without volumes (with them: 9 days ago)')
+})
+
+it('advises a backup with volumes only if those are lost', async () => {
+  const advise = async (lost: 'objects' | 'volumes') => adviseRestore({ backup: await newest() }, lost)
+  await record('upgrade', 2, false)
+  expect(await advise('volumes')).toMatch(/ FILE$/)
+  await record('full', 9 * 24)
+  expect(await advise('volumes')).toMatch(/9 days ago.*\/full$/)
+  expect(await advise('objects')).toMatch(/\/upgrade --no-volumes$/)
 })
 
 it('counts no file that was deleted or written again', async () => {

@@ -45,6 +45,8 @@ async function findUnrecorded({ stateFolder }: Lab): Promise<Omit<Entry, 'hasVol
     .findLast(({ file, time }) => file === defaultFile(basename(stateFolder), time) && Date.parse(time) > founded)
 }
 
+const noBackup: NewestBackup = { summary: 'none known' }
+
 /** Of the backups whose files are still there. Never throws. */
 export async function newestBackup(lab: Lab, now: number = Date.now()): Promise<NewestBackup> {
   const backups = (await readHistory(lab)).filter(({ file }) => existsSync(file))
@@ -52,10 +54,15 @@ export async function newestBackup(lab: Lab, now: number = Date.now()): Promise<
   const age = ({ time }: Pick<Entry, 'time'>): string => describeAge(now - Date.parse(time))
   if (!newest) {
     const found = await findUnrecorded(lab).catch(() => undefined)
-    return found ? { ...found, summary: `${age(found)}, contents not checked` } : { summary: 'none known' }
+    return found ? { ...found, summary: `${age(found)}, contents not checked` } : noBackup
   }
-  const lack = newest === full ? '' : `, without volumes${full ? ` (with them: ${age(full)})` : ''}`
-  return { summary: age(newest) + lack, time: newest.time, file: newest.file }
+  const describe = ({ file, time }: Entry): NewestBackup => ({ summary: age({ time }), time, file })
+  if (newest === full) return describe(newest)
+  return {
+    ...describe(newest),
+    summary: `${age(newest)}, without volumes${full ? ` (with them: ${age(full)})` : ''}`,
+    withVolumes: full ? describe(full) : noBackup,
+  }
 }
 
 function describeAge(milliseconds: number): string {

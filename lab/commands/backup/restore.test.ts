@@ -94,10 +94,16 @@ it('--no-volumes restores a backup with volumes of hosts that have left', async 
   expect((await run('restore', at('backup'), '--check', '--no-volumes')).exit).toBe(2)
 })
 
-it.each(['up', 'backup'])('%s refuses a lab whose restore has not finished', async playbook => {
+it('--no-volumes names the volumes that will start empty', async () => {
+  await write()
+  expect((await run('restore', at('backup'), '--check', '--no-volumes')).stdout).toContain('start empty: nfs:/mnt')
+})
+
+it.each(['up', 'up --app file-manager', 'backup'])('%s refuses a lab whose restore has not finished', async line => {
+  const [playbook = '', ...args] = line.split(' ')
   await mkdir(at(`state/andamio/${lab.lab}`), { recursive: true })
   await writeFile(at(`state/andamio/${lab.lab}/unfinished-restore`), 'andamio restore monday.tar.age')
-  const { exit, stdout } = await run(playbook, '--check')
+  const { exit, stdout } = await run(playbook, '--check', ...args)
   expect(stdout).toContain('Complete it: andamio restore monday.tar.age')
   expect(exit).toBe(70)
 })

@@ -24,6 +24,7 @@ import {
 } from '../../../kube/backup/restore-etcd.ts'
 import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
+import { fillsExportFact, refuseLostExport } from '../../steps/export-move.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { recordBackup } from './history.ts'
 import { addressOf, exportOf, playTasks, type Task } from './parts.ts'
@@ -59,6 +60,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
   return {
     begin: step([titles.state], async run => {
       plan = await openRestore(run, options)
+      await checkSkippedVolumes(run, plan)
       await checkHosts(run, plan)
       encryption = await chooseEncryption(run, plan, { canWait: true })
       await confirm(run, plan)
@@ -86,12 +88,26 @@ export function restore(options: RestoreOptions): RestoreSteps {
   }
 }
 
+/** A restore without volumes relies on those of the hosts. */
+async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
+  run.tell(fillsExportFact, volumes.length > 0)
+  if (volumes.length > 0) return
+  await refuseLostExport(run)
+  const gone = backup.volumes.filter(({ host }) => run.found.get(host)?.is === 'absent')
+  if (gone.length === 0) return
+  const places = gone.map(({ host, path }) => `${host}:${path}`).join(', ')
+  run.remind(
+    `These volumes start empty: ${places}. The backup has their files, but a full restore replaces all volumes.`,
+  )
+}
+
 async function confirm(run: Run, plan: Restore): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
   const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
   run.emit({ type: 'notice', level: 'info', text: intact })
   const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
-  await run.consent(await findLosses(run, plan), { reason, byName: true })
+  const keep = plan.volumes.length > 0 ? '\nTo keep the files of the volumes as they are now, give --no-volumes.' : ''
+  await run.consent(await findLosses(run, plan), { reason: reason + keep, byName: true })
 }
 
 function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true }: RestoreOptions): Promise<void> {

@@ -9,7 +9,7 @@ import { readTree, stepOf, TestMachine } from '../../../engine/play/testing/mach
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { recoverOrphans } from '../../program/run-playbook.ts'
-import { recordExport } from '../../steps/export-move.ts'
+import { fillsExportFact, recordExport } from '../../steps/export-move.ts'
 import { askToRetire } from '../../steps/retire.ts'
 import { confirmDown } from './down.ts'
 
@@ -63,8 +63,11 @@ test('a script is only warned of that', async () => {
 
 describe('a storage host that has vanished', () => {
   let lab: LabHosts
-  const build = async (playbook = 'up') =>
-    (await machine.run(playbook, lab, [askToRetire(), hosts(), stepOf(recordExport)])).failure
+  const build = async (restore?: { volumes: boolean }) => {
+    const begin = stepOf(run => run.tell(fillsExportFact, restore?.volumes))
+    const steps = [begin, askToRetire(), hosts(), stepOf(recordExport)]
+    return (await machine.run(restore ? 'restore' : 'up', lab, steps)).failure
+  }
   const lose = (host: string): void => rmSync(join(stateFolder('test'), 'hosts', host, 'disk.img'))
 
   beforeEach(async () => {
@@ -82,9 +85,16 @@ describe('a storage host that has vanished', () => {
     expect(await build()).toBeUndefined()
   })
 
+  test('stops a restore without volumes, also if the control plane has vanished too', async () => {
+    for (const host of ['nfs', 'cp']) {
+      lose(host)
+      expect(await build({ volumes: false })).toMatchObject({ code: 'export-lost' })
+    }
+  })
+
   test('is created again by a restore, with the whole cluster, or after an interrupted down', async () => {
     lose('nfs')
-    expect(await build('restore')).toBeUndefined()
+    expect(await build({ volumes: true })).toBeUndefined()
     for (const host of lab.selected) lose(host)
     expect(await build()).toBeUndefined()
     await machine.run('down', lab, [confirmDown(), stepOf(() => lose('nfs'))])

@@ -111,7 +111,10 @@ test('the advice to restore names the newest backup', async () => {
   write(file)
   await recordBackup(lab.run(), { file, hasVolumes: true, time: new Date(Date.now() - 2 * 3600_000).toISOString() })
   lab.found.set('cp', { is: 'absent' })
-  expect(await causesIn(lab)).toEqual([69, expect.stringContaining(`(newest: 2 hours ago): restore ${file}\n`)])
+  expect(await causesIn(lab)).toEqual([
+    69,
+    expect.stringContaining(`(newest: 2 hours ago): restore ${file} --no-volumes\n`),
+  ])
 })
 
 test('up replaces a control plane that is gone, but not two of three', async () => {
@@ -123,13 +126,13 @@ test('up replaces a control plane that is gone, but not two of three', async () 
   expect(await causesIn(one)).toEqual([69, 'host cp > up'])
   expect(await causesIn(two)).toEqual([
     69,
-    ...['cp', 'cp2'].map(host => `etcd on ${host} > Restore a backup: restore FILE`),
+    ...['cp', 'cp2'].map(host => `etcd on ${host} > Restore a backup: restore FILE --no-volumes`),
   ])
 })
 
 test.each([
   ['NOSPACE', 'up'],
-  ['CORRUPT', 'Restore a backup: restore FILE'],
+  ['CORRUPT', 'Restore a backup: restore FILE --no-volumes'],
 ])('the alarm %s of a single member makes the lab unhealthy', async (alarm, next) => {
   const lab = new FakeLab(single)
   // As in etcd's "Maintenance" guide.

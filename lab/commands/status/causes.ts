@@ -53,7 +53,13 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
     ...stopped.map(host => ({ part: `host ${host}`, text: `Host ${host} is powered off`, next: up })),
     ...expired.map(trouble => ({ part: 'certificates', text: `The certificate ${trouble}`, next: up })),
     ...(alarm
-      ? [{ part: 'etcd', text: alarmFailures[alarm].message, next: alarm === 'NOSPACE' ? up : adviseRestore(lab) }]
+      ? [
+          {
+            part: 'etcd',
+            text: alarmFailures[alarm].message,
+            next: alarm === 'NOSPACE' ? up : adviseRestore(lab, 'objects'),
+          },
+        ]
       : []),
     ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
   ]
@@ -98,7 +104,8 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
       members.filter(({ name }) => left.includes(name)).length <= members.length / 2 &&
       !hasQuorum(members))
   const canRestart = left.length === 0 && etcdHosts.every(host => lab.groups.get('cluster')?.includes(host))
-  const next = isLost ? (canRestart ? adviseRestoreOrRestart : adviseRestore)(lab) : commandFor(lab, 'up')
+  const restore = canRestart ? adviseRestoreOrRestart(lab) : adviseRestore(lab, 'objects')
+  const next = isLost ? restore : commandFor(lab, 'up')
   return [
     ...lost.map(({ host, etcd }) =>
       cause(
