@@ -81,7 +81,7 @@ export const backup = (options: BackupOptions = {}): Step =>
         const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
         await mkdir(dirname(file), { recursive: true, mode: 0o700 })
         await writeBackup(file, await readKey(keyFile), contents)
-        if (!isEmpty) await recordBackup(run, { file, time, hasVolumes })
+        await recordBackup(run, { file, time, hasVolumes, isEmpty })
       }
       const { occasion } = options
       const changes = [...sizes].map(([attribute, size]) => ({

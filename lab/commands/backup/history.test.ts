@@ -50,6 +50,14 @@ it('counts no file that was deleted or written again', async () => {
   expect((await newest()).summary).toBe('1 hour ago, without volumes')
 })
 
+it('never names the backup of an empty etcd, even after a restore from it', async () => {
+  const file = await record('whole', 5)
+  const empty = { file: await record('empty', 0), time: new Date(now).toISOString(), hasVolumes: true, isEmpty: true }
+  await recordBackup({ stateFolder }, empty)
+  await record('renamed', 0)
+  expect(await newest()).toMatchObject({ file })
+})
+
 it('knows none without a record, and replaces a damaged one', async () => {
   expect(await newest()).toEqual({ summary: 'none known' })
   writeFileSync(join(stateFolder, 'backups.json'), '[{')
@@ -75,4 +83,6 @@ it("finds a backup of an earlier release by its name, but not another lab's or a
     summary: '9 days ago, contents not checked',
     time: '2026-03-01T12:00:00.000Z',
   })
+  await recordBackup({ stateFolder }, { file, time: '2026-03-01T12:00:00.000Z', hasVolumes: true, isEmpty: true })
+  expect(await newest()).toEqual({ summary: 'none known' })
 })

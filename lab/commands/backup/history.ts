@@ -9,7 +9,13 @@ import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 
-const entry = z.object({ file: z.string(), time: z.iso.datetime(), hasVolumes: z.boolean() })
+const entry = z.object({
+  file: z.string(),
+  time: z.iso.datetime(),
+  hasVolumes: z.boolean(),
+  /** Its etcd had started empty, so it is never the one to restore. */
+  isEmpty: z.boolean().optional(),
+})
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
 
@@ -22,8 +28,11 @@ const readHistory = (lab: Lab): Promise<readonly Entry[]> =>
     .catch(() => [])
 
 export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
-  const others = (await readHistory(lab)).filter(({ file }) => file !== backup.file)
-  const all = [...others, backup].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
+  const history = await readHistory(lab)
+  // A restore records its file again, perhaps under another name, and cannot tell whether its etcd was empty.
+  const known = history.find(({ time }) => time === backup.time)
+  const others = history.filter(({ file }) => file !== backup.file)
+  const all = [...others, { ...known, ...backup }].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
   await writePrivateFile(historyFile(lab), `${JSON.stringify(all, undefined, 2)}\n`)
 }
 
@@ -34,7 +43,10 @@ export const defaultFile = (key: string, time: string): string =>
   join(defaultFolder(), `${key}-${time.replace(/[-:]|\.\d+/g, '')}.tar.age`)
 
 /** Earlier releases kept no record. A file from before the lab's CA is of a former lab of this name. */
-async function findUnrecorded({ stateFolder }: Lab): Promise<Omit<Entry, 'hasVolumes'> | undefined> {
+async function findUnrecorded(
+  { stateFolder }: Lab,
+  history: readonly Entry[],
+): Promise<Omit<Entry, 'hasVolumes'> | undefined> {
   const { mtimeMs: founded } = await stat(join(stateFolder, 'pki/ca.crt'))
   return (await readdir(defaultFolder()))
     .sort()
@@ -42,6 +54,7 @@ async function findUnrecorded({ stateFolder }: Lab): Promise<Omit<Entry, 'hasVol
       file: join(defaultFolder(), name),
       time: name.replace(/.*-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d)Z.*/, '$1-$2-$3:$4:$5.000Z'),
     }))
+    .filter(({ file }) => !history.some(recorded => recorded.file === file))
     .findLast(({ file, time }) => file === defaultFile(basename(stateFolder), time) && Date.parse(time) > founded)
 }
 
@@ -49,11 +62,12 @@ const noBackup: NewestBackup = { summary: 'none known' }
 
 /** Of the backups whose files are still there. Never throws. */
 export async function newestBackup(lab: Lab, now: number = Date.now()): Promise<NewestBackup> {
-  const backups = (await readHistory(lab)).filter(({ file }) => existsSync(file))
+  const history = await readHistory(lab)
+  const backups = history.filter(({ file, isEmpty }) => !isEmpty && existsSync(file))
   const [newest, full] = [backups.at(-1), backups.findLast(({ hasVolumes }) => hasVolumes)]
   const age = ({ time }: Pick<Entry, 'time'>): string => describeAge(now - Date.parse(time))
   if (!newest) {
-    const found = await findUnrecorded(lab).catch(() => undefined)
+    const found = await findUnrecorded(lab, history).catch(() => undefined)
     return found ? { ...found, summary: `${age(found)}, contents not checked` } : noBackup
   }
   const describe = ({ file, time }: Entry): NewestBackup => ({ summary: age({ time }), time, file })
