@@ -6,14 +6,16 @@ import { findUpdateLosses } from './losses.ts'
 const emptyDir = { emptyDir: {} }
 const claim = { persistentVolumeClaim: { claimName: 'db' } }
 
-function mounting(name: string, source: object, mountPath = '/data') {
-  const spec = { containers: [{ name: 'db', volumeMounts: [{ name, mountPath }] }], volumes: [{ name, ...source }] }
+function mounting(name: string, source: object, mountPath = '/data', list = 'containers') {
+  const spec = { [list]: [{ name: 'db', volumeMounts: [{ name, mountPath }] }], volumes: [{ name, ...source }] }
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'db' }, spec: { template: { spec } } }
 }
 
 test.each([
   ['a claim replaces an emptyDir', emptyDir, mounting('new', claim), ['the volume "old"']],
   ['an emptyDir replaces a claim', claim, mounting('new', emptyDir), ['to claim db']],
+  ['its path ends with a slash', claim, mounting('new', emptyDir, '/data/'), ['to claim db']],
+  ['a sidecar mounts it', claim, mounting('new', emptyDir, '/data', 'initContainers'), ['to claim db']],
   ['a claim stays', claim, mounting('new', claim), []],
   ['a claim is mounted elsewhere', emptyDir, mounting('new', claim, '/other'), []],
 ])('under another volume name, %s', async (_, source, desired, expected) => {

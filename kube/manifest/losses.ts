@@ -1,4 +1,5 @@
 /** What is lost when objects are pruned or updated, in the user's terms. */
+import { resolve } from 'node:path/posix'
 import type { HostLoss, Loss } from '../../engine/report/events.ts'
 import { cluster } from '../api/cluster.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
@@ -82,7 +83,9 @@ function storesOf(workload: AnyObject): ReadonlyMap<string, string | undefined> 
 }
 
 const mountsOf = (workload: AnyObject): readonly (readonly string[])[] =>
-  valuesAt(podSpecOf(workload), 'containers.volumeMounts').map(mount => stringsAt(mount, 'name', 'mountPath'))
+  ['initContainers', 'containers']
+    .flatMap(list => valuesAt(podSpecOf(workload), `${list}.volumeMounts`))
+    .map(mount => [...stringsAt(mount, 'name'), resolve('/', ...stringsAt(mount, 'mountPath'))])
 
 /** The names of the volumes that stand for this one after an update: its own, and any that takes over a mount path. */
 function findSuccessors(name: string, live: AnyObject, desired: AnyObject): readonly string[] {
