@@ -198,14 +198,14 @@ export const keysLost = (hosts: readonly string[], paths: readonly string[]): Fa
   message: `No control plane has ${paths.join(', ')}`,
   place: hosts.join(', '),
   cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
-  next: 'Put the files back, or restore a backup.',
+  next: 'Put the files back, or restore a backup with --no-volumes.',
 })
 
 const noQuorum = (cause: string): Failure => ({
   code: 'no-quorum',
   message: 'The members of the control plane cannot change, because etcd has no quorum',
   cause,
-  next: 'Bring a majority of the members back, with the inventory that built them. If their data is lost, restore a backup.',
+  next: 'Bring a majority of the members back, with the inventory that built them. If their data is lost, restore a backup with --no-volumes.',
 })
 
 const quorumLost = (leavers: readonly EtcdMember[], staying: readonly EtcdMember[]): Failure => ({

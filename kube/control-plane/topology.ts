@@ -73,7 +73,7 @@ export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: 
       code: 'etcd-left',
       message: `No host of the group etcd has the data of the cluster on ${members.join(', ')}`,
       cause: 'A new etcd would be empty.',
-      next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup.',
+      next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup with --no-volumes.',
     }
   const isBlank = isNew && !answeredIn(controlPlanes).some(({ isUnfinished }) => isUnfinished)
   if (!isBlank || !answeredIn(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
@@ -82,6 +82,6 @@ export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: 
     message: 'etcd has the objects of a cluster, but no control plane has its keys',
     place: withData.join(', '),
     cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
-    next: 'Keep one of the previous control planes in the group until the new ones have joined. If all are lost, restore a backup.',
+    next: 'Keep one of the previous control planes in the group until the new ones have joined. If all are lost, restore a backup with --no-volumes.',
   }
 }

@@ -183,7 +183,7 @@ const lostData = (host: string): Failure => ({
   code: 'etcd-data-lost',
   message: `The cluster's data is gone from /var/lib/etcd on ${host}`,
   place: host,
-  next: 'Put it back, or restore a backup. andamio up shows how to start an empty cluster instead.',
+  next: 'Put it back, or restore a backup with --no-volumes. andamio up shows how to start an empty cluster instead.',
 })
 
 const controlPlaneDown = (host: string, failure: AndamioError): AndamioError =>
@@ -194,7 +194,7 @@ const controlPlaneDown = (host: string, failure: AndamioError): AndamioError =>
       message: `The control plane on ${host} does not start; its data and keys were kept`,
       place: host,
       cause: [failure.failure.message, failure.failure.cause].filter(Boolean).join(': '),
-      next: 'Check journalctl -u kubelet and /var/log/pods there, fix the cause and run again; or restore a backup.',
+      next: 'Check journalctl -u kubelet and /var/log/pods there, fix the cause and run again; or restore a backup with --no-volumes.',
     },
     failure.exit,
     { cause: failure },
