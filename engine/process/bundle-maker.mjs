@@ -37,6 +37,9 @@ async function make({ entries, alias = {} }, cache, out) {
     supported: { 'dynamic-import': false },
     platform: 'node',
     target: 'node20',
+    // Names stay, for stack traces; lines stay short, because Node prints that of an uncaught error.
+    minifyWhitespace: true,
+    lineLimit: 200,
     metafile: true,
     logLevel: 'silent',
     banner: { js: '(function (module, require, importModule) { "use strict";' },
