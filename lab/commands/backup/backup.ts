@@ -92,7 +92,8 @@ export const backup = (options: BackupOptions = {}): Step =>
       await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
       if (run.options.check) return
       const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
-      const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}). To restore it:\n${restore}`
+      const advice = isEmpty ? '' : ` To restore it:\n${restore}`
+      const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
       run.emit({ type: 'notice', level: 'info', text, path: file })
     },
   })

@@ -36,6 +36,10 @@ export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
   await writePrivateFile(historyFile(lab), `${JSON.stringify(all, undefined, 2)}\n`)
 }
 
+/** Whether the backup of this time was taken of an etcd that had started empty. */
+export const isEmptyBackup = async (lab: Lab, time: string): Promise<boolean> =>
+  (await readHistory(lab)).some(backup => backup.time === time && backup.isEmpty)
+
 const defaultFolder = (): string =>
   join(process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share'), 'andamio', 'backups')
 

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { hasHosts } from '../../../engine/play/run-parts.ts'
@@ -25,6 +26,7 @@ import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
+import { isEmptyBackup, newestBackup } from './history.ts'
 import { contains, exportOf, measure, needSpace, sectionOf, type Volume, volumeFolders } from './parts.ts'
 
 export interface RestoreOptions {
@@ -45,6 +47,8 @@ export interface Restore {
   /** Each with the host that gets it, and its section of the backup. */
   readonly volumes: readonly (Backup['volumes'][number] & { readonly section: string })[]
   readonly snapshot: StoredSnapshot | undefined
+  /** The cluster gets an etcd that had started empty, which is only of use for the backup's volumes. */
+  readonly isEmpty: boolean
 }
 
 export const mismatch = (run: Run, { file }: Backup, cause: string, next: string): AndamioError =>
@@ -74,7 +78,12 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
       pinVersion(kubernetesVersion),
     )
   const volumes = options.volumes === false || snapshot ? [] : placeVolumes(run, backup)
-  return { backup, snapshot, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
+  const isEmpty = !snapshot && (await isEmptyBackup(run, backup.time))
+  if (isEmpty) {
+    const advice = adviseRestore({ ...run.lab, backup: await newestBackup(run) }, 'objects')
+    run.remind(`${backup.file} lacks the cluster's objects, because etcd had started empty. ${advice}`)
+  }
+  return { backup, snapshot, isEmpty, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
 }
 
 /** The export follows a renamed storage host. A node's folder for which the lab has no place stays in the backup. */
@@ -136,7 +145,7 @@ export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boole
 }
 
 /** What the restore destroys. Empty if the lab has no hosts. */
-export async function findLosses(run: Run, { backup, time, volumes }: Restore): Promise<readonly HostLoss[]> {
+export async function findLosses(run: Run, { backup, time, volumes, isEmpty }: Restore): Promise<readonly HostLoss[]> {
   if (!hasHosts(run)) return []
   // Of another cluster, the backup lacks the older data too.
   const isAnother = await hasAnotherCluster(run, backup)
@@ -150,8 +159,9 @@ export async function findLosses(run: Run, { backup, time, volumes }: Restore): 
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
     return diskBytes === undefined ? [] : [{ ...loss, detail }]
   })
-  const [detail, ...ofVolumes] = await Promise.all([describeObjects(run, since), ...files])
-  const what = isAnother ? 'all objects (the backup is of another cluster)' : 'all later changes to its objects'
+  const [detail, ...ofVolumes] = await Promise.all([describeObjects(run, isEmpty ? new Date(0) : since), ...files])
+  const origin = isAnother ? 'another cluster' : 'an empty etcd'
+  const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
   return [{ host: cluster.name, what, detail, consent: 'yes' }, ...ofVolumes.flat()]
 }
 

@@ -8,6 +8,7 @@ import { createKey, readKey } from '../../../kube/backup/key.ts'
 import { versions } from '../../../kube/versions.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { ownInventory } from '../../testing/own-inventory.ts'
+import { recordBackup } from './history.ts'
 
 let folder: string
 let lab: { readonly lab: string; readonly file: string }
@@ -97,6 +98,16 @@ it('--no-volumes restores a backup with volumes of hosts that have left', async 
 it('--no-volumes names the volumes that will start empty', async () => {
   await write()
   expect((await run('restore', at('backup'), '--check', '--no-volumes')).stdout).toContain('start empty: nfs:/mnt')
+})
+
+it('warns of the backup of an empty etcd', async () => {
+  const time = '2026-02-03T04:05:06.000Z'
+  await write({ time })
+  await recordBackup(
+    { stateFolder: at(`state/andamio/${lab.lab}`) },
+    { file: at('moved'), time, hasVolumes: true, isEmpty: true },
+  )
+  expect((await run('restore', at('backup'), '--check')).stdout).toMatch(/lacks\s+the\s+cluster's\s+objects/)
 })
 
 it.each(['up', 'up --app file-manager', 'backup'])('%s refuses a lab whose restore has not finished', async line => {
