@@ -23,3 +23,12 @@ test.each([
   const losses = await findUpdateLosses({} as ClusterReader, live, desired, differences(live, desired))
   expect(losses.map(({ what }) => what)).toEqual(expected.map(words => expect.stringContaining(words)))
 })
+
+test('an init container that keeps the old volume does not hide its loss', async () => {
+  const [live, desired] = [mounting('old', emptyDir), mounting('new', claim)]
+  const initContainers = [{ name: 'chown', volumeMounts: [{ name: 'old', mountPath: '/data' }] }]
+  for (const { spec } of [live, desired]) Object.assign(spec.template.spec, { initContainers })
+  desired.spec.template.spec.volumes.push({ name: 'old', ...emptyDir })
+  const losses = await findUpdateLosses({} as ClusterReader, live, desired, differences(live, desired))
+  expect(losses).toMatchObject([{ what: expect.stringContaining('the volume "old"') }])
+})

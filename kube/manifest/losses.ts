@@ -1,5 +1,6 @@
 /** What is lost when objects are pruned or updated, in the user's terms. */
 import { resolve } from 'node:path/posix'
+import { isDeepStrictEqual } from 'node:util'
 import type { HostLoss, Loss } from '../../engine/report/events.ts'
 import { cluster } from '../api/cluster.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
@@ -82,16 +83,25 @@ function storesOf(workload: AnyObject): ReadonlyMap<string, string | undefined> 
   )
 }
 
-const mountsOf = (workload: AnyObject): readonly (readonly string[])[] =>
+type Mount = Readonly<Record<'container' | 'volume' | 'path', string>>
+
+const mountsOf = (workload: AnyObject): readonly Mount[] =>
   ['initContainers', 'containers']
-    .flatMap(list => valuesAt(podSpecOf(workload), `${list}.volumeMounts`))
-    .map(mount => [...stringsAt(mount, 'name'), resolve('/', ...stringsAt(mount, 'mountPath'))])
+    .flatMap(list => valuesAt(podSpecOf(workload), list))
+    .flatMap(container =>
+      valuesAt(container, 'volumeMounts').map(mount => ({
+        container: stringsAt(container, 'name').join(),
+        volume: stringsAt(mount, 'name').join(),
+        path: resolve('/', ...stringsAt(mount, 'mountPath')),
+      })),
+    )
 
 /** The names of the volumes that stand for this one after an update: its own, and any that takes over a mount path. */
 function findSuccessors(name: string, live: AnyObject, desired: AnyObject): readonly string[] {
-  const pathsIn = (workload: AnyObject) => mountsOf(workload).flatMap(([own, path]) => (own === name ? [path] : []))
-  const vacated = pathsIn(live).filter(path => !pathsIn(desired).includes(path))
-  return [name, ...mountsOf(desired).flatMap(([other = '', path]) => (vacated.includes(path) ? other : []))]
+  const onlyIn = (one: AnyObject, other: AnyObject) =>
+    mountsOf(one).filter(mount => !mountsOf(other).some(same => isDeepStrictEqual(mount, same)))
+  const vacated = onlyIn(live, desired).flatMap(({ volume, path }) => (volume === name ? path : []))
+  return [name, ...onlyIn(desired, live).flatMap(({ volume, path }) => (vacated.includes(path) ? volume : []))]
 }
 
 const dataVolumesOf = ({ metadata }: AnyObject): readonly string[] =>
