@@ -61,7 +61,7 @@ try {
   await upgradeWithAndamio()
   say("a script does the same with kubeadm's steps")
   await upgradeByHand()
-  figure('upgrade, relative to the script', seconds.ours / seconds.byHand, { atMost: 1.2 }, 'times')
+  figure('upgrade, relative to the script', seconds.ours / seconds.byHand, { atMost: 1.1 }, 'times')
 } finally {
   await cluster?.lab.end()
 }
