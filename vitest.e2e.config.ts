@@ -8,7 +8,7 @@ export default defineConfig({
     disableConsoleIntercept: true,
     reporters: ['verbose', 'junit'],
     outputFile: { junit: 'reports/e2e.xml' },
-    setupFiles: ['test/support/setup.ts'],
+    setupFiles: ['test/support/setup.ts', 'engine/testing/restore.ts'],
     testTimeout: 15 * 60_000,
     hookTimeout: 15 * 60_000,
     expect: { poll: { timeout: 60_000, interval: 250 } },

@@ -9,9 +9,9 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { writeFiles } from '../engine/testing/files.ts'
 import { say } from '../test/support/log.ts'
 import { renderAndamio } from './peers/render/andamio.ts'
-import { writeFiles } from './peers/render/files.ts'
 import { workOf } from './peers/work.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { commitNow, keep, median, type Scaled } from './results.ts'
@@ -46,7 +46,7 @@ async function measure(count: number): Promise<Scaled> {
   const answers = JSON.parse(await readFile(recorded, 'utf8')) as readonly Answer[]
   const hosts = await simulateHosts(count, answers, folder)
   try {
-    await writeFiles(folder, renderAndamio(workOf(20), [], ''))
+    writeFiles(folder, renderAndamio(workOf(20), [], ''))
     const taken: WorkRun[] = []
     for (let round = 0; round < rounds; round++)
       taken.push(await runWork(hosts.inventory, { home: folder, playbook: join(folder, 'andamio/work.mjs') }))

@@ -32,7 +32,9 @@ const base = [
   'engine/suggest.ts',
   'engine/report/events.ts',
   'engine/report/text.ts',
+  'engine/testing/files.ts',
   'engine/testing/needs.ts',
+  'engine/testing/scratch.ts',
 ]
 
 const LONGEST = 500

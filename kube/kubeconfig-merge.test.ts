@@ -1,20 +1,11 @@
 import { execFile } from 'node:child_process'
-import {
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, lstatSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import { needs } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { MergedContext } from './kubeconfig-merge.ts'
 
 const configOf = (name: string, port = 1) => `# of ${name}
@@ -36,18 +27,13 @@ users:
     token: token-of-${name}
 `
 
-let folder: string
+const folder = useEmptyFolder()
 const path = (name: string) => join(folder, name)
 const read = (name: string) => readFileSync(path(name), 'utf8')
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'andamio-merge-'))
   vi.stubEnv('HOME', folder)
   vi.stubEnv('KUBECONFIG', path('config'))
-})
-afterEach(() => {
-  vi.unstubAllEnvs()
-  rmSync(folder, { recursive: true })
 })
 
 function labIn(state: string, port = 2): MergedContext {

@@ -1,19 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { noOtherTargets } from '../engine/play/testing/reach.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../engine/resource/resource.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { readAdminConf } from './api/cluster.ts'
 import { writeKubeconfig } from './kubeconfig.ts'
 
-let folder: string
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'andamio-kubeconfig-'))
-})
-afterEach(() => rmSync(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
 /** As kubeadm writes it. */

@@ -1,14 +1,13 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
 import { absent, present, unknown } from '../engine/resource/resource.ts'
 import { fingerprints } from '../engine/resources/openpgp.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { writeFolder } from '../engine/testing/scratch.ts'
 import { parsePackages } from './package-lists.ts'
 import {
   type Offer,
@@ -137,7 +136,7 @@ test('an inventory may name a copy of upstream, or only the key that signs it', 
 })
 
 test('replaces an expired key by the same key from the folder of a later minor', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'upstream-gpg-'))
+  const home = writeFolder()
   const gpg = (...args: string[]): string =>
     execFileSync('gpg', ['--homedir', home, '--batch', '--passphrase', '', ...args], {
       ...{ encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] },
@@ -162,7 +161,6 @@ test('replaces an expired key by the same key from the folder of a later minor',
     expect(await keyWith({ [file(37)]: expired })).toBe(expired)
   } finally {
     execFileSync('gpgconf', ['--homedir', home, '--kill', 'all'])
-    rmSync(home, { recursive: true })
   }
 })
 
@@ -192,7 +190,6 @@ test('uses no other server if only a key is set, with an unknown layout', async 
   expect([offer.kubernetes, offer.docker(bookworm)]).toEqual([undefined, undefined])
   expect(offer.unread).toHaveLength(2)
   expect(fetched).not.toHaveBeenCalled()
-  fetched.mockRestore()
 })
 
 const offer = (kubernetes?: string, docker?: string): Offer => ({

@@ -2,14 +2,15 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { buildSteps, installPackages, missingPackages, stepsToBuild, whileLocked } from './build-mirror.ts'
 import { runCommand } from './command.ts'
 import type { MirrorStep } from './step.ts'
-import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+import { buildOptions, stepOf } from './testing/fixtures.ts'
 
 suiteNeeds('linux')
 
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 
 /** Steps that log their order: `c` needs `b`, which needs `a`; `slow` is independent. */
 function sample(order: string[], broken?: string): readonly MirrorStep[] {
@@ -31,35 +32,35 @@ function sample(order: string[], broken?: string): readonly MirrorStep[] {
 test('builds each step after its needs, and nothing the second time', async () => {
   const order: string[] = []
   const steps = sample(order)
-  await buildSteps([...steps].reverse(), buildOptions(cache.path))
+  await buildSteps([...steps].reverse(), buildOptions(cache))
   expect([...order].sort()).toEqual(['a', 'b', 'c', 'slow'])
   expect(order.filter(name => name !== 'slow')).toEqual(['a', 'b', 'c'])
-  expect(await stepsToBuild(cache.path, steps)).toEqual([])
+  expect(await stepsToBuild(cache, steps)).toEqual([])
 })
 
 test('a failure stops running steps, starts no dependent ones, and keeps what is built', async () => {
   const order: string[] = []
   const steps = sample(order, 'b')
-  await expect(buildSteps(steps, buildOptions(cache.path))).rejects.toMatchObject({
+  await expect(buildSteps(steps, buildOptions(cache))).rejects.toMatchObject({
     failure: { message: expect.stringContaining("mirror's b failed") },
   })
   expect(order).not.toContain('c')
-  expect((await stepsToBuild(cache.path, steps)).map(step => step.name)).toEqual(expect.arrayContaining(['b', 'c']))
-  expect((await stepsToBuild(cache.path, steps)).map(step => step.name)).not.toContain('a')
+  expect((await stepsToBuild(cache, steps)).map(step => step.name)).toEqual(expect.arrayContaining(['b', 'c']))
+  expect((await stepsToBuild(cache, steps)).map(step => step.name)).not.toContain('a')
 })
 
 test('cancelling stops the run', async () => {
   const stop = new AbortController()
   const steps = [stepOf({ build: async work => void (await work.run('sleep', ['60'])) })]
-  const running = buildSteps(steps, { ...buildOptions(cache.path), signal: stop.signal })
+  const running = buildSteps(steps, { ...buildOptions(cache), signal: stop.signal })
   stop.abort()
   await expect(running).rejects.toThrow('aborted')
 })
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 
 test('asks the real dpkg which packages are missing', async () => {
-  const place = { step: 'test', logFile: join(folder.path, 'log'), signal: new AbortController().signal }
+  const place = { step: 'test', logFile: join(folder, 'log'), signal: new AbortController().signal }
   const run = (program: string, args: readonly string[]) => runCommand(program, args, place)
   // libc6 is printed as libc6:amd64.
   const wanted = ['libc6', 'no-such-package', 'coreutils', 'no-such-package', 'another-missing-one']

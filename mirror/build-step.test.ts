@@ -2,13 +2,14 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { buildStep } from './build-step.ts'
 import { folderOf } from './step-key.ts'
-import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+import { buildOptions, stepOf } from './testing/fixtures.ts'
 
 suiteNeeds('linux')
 
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 
 test('builds once, into the folder of its key, and leaves only its log and lock beside it', async () => {
   let builds = 0
@@ -18,11 +19,11 @@ test('builds once, into the folder of its key, and leaves only its log and lock 
       await writeFile(join(work.out, 'made'), 'content')
     },
   })
-  const folder = await buildStep(step, buildOptions(cache.path))
-  expect(folder).toBe(await folderOf(cache.path, step))
+  const folder = await buildStep(step, buildOptions(cache))
+  expect(folder).toBe(await folderOf(cache, step))
   expect(await readFile(join(folder, 'made'), 'utf8')).toBe('content')
   expect((await readdir(dirname(folder))).map(name => name.replace(/^\w{16}/, ''))).toEqual(['', '.lock'])
-  await buildStep(step, buildOptions(cache.path))
+  await buildStep(step, buildOptions(cache))
   expect(builds).toBe(1)
 })
 
@@ -34,8 +35,8 @@ test('two concurrent builds build it once', async () => {
       await work.run('sh', ['-c', 'sleep 0.4'])
     },
   })
-  const second = buildOptions(cache.path)
-  await Promise.all([buildStep(step, buildOptions(cache.path)), buildStep(step, second)])
+  const second = buildOptions(cache)
+  await Promise.all([buildStep(step, buildOptions(cache)), buildStep(step, second)])
   expect(builds).toBe(1)
 })
 
@@ -49,7 +50,7 @@ test('after a failure, the next attempt finds the scratch folder unchanged and n
       if (seen.length === 1) await work.run('sh', ['-c', 'echo first >&2; echo disk full >&2; exit 3'])
     },
   })
-  const options = buildOptions(cache.path)
+  const options = buildOptions(cache)
   await expect(buildStep(step, options)).rejects.toMatchObject({
     failure: { code: 'mirror-step-failed', cause: 'exit status 3', stderr: ['first', 'disk full'] },
   })
@@ -69,8 +70,8 @@ test('can read the folders of its needs, and of no other step', async () => {
         await work.run('cp', [join(work.of(bottom), 'word'), work.out])
       },
     })
-  await buildStep(bottom, buildOptions(cache.path))
-  const folder = await buildStep(copied([bottom]), buildOptions(cache.path))
+  await buildStep(bottom, buildOptions(cache))
+  const folder = await buildStep(copied([bottom]), buildOptions(cache))
   expect(await readFile(join(folder, 'word'), 'utf8')).toBe('hello')
-  await expect(buildStep(copied([]), buildOptions(cache.path))).rejects.toThrow('does not declare')
+  await expect(buildStep(copied([]), buildOptions(cache))).rejects.toThrow('does not declare')
 })

@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { type CommandOptions, runCommand } from './command.ts'
-import { scratchFolder } from './testing/fixtures.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const run = (script: string, options?: CommandOptions, signal = new AbortController().signal) =>
-  runCommand('sh', ['-c', script], { step: 'sample', logFile: join(folder.path, 'log'), signal }, options)
+  runCommand('sh', ['-c', script], { step: 'sample', logFile: join(folder, 'log'), signal }, options)
 
 test('returns stdout, reports every line, and logs both streams', async () => {
   const lines: string[] = []
@@ -14,7 +14,7 @@ test('returns stdout, reports every line, and logs both streams', async () => {
     'in\nout\n',
   )
   expect(lines.sort()).toEqual(['err', 'in', 'out'])
-  const log = await readFile(join(folder.path, 'log'), 'utf8')
+  const log = await readFile(join(folder, 'log'), 'utf8')
   expect(log).toContain('$ sh -c cat; echo out')
   expect(log).toContain('err\n')
 })
@@ -26,7 +26,7 @@ test('ignores EPIPE if a program ends without reading its input', async () => {
 test('ends the process group of a program without output after the limit', async () => {
   const begun = Date.now()
   await expect(run('echo begun; sleep 60 & sleep 60', { silenceSeconds: 0.3 })).rejects.toMatchObject({
-    failure: { cause: 'no output for 0.3 s', place: join(folder.path, 'log') },
+    failure: { cause: 'no output for 0.3 s', place: join(folder, 'log') },
   })
   expect(Date.now() - begun).toBeLessThan(30_000)
 })
@@ -43,7 +43,7 @@ test('cancelling ends the whole group', async () => {
 })
 
 test('names a program that does not exist', async () => {
-  const place = { step: 'sample', logFile: join(folder.path, 'log'), signal: new AbortController().signal }
+  const place = { step: 'sample', logFile: join(folder, 'log'), signal: new AbortController().signal }
   await expect(runCommand('no-such-program', [], place)).rejects.toMatchObject({
     failure: { stderr: [expect.stringContaining('no-such-program')] },
   })
@@ -51,7 +51,7 @@ test('names a program that does not exist', async () => {
 
 test('a cancelled run lets a command finish that must not be interrupted', async () => {
   const stop = new AbortController()
-  const file = join(folder.path, 'finished')
+  const file = join(folder, 'finished')
   const script = `echo go; sleep 0.3; echo yes >${file}`
   const started = run(script, { letFinish: true, onLine: () => stop.abort() }, stop.signal)
   await expect(started).rejects.toThrow('aborted')

@@ -1,13 +1,13 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { requireGo } from './debian.ts'
-import { scratchFolder } from './testing/fixtures.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 
 async function goThatSays(version: string): Promise<string> {
-  const program = join(folder.path, 'go')
+  const program = join(folder, 'go')
   await writeFile(program, `#!/bin/sh\n[ "$GOTOOLCHAIN" = local ] && echo ${version}\n`, { mode: 0o755 })
   return program
 }
@@ -27,7 +27,7 @@ test.each(['go1.25.9', 'go1.9', 'devel'])('%s is too old; the error names both a
 })
 
 test('no Go at all', async () => {
-  await expect(requireGo(join(folder.path, 'nowhere'))).rejects.toMatchObject({
+  await expect(requireGo(join(folder, 'nowhere'))).rejects.toMatchObject({
     failure: {
       code: 'go-missing',
       message: expect.stringContaining('1.26'),

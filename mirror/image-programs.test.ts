@@ -1,10 +1,11 @@
-import { copyFile, mkdir, symlink, writeFile } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { copyFile, mkdir, symlink } from 'node:fs/promises'
+import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
+import { write } from '../engine/testing/files.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { neededBy, sharedLibraries } from './image-programs.ts'
-import { scratchFolder } from './testing/fixtures.ts'
 
-const root = scratchFolder()
+const root = useEmptyFolder()
 const needs = (...names: string[]) => names.map(name => ` 0x1 (NEEDED)  Shared library: [${name}]\n`).join('')
 
 test('reads libraries and the loader from the output of readelf', () => {
@@ -15,14 +16,12 @@ test('reads libraries and the loader from the output of readelf', () => {
 
 test('finds libraries of libraries, and follows links within the root', async () => {
   const text: Record<string, string> = { tool: needs('liba.so.1'), 'liba.so.1.2': needs('libb.so.2'), 'libb.so.2': '' }
-  for (const file of ['usr/bin/tool', 'usr/lib/x86_64-linux-gnu/liba.so.1.2', 'elsewhere/libb.so.2']) {
-    await mkdir(dirname(join(root.path, file)), { recursive: true })
-    await writeFile(join(root.path, file), '')
-  }
-  await symlink('liba.so.1.2', join(root.path, 'usr/lib/x86_64-linux-gnu/liba.so.1'))
-  await mkdir(join(root.path, 'lib/x86_64-linux-gnu'), { recursive: true })
-  await symlink('/elsewhere/libb.so.2', join(root.path, 'lib/x86_64-linux-gnu/libb.so.2'))
-  const found = await sharedLibraries(root.path, ['usr/bin/tool'], async file => text[basename(file)] ?? '')
+  for (const file of ['usr/bin/tool', 'usr/lib/x86_64-linux-gnu/liba.so.1.2', 'elsewhere/libb.so.2'])
+    write(join(root, file))
+  await symlink('liba.so.1.2', join(root, 'usr/lib/x86_64-linux-gnu/liba.so.1'))
+  await mkdir(join(root, 'lib/x86_64-linux-gnu'), { recursive: true })
+  await symlink('/elsewhere/libb.so.2', join(root, 'lib/x86_64-linux-gnu/libb.so.2'))
+  const found = await sharedLibraries(root, ['usr/bin/tool'], async file => text[basename(file)] ?? '')
   expect(Object.fromEntries(found)).toEqual({
     'liba.so.1': 'usr/lib/x86_64-linux-gnu/liba.so.1.2',
     'libb.so.2': 'elsewhere/libb.so.2',
@@ -30,8 +29,6 @@ test('finds libraries of libraries, and follows links within the root', async ()
 })
 
 test('names a missing library and the program that needs it', async () => {
-  await copyFile('/bin/true', join(root.path, 'tool'))
-  await expect(sharedLibraries(root.path, ['tool'], async () => needs('libm.so.6'))).rejects.toThrow(
-    'tool needs libm.so.6',
-  )
+  await copyFile('/bin/true', join(root, 'tool'))
+  await expect(sharedLibraries(root, ['tool'], async () => needs('libm.so.6'))).rejects.toThrow('tool needs libm.so.6')
 })

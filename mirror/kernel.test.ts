@@ -1,18 +1,15 @@
-import { mkdir, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { write } from '../engine/testing/files.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { compiledObjects, missingOptions } from './kernel.ts'
-import { scratchFolder } from './testing/fixtures.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 
 test('counts objects of an interrupted build, but not those of build tools, nor linked ones', async () => {
   const files = ['mm/slub.c', 'mm/slub.o', 'mm/gup.c', 'mm/built-in.o', 'scripts/sign-file.c', 'scripts/sign-file.o']
-  for (const file of files) {
-    await mkdir(dirname(join(folder.path, file)), { recursive: true })
-    await writeFile(join(folder.path, file), '')
-  }
-  expect(await compiledObjects(folder.path)).toEqual(['mm/slub.o'])
+  for (const file of files) write(join(folder, file))
+  expect(await compiledObjects(folder)).toEqual(['mm/slub.o'])
 })
 
 const wished = '# why\nCONFIG_NF_TABLES=y\nCONFIG_NAME="-lab"\n# CONFIG_SOUND is not set\n# CONFIG_WLAN is not set\n'

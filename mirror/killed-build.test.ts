@@ -6,13 +6,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { buildStep } from './build-step.ts'
 import { folderOf } from './step-key.ts'
-import { buildOptions, scratchFolder, stepOf } from './testing/fixtures.ts'
+import { buildOptions, stepOf } from './testing/fixtures.ts'
 
 suiteNeeds('linux')
 
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 
 /** A compiler that survives its build: it ignores TERM, continues until it is released, and logs its end. */
 const compiler = `trap "" TERM
@@ -33,24 +34,24 @@ test('after kill -9, the next run waits for remaining processes, then builds', a
   const program = `
     const { buildStep } = await import(${JSON.stringify(fileURLToPath(new URL('./build-step.ts', import.meta.url)))})
     const step = { name: 'sample', needs: [], debianPackages: [], coldSeconds: 1, inputs: async () => ['1'], summary: '',
-      build: work => work.run('sh', ['-c', ${JSON.stringify(compiler)}, 'sh', ${JSON.stringify(cache.path)}]) }
-    await buildStep(step, { cacheFolder: ${JSON.stringify(cache.path)}, emit: () => {}, signal: new AbortController().signal })`
+      build: work => work.run('sh', ['-c', ${JSON.stringify(compiler)}, 'sh', ${JSON.stringify(cache)}]) }
+    await buildStep(step, { cacheFolder: ${JSON.stringify(cache)}, emit: () => {}, signal: new AbortController().signal })`
   const build = spawn(process.execPath, ['--import=tsx', '--input-type=module', '--eval', program], {
     stdio: 'inherit',
   })
-  await appears(join(cache.path, 'begun'))
+  await appears(join(cache, 'begun'))
   build.kill('SIGKILL')
   await once(build, 'close')
 
-  const options = buildOptions(cache.path)
-  const step = sample(cache.path)
+  const options = buildOptions(cache)
+  const step = sample(cache)
   const resumed = buildStep(step, options).then(folder => readFile(join(folder, 'made'), 'utf8'))
   await until(() => options.events.some(({ detail }) => detail?.includes('another process')), 'the wait to be told')
-  await expect(readFile(join(await folderOf(cache.path, step), 'made'))).rejects.toThrow('ENOENT')
-  await writeFile(join(cache.path, 'let-go'), '')
+  await expect(readFile(join(await folderOf(cache, step), 'made'))).rejects.toThrow('ENOENT')
+  await writeFile(join(cache, 'let-go'), '')
   expect(await resumed).toBe('whole')
   // The compiler of the killed build, then that of the second one.
-  expect(await readFile(join(cache.path, 'order'), 'utf8')).toBe('compiler\ncompiler\n')
+  expect(await readFile(join(cache, 'order'), 'utf8')).toBe('compiler\ncompiler\n')
 })
 
 const appears = (file: string) =>

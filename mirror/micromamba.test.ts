@@ -1,15 +1,13 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { readdir } from 'node:fs/promises'
+import { expect, test } from 'vitest'
 import { serve } from '../engine/connection/testing/http.ts'
 import { sha256 } from '../engine/resources/content.ts'
+import { writeFolder } from '../engine/testing/scratch.ts'
 import { findMicromamba } from './micromamba.ts'
 
 test('a download is used only if it has the pinned checksum', async () => {
-  const scratch = await mkdtemp(join(tmpdir(), 'andamio-micromamba-'))
-  onTestFinished(() => rm(scratch, { recursive: true }))
+  const scratch = writeFolder()
   const work = { scratch, run: async () => '', progress: () => undefined, signal: new AbortController().signal }
   const program = '#!/bin/sh\necho 2.9.0\n'
   const url = await serve((_, response) => response.end(program))

@@ -3,12 +3,13 @@ import { once } from 'node:events'
 import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { removeParts, staleParts } from './prune.ts'
 import { folderOf } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
-import { scratchFolder, stepOf } from './testing/fixtures.ts'
+import { stepOf } from './testing/fixtures.ts'
 
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 const step = stepOf({ name: 'kernel' })
 const old = '0123456789abcdef'
 const { signal } = new AbortController()
@@ -18,13 +19,13 @@ afterEach(() => {
 })
 
 async function put(path: string, bytes = 10_000): Promise<string> {
-  const file = join(cache.path, 'mirror', path)
+  const file = join(cache, 'mirror', path)
   await mkdir(dirname(file), { recursive: true })
   await writeFile(file, Buffer.alloc(bytes, 1))
   return file
 }
-const parts = () => staleParts(cache.path, [step])
-const left = async (name: string) => (await readdir(join(cache.path, 'mirror', name))).sort()
+const parts = () => staleParts(cache, [step])
+const left = async (name: string) => (await readdir(join(cache, 'mirror', name))).sort()
 
 /** A process that has the file in its command line, as a host's kernel does. */
 async function usedBy(...command: readonly [string, ...string[]]): Promise<number | undefined> {
@@ -36,7 +37,7 @@ async function usedBy(...command: readonly [string, ...string[]]): Promise<numbe
 }
 
 test('removes outdated parts, and keeps current and unknown ones', async () => {
-  const current = await folderOf(cache.path, step)
+  const current = await folderOf(cache, step)
   const key = current.slice(current.lastIndexOf('/') + 1)
   await put(`kernel/${key}/linux`)
   await put(`kernel/${key}.log`)
@@ -59,7 +60,7 @@ test('removes outdated parts, and keeps current and unknown ones', async () => {
   expect(found.find(({ name }) => name.startsWith('kernel'))?.bytes).toBeGreaterThanOrEqual(60_000)
   expect(found.find(({ name }) => name.startsWith('kernel'))?.bytes).toBeLessThan(200_000)
 
-  await removeParts(cache.path, found, signal)
+  await removeParts(cache, found, signal)
   expect(await left('kernel')).toEqual([`${old}.lock`, key, `${key}.log`, 'notes.txt'].sort())
   expect(await left('.')).toContain('packages.log')
   expect(await parts()).toEqual([])
@@ -73,7 +74,7 @@ test('keeps parts that a process runs, names or has in its settings, and names t
     string,
     string,
   ]
-  const settings = join(cache.path, 'registry.json')
+  const settings = join(cache, 'registry.json')
   await writeFile(settings, JSON.stringify({ rootdirectory: dirname(configured) }))
   const pids = [
     await usedBy('tail', '-f', named),
@@ -84,7 +85,7 @@ test('keeps parts that a process runs, names or has in its settings, and names t
   const users = names.map(key => found.find(({ name }) => name === `kernel/${key}`)?.usedBy)
   expect(users.slice(0, 3).map(user => Number(/\((\d+)\)$/.exec(user ?? '')?.[1]))).toEqual(pids)
   expect(users[3]).toBeUndefined()
-  await removeParts(cache.path, found, signal)
+  await removeParts(cache, found, signal)
   expect(await left('kernel')).toEqual([...names.slice(0, 3), `${names[3]}.lock`].sort())
   expect(free).toContain(names[3])
 })
@@ -92,17 +93,17 @@ test('keeps parts that a process runs, names or has in its settings, and names t
 test('keeps a part that is being built', async () => {
   await put(`kernel/${old}.scratch/half`)
   const waiting = () => undefined
-  const building = await lockStep(join(cache.path, 'mirror', 'kernel', `${old}.lock`), {
+  const building = await lockStep(join(cache, 'mirror', 'kernel', `${old}.lock`), {
     limitSeconds: 1,
     signal,
     waiting,
   })
   const found = await parts()
-  await expect(removeParts(cache.path, found, signal)).rejects.toMatchObject({
+  await expect(removeParts(cache, found, signal)).rejects.toMatchObject({
     failure: { code: 'mirror-step-locked' },
   })
   await building.release()
-  await removeParts(cache.path, found, signal)
+  await removeParts(cache, found, signal)
   expect(await left('kernel')).toEqual([`${old}.lock`])
 })
 

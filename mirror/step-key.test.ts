@@ -1,17 +1,18 @@
 import { mkdir } from 'node:fs/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { folderOf, hashOf, isBuilt, keyOf } from './step-key.ts'
-import { scratchFolder, stepOf } from './testing/fixtures.ts'
+import { stepOf } from './testing/fixtures.ts'
 
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 
 test('equal inputs have equal keys, and every input counts', async () => {
-  const key = await keyOf(stepOf({}), cache.path)
+  const key = await keyOf(stepOf({}), cache)
   expect(key).toMatch(/^[0-9a-f]{16}$/)
-  expect(await keyOf(stepOf({ summary: 'said otherwise' }), cache.path)).toBe(key)
-  expect(await keyOf(stepOf({ name: 'other' }), cache.path)).not.toBe(key)
-  expect(await keyOf(stepOf({ inputs: async () => ['2'] }), cache.path)).not.toBe(key)
+  expect(await keyOf(stepOf({ summary: 'said otherwise' }), cache)).toBe(key)
+  expect(await keyOf(stepOf({ name: 'other' }), cache)).not.toBe(key)
+  expect(await keyOf(stepOf({ inputs: async () => ['2'] }), cache)).not.toBe(key)
 })
 
 test('keys include all direct and indirect needs', async () => {
@@ -19,8 +20,8 @@ test('keys include all direct and indirect needs', async () => {
     const bottom = stepOf({ name: 'bottom', inputs: async () => [version] })
     return stepOf({ name: 'top', needs: [stepOf({ name: 'middle', needs: [bottom] })] })
   }
-  expect(await keyOf(chain('1'), cache.path)).toBe(await keyOf(chain('1'), cache.path))
-  expect(await keyOf(chain('2'), cache.path)).not.toBe(await keyOf(chain('1'), cache.path))
+  expect(await keyOf(chain('1'), cache)).toBe(await keyOf(chain('1'), cache))
+  expect(await keyOf(chain('2'), cache)).not.toBe(await keyOf(chain('1'), cache))
 })
 
 test('different lists with the same joined text have different hashes', () => {
@@ -34,8 +35,8 @@ test('different lists with the same joined text have different hashes', () => {
 })
 
 test('a step is built if its folder exists', async () => {
-  expect(await isBuilt(cache.path, stepOf({}))).toBe(false)
-  await mkdir(await folderOf(cache.path, stepOf({})), { recursive: true })
-  expect(await isBuilt(cache.path, stepOf({}))).toBe(true)
-  expect(await isBuilt(cache.path, stepOf({ inputs: async () => ['2'] }))).toBe(false)
+  expect(await isBuilt(cache, stepOf({}))).toBe(false)
+  await mkdir(await folderOf(cache, stepOf({})), { recursive: true })
+  expect(await isBuilt(cache, stepOf({}))).toBe(true)
+  expect(await isBuilt(cache, stepOf({ inputs: async () => ['2'] }))).toBe(false)
 })

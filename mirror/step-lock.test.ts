@@ -1,13 +1,13 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { lockStep } from './step-lock.ts'
-import { scratchFolder } from './testing/fixtures.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const signal = new AbortController().signal
 
 test('waits while the holder makes progress, and gives up if it makes none', async () => {
-  const path = join(folder.path, 'lock')
+  const path = join(folder, 'lock')
   const held = await lockStep(path, { limitSeconds: 1, signal, waiting: () => undefined })
   let looks = 0
   // Progress for four times the limit.

@@ -1,10 +1,10 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { lackOfNetwork } from '../engine/provider/local/network.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 
@@ -16,16 +16,13 @@ vi.mock('../engine/provider/local/lab-of-another.ts', async original => ({
   labOfAnother: foreignLab,
 }))
 
-let home: string
-let inventory: string
+const home = useEmptyFolder()
+const inventory = join(home, 'my.yaml')
 beforeEach(async () => {
-  home = await mkdtemp(join(tmpdir(), 'andamio-foreseen-'))
-  inventory = join(home, 'my.yaml')
   await inventoryWith('')
 })
-afterEach(async () => {
+afterEach(() => {
   foreignLab.mockReset()
-  await rm(home, { recursive: true })
 })
 
 const inventoryWith = (more: string): Promise<void> =>

@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { pristineAnswer } from '../engine/provider/local/pristine.ts'
 import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
@@ -34,10 +34,9 @@ vi.mock('../kube/upstream.ts', async original => ({
   upstreamSource: async () => undefined,
 }))
 
-const home = await mkdtemp(join(tmpdir(), 'andamio-inventories-'))
+const home = useSharedFolder()
 await mkdir(join(home, '.ssh'))
 await writeFile(join(home, '.ssh/id_ed25519'), '', { mode: 0o600 })
-afterAll(() => rm(home, { recursive: true }))
 
 const shipped = readdirSync(new URL('../inventory', import.meta.url)).map(file => file.replace(/\.yaml$/, ''))
 

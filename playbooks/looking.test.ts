@@ -1,24 +1,23 @@
 import { createHash } from 'node:crypto'
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { stringify } from 'yaml'
 import { runHere } from '../engine/provider/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
 suiteNeeds('gpg')
 
-let folder: string
+const folder = useSharedFolder()
 let keys: Server
 let fingerprint = ''
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'looking-'))
   const gpg = `gpg --homedir '${folder}/gpg' --batch --quiet --passphrase ''`
   const make = `mkdir -m 0700 '${folder}/gpg'; ${gpg} --quick-gen-key lab@example.org future-default 2>/dev/null
 ${gpg} --list-keys --with-colons | sed -n 's/^fpr:*\\([^:]*\\):$/\\1/p' | head -n 1`
@@ -27,9 +26,8 @@ ${gpg} --list-keys --with-colons | sed -n 's/^fpr:*\\([^:]*\\):$/\\1/p' | head -
   keys = createServer((_, response) => response.end(key)).listen(0, '127.0.0.1')
   await new Promise(resolve => keys.once('listening', resolve))
 })
-afterAll(async () => {
+afterAll(() => {
   keys.close()
-  await rm(folder, { recursive: true, force: true })
 })
 
 /** Creates an inventory with two hosts that do not exist, for a provider that creates hosts on this machine. */

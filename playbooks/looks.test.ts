@@ -1,9 +1,9 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { lockLab } from '../engine/play/lab-lock.ts'
 import type { RunEnd } from '../engine/report/events.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 
@@ -16,14 +16,11 @@ groups:
   cluster: { children: [control-plane, workers] }
 `
 
-let home: string
-let inventory: string
+const home = useEmptyFolder()
+const inventory = join(home, 'my lab.yaml')
 beforeEach(async () => {
-  home = await mkdtemp(join(tmpdir(), 'andamio-looks-'))
-  inventory = join(home, 'my lab.yaml')
   await writeFile(inventory, text)
 })
-afterEach(() => rm(home, { recursive: true }))
 
 /** Runs a playbook on this inventory. */
 const look = (playbook: string, ...args: readonly string[]): Promise<Ended> =>

@@ -1,20 +1,16 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useSharedFolder, writeFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 import { ownInventory } from '../lab/testing/own-inventory.ts'
 
 suiteNeeds('linux')
 
-let home: string
-beforeAll(async () => {
-  home = await mkdtemp(join(tmpdir(), 'andamio-bare-'))
-})
-afterAll(() => rm(home, { recursive: true, force: true }))
+const home = useSharedFolder()
 
 /** The same with an inventory whose lab does not exist. */
 const bareOf = async (playbook: string, ...args: readonly string[]) =>
@@ -36,7 +32,7 @@ async function bare(playbook: string, ...args: readonly string[]): Promise<Ended
 }
 
 it('a check reports insufficient memory on this machine, and missing user data', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-own-'))
+  const folder = writeFolder()
   const inventory = join(folder, 'large.yaml')
   const up = async (host: string) => {
     const groups = 'groups: { cluster: { children: [control-plane] } }'
@@ -45,7 +41,6 @@ it('a check reports insufficient memory on this machine, and missing user data',
     return bare('up', '--check', '--inventory', inventory)
   }
   const [large, unread] = [await up('memory: 9999G'), await up('memory: 1G, image: cloud, userData: gone.yaml')]
-  await rm(folder, { recursive: true })
   const message = /would end at once\. This machine has no room for the lab's hosts: room for memory files: [^.]*\./
   expect([large.exit, large.stdout.replaceAll(/\s+/g, ' ')]).toEqual([2, expect.stringMatching(message)])
   expect(large.stdout).toContain('kubeadm-init cp')
@@ -106,11 +101,10 @@ describe('refuses invalid input before anything is done', () => {
   })
 
   it.each([[['--yes']], [['--check']], [[]]])('a down of static hosts: %s', async args => {
-    const folder = await mkdtemp(join(tmpdir(), 'andamio-own-'))
+    const folder = writeFolder()
     const inventory = join(folder, 'own.yaml')
     await writeFile(inventory, 'lab: own\nprovider: static\nhosts: { cp: { address: 192.0.2.10 } }\n')
     const { exit, stdout } = await bare('down', '--inventory', inventory, ...args)
-    await rm(folder, { recursive: true })
     expect(stdout).toContain('hosts-stay')
     expect(stdout).not.toContain('no terminal')
     expect(exit).toBe(64)

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process'
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
 import type { RunEnd, RunStart } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { ownInventory } from '../lab/testing/own-inventory.ts'
 
@@ -20,11 +20,7 @@ const asNobody = process.getuid?.() === 0 ? ['/usr/bin/unshare', '--user', '--']
 // Each of these programs reads hundreds of files. What needs no process of its own is tested in playbooks.test.ts; the
 // bundled program is tested in lib/.
 
-let home: string
-beforeAll(async () => {
-  home = await mkdtemp(join(tmpdir(), 'andamio-bare-'))
-})
-afterAll(() => rm(home, { recursive: true, force: true }))
+const home = useSharedFolder()
 
 /** Fails if a TypeScript loader is registered: on Node 20, that would take most of the time of `--help`. */
 const noLoader = {

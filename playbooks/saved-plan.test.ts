@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { writeFolder } from '../engine/testing/scratch.ts'
 import type { Steps } from '../lab/program/steps.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
@@ -10,8 +10,7 @@ import { inProcess } from '../lab/testing/in-process.ts'
 const fixture = (name: string) => new URL(`fixtures/releases/3b60f18/${name}`, import.meta.url)
 
 test('a plan of 0.3.0 is applied, unless its secret has changed', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'plan-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
+  const folder = writeFolder()
   const at = (name: string) => join(folder, name)
   await cp(fixture('plan.key'), at('state/andamio-plans/key'))
   await writeFile(at('plan.json'), (await readFile(fixture('plan.json'), 'utf8')).replaceAll('/tmp/course', folder))

@@ -1,20 +1,16 @@
 import { X509Certificate } from 'node:crypto'
-import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { openAuthority } from '../engine/pki/authority.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { CredentialsStore } from './credentials.ts'
 import { credentials } from './systems/file-manager/variants.ts'
 
 const [verifiedName = ''] = credentials.certificate
 const storeIn = (folder: string) => new CredentialsStore(folder, 'file-manager', credentials)
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-identity-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 test('reading creates nothing, and created credentials are found again', async () => {
   expect(await storeIn(folder).existing()).toBeUndefined()

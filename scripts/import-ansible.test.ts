@@ -1,15 +1,14 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { parseInventory } from '../engine/inventory/parse.ts'
+import { useSharedFolder, writeFolder } from '../engine/testing/scratch.ts'
 import { importAnsibleProgram } from './import-ansible-program.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'import-'))
+const folder = useSharedFolder()
 const hosts = join(folder, 'hosts')
 writeFileSync(hosts, '[masters]\nm1 ansible_host=192.0.2.1\n[nodes]\nn[1:2].lab.example\n')
-afterAll(() => rmSync(folder, { recursive: true }))
 
 let output: { stdout: string; stderr: string }
 beforeEach(() => {
@@ -24,7 +23,6 @@ beforeEach(() => {
     output.stderr += `${line}\n`
   })
 })
-afterEach(() => vi.restoreAllMocks())
 
 test('shows the inventory and the groups that are still missing', async () => {
   const args = [hosts, '--lab', 'mine', '--group', 'masters=control-plane', '--group', 'nodes=workers']
@@ -95,9 +93,7 @@ test.each([
   ['YAML', `password: ${secret}\n`],
   ['a list in YAML', `hosts: [${secret}]\n`],
 ])('never prints a secret from %s, in the folder of an inventory or given itself', async (_, text) => {
-  const site = mkdtempSync(join(folder, 'site-'))
-  writeFileSync(join(site, 'hosts.ini'), '[workers]\nw1\n')
-  writeFileSync(join(site, 'other'), text)
+  const site = writeFolder({ 'hosts.ini': '[workers]\nw1\n', other: text })
   expect(await importAnsibleProgram([site])).toBe(0)
   expect(lines()).toContain('  w1: { groups: [workers], address: w1 }')
   await importAnsibleProgram([join(site, 'other')])
@@ -108,8 +104,7 @@ test('names a skipped file and the reason, also if no host is left', async () =>
   expect(await importAnsibleProgram([fixture('folder-plugin')])).toBe(0)
   const reason = "20-groups.yaml:1:1: this configures Ansible's plugin constructed and lists no hosts itself\n"
   expect(output.stderr).toContain(reason)
-  const site = mkdtempSync(join(folder, 'plugins-'))
-  writeFileSync(join(site, 'aws_ec2.yml'), 'plugin: amazon.aws.aws_ec2\n')
+  const site = writeFolder({ 'aws_ec2.yml': 'plugin: amazon.aws.aws_ec2\n' })
   expect(await importAnsibleProgram([site])).toBe(64)
   const shown = output.stderr.replace(/\s+/g, ' ')
   expect(shown).toContain("aws_ec2.yml:1:1 was skipped: this configures Ansible's plugin amazon.aws.aws_ec2")
@@ -134,7 +129,7 @@ test('reads UTF-16, users in addresses and addresses inside the cluster', async 
 })
 
 test('writes paths relative to the new inventory', async () => {
-  const project = mkdtempSync(join(folder, 'project-'))
+  const project = writeFolder()
   mkdirSync(join(project, 'inventory'))
   mkdirSync(join(project, 'labs'))
   writeFileSync(join(project, 'ansible.cfg'), '[defaults]\nprivate_key_file = keys/all ; of everybody\n')

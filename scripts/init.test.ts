@@ -18,7 +18,6 @@ beforeEach(() => {
   vi.spyOn(console, 'log').mockReturnValue()
   vi.spyOn(console, 'error').mockReturnValue()
   vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  return () => void vi.restoreAllMocks()
 })
 
 async function init(project: Files | string, from = 'local', ...flags: readonly string[]) {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { usageError } from '../engine/errors.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
 import { mirrorProgram } from './mirror-program.ts'
@@ -20,7 +20,6 @@ beforeEach(() => {
     })
   }
 })
-afterEach(() => vi.restoreAllMocks())
 
 const program = () =>
   quietly(new Command('npx zx scripts/some.mjs')).description('Does much.').option('--check', 'look')

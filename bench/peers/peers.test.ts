@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { afterAll, describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
 import { contenders } from './contenders.ts'
@@ -22,8 +22,7 @@ import { countOf, spoiled, type Work, workOf } from './work.ts'
 
 suiteNeeds('ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-peers-test-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 const hosts: readonly BenchHost[] = ['h1', 'h2'].map((name, index) => ({
   name,
   address: `192.0.2.${index + 1}`,

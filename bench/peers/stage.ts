@@ -3,6 +3,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Found } from '../../engine/provider/provider.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { outputOf } from '../../test/support/child-output.ts'
 import { say } from '../../test/support/log.ts'
 import { runOn } from '../../test/support/system-ssh.ts'
@@ -13,7 +14,6 @@ import { fingerprintScript } from './fingerprint.ts'
 import { bootNative, bootUserModeLinux, type Machines } from './machines.ts'
 import { renderAndamio } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
-import { writeFiles } from './render/files.ts'
 import { renderLimit } from './render/limit.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
 import { spoiled, type Work } from './work.ts'
@@ -83,7 +83,7 @@ export class Stage {
       ...renderPyinfra(work, hosts, { key, folder }),
       ...renderLimit(work, hosts, { key, folder }),
     }
-    await writeFiles(folder, files)
+    writeFiles(folder, files)
   }
 
   #endpoint(host: BenchHost | undefined) {

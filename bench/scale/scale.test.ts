@@ -1,13 +1,13 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { compose } from '../../engine/resource/questions.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { renderAndamio } from '../peers/render/andamio.ts'
-import { writeFiles } from '../peers/render/files.ts'
 import { workOf } from '../peers/work.ts'
 import { type Answer, answerTo, nonceOf, withoutNonce } from './answers.ts'
 import { runWork } from './run-work.ts'
@@ -16,8 +16,7 @@ import { startSshServer } from './ssh-server.ts'
 
 suiteNeeds('ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-scale-test-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 const fragments = [{ script: 'echo hello', timeoutSeconds: 5 }]
 const recorded = (): readonly Answer[] => {
@@ -73,7 +72,7 @@ it('has answers to all current scripts of a run; if not, run `npm run bench:scal
   mkdirSync(home)
   const hosts = await simulateHosts(1, recorded, home)
   try {
-    await writeFiles(home, renderAndamio(workOf(20), [], ''))
+    writeFiles(home, renderAndamio(workOf(20), [], ''))
     const { end } = await runWork(hosts.inventory, { home, playbook: join(home, 'andamio/work.mjs') })
     expect(Object.values(end.hosts)).toMatchObject([{ ok: 20, changed: 0 }])
   } finally {

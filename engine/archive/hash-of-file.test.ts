@@ -1,13 +1,12 @@
 import { createHash } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { hashOfFile } from './hash-of-file.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-hash-'))
+const folder = useSharedFolder()
 const file = join(folder, 'file')
-afterAll(() => rmSync(folder, { recursive: true }))
 
 test.each([0, 1, 256 * 1024, 600_001])('a file of %i bytes', async bytes => {
   const content = Buffer.from(Array.from({ length: bytes }, (_, index) => (index * 31) % 256))

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
-import { mkdtemp, open, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { open, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { type ExecEntry, openExecLog } from './exec-log.ts'
 import { connectLocal } from './local.ts'
@@ -12,11 +12,7 @@ import { sendEntries } from './upload.ts'
 
 suiteNeeds('root')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-log-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 /** Returns the log of these commands with their input; `file` is the log's path. */
 const logOf = (...commands: readonly (readonly [command: string, stdin?: string])[]) =>

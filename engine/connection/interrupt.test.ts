@@ -1,10 +1,10 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { knownHostLine } from './known-hosts.ts'
@@ -16,8 +16,7 @@ import { makeKey } from './testing/keys.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-interrupt-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 const hostKey = makeKey(folder, 'host')
 const knownHostsFile = join(folder, 'known_hosts')

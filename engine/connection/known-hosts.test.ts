@@ -1,10 +1,10 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { SshEndpoint } from './connection.ts'
 import { HostKeyCheck } from './host-key.ts'
 import { addKnownHost, knownHostLine, knownName, readKnownHosts } from './known-hosts.ts'
@@ -15,7 +15,7 @@ import { type KeyPair, makeKey } from './testing/keys.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-known-'))
+const folder = useSharedFolder()
 const file = join(folder, 'known_hosts')
 let key: KeyPair
 let other: KeyPair
@@ -29,10 +29,7 @@ beforeAll(async () => {
   host = await startFakeHost({ hostKeys: [key, rsa] })
 })
 beforeEach(() => rmSync(file, { force: true }))
-afterAll(async () => {
-  await host.close()
-  rmSync(folder, { recursive: true })
-})
+afterAll(() => host.close())
 
 const endpoint = (changes: Partial<SshEndpoint> = {}): SshEndpoint =>
   sshEndpoint({ port: host.port, identityFiles: [other.file], knownHostsFile: file, ...changes })

@@ -1,8 +1,8 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import type { ExecResult } from './connection.ts'
 import { startHere } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
@@ -10,11 +10,10 @@ import { attend, limited, type Running } from './running-command.ts'
 
 suiteNeeds('linux')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-shell-'))
+const folder = useEmptyFolder()
 const opened: Running[] = []
 afterEach(() => {
   for (const way of opened.splice(0)) way.abandon()
-  rmSync(folder, { recursive: true, force: true })
 })
 
 const open = (): Running => {

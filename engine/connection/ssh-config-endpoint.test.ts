@@ -1,9 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { hostname, tmpdir, userInfo } from 'node:os'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { SshConfig } from './ssh-config.ts'
 import { type AskedLogin, endpointOf } from './ssh-config-endpoint.ts'
 import { readJump } from './ssh-jump.ts'
@@ -11,11 +12,9 @@ import { readJump } from './ssh-jump.ts'
 suiteNeeds('ssh')
 
 const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2']
-const home = mkdtempSync(join(tmpdir(), 'ssh-home-'))
+const home = useSharedFolder()
 mkdirSync(join(home, '.ssh', 'conf.d'), { recursive: true })
 beforeEach(() => vi.stubEnv('HOME', home))
-afterEach(() => vi.unstubAllEnvs())
-afterAll(() => rmSync(home, { recursive: true }))
 
 function login(text: string, wanted: AskedLogin) {
   writeFileSync(join(home, '.ssh', 'config'), text)

@@ -1,15 +1,14 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { SshConfig } from './ssh-config.ts'
 
 suiteNeeds('ssh')
 
-const folder = mkdtempSync(join(tmpdir(), 'ssh-spelling-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 const file = join(folder, 'config')
 
 const read = (text: string) => {

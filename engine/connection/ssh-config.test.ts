@@ -1,16 +1,16 @@
 import { execFileSync } from 'node:child_process'
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir, userInfo } from 'node:os'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
-import { afterAll, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { type Keyword, SshConfig } from './ssh-config.ts'
 
 suiteNeeds('ssh')
 
-const folder = mkdtempSync(join(tmpdir(), 'ssh-config-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 /** Returns the values of OpenSSH's own client by keyword, in its order. */
 function askSsh(file: string, host: string): Map<string, string[]> {

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
-import { expect, it, onTestFinished, test, vi } from 'vitest'
+import { expect, it, test, vi } from 'vitest'
 import type { SshEndpoint } from './connection.ts'
 import { dialFailure, inTurnAt, sshSocket } from './ssh-dial.ts'
 
@@ -56,7 +56,6 @@ it.each([
   ['linux', '192.168.64.2', 'sshd listens'],
 ] as const)('on %s, no route to %s advises: %s', (platform, address, advice) => {
   const spy = vi.spyOn(process, 'platform', 'get').mockReturnValue(platform)
-  onTestFinished(() => spy.mockRestore())
   const error = dialFailure({ code: 'EHOSTUNREACH' }, 'cp', { user: 'ubuntu', address, port: 22 } as SshEndpoint)
   expect(error).toMatchObject({ failure: { next: expect.stringContaining(advice) } })
 })

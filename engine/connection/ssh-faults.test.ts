@@ -1,10 +1,10 @@
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection, SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { reconnecting } from './reconnect.ts'
@@ -18,7 +18,7 @@ import { upload } from './upload.ts'
 
 suiteNeeds('root', 'sudo', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-faults-'))
+const folder = useSharedFolder()
 const knownHostsFile = join(folder, 'known_hosts')
 let hostKey: KeyPair
 let user: KeyPair
@@ -28,7 +28,6 @@ beforeAll(() => {
   user = makeKey(folder, 'user')
   writeFileSync(knownHostsFile, knownHostLine('fake', hostKey.publicKey))
 })
-afterAll(() => rmSync(folder, { recursive: true }))
 
 const endpoint = (port: number, login = 'root'): SshEndpoint =>
   sshEndpoint({ port, user: login, identityFiles: [user.file], knownHostsFile, hostKeyAlias: 'fake' })

@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, test, vi } from 'vitest'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { fingerprint } from './host-key.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
@@ -17,7 +17,7 @@ import { type Sshd, startSshd } from './testing/sshd.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-keys-'))
+const folder = useSharedFolder()
 const path = (name: string): string => join(folder, name)
 const names = ['agent1', 'agent2', 'agent3', 'agent4', 'agent5', 'agent6', 'both', 'file', 'rsa', 'locked', 'bare']
 const keys = new Map<string, KeyPair>()
@@ -52,10 +52,7 @@ beforeAll(async () => {
     [strict, deaf].map(({ port }) => knownHostLine(`[127.0.0.1]:${port}`, hostKey.publicKey)).join(''),
   )
 })
-afterAll(async () => {
-  await Promise.all([agent.close(), strict.close(), deaf.close()])
-  rmSync(folder, { recursive: true })
-})
+afterAll(() => Promise.all([agent.close(), strict.close(), deaf.close()]))
 
 function configure(sshd: Sshd, lines: readonly string[]): string {
   const file = path('config')

@@ -1,12 +1,12 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
@@ -18,7 +18,7 @@ import { upload } from './upload.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-ssh-'))
+const folder = useSharedFolder()
 const knownHostsFile = join(folder, 'known_hosts')
 let sshd: Sshd
 let hostKey: KeyPair
@@ -30,10 +30,7 @@ beforeAll(async () => {
   sshd = await startSshd(folder, { host: [hostKey], user })
   writeFileSync(knownHostsFile, knownHostLine('real', hostKey.publicKey))
 })
-afterAll(async () => {
-  await sshd.close()
-  rmSync(folder, { recursive: true })
-})
+afterAll(() => sshd.close())
 
 const endpoint = (changes: Partial<SshEndpoint> = {}): SshEndpoint =>
   sshEndpoint({ port: sshd.port, identityFiles: [user.file], knownHostsFile, hostKeyAlias: 'real', ...changes })
@@ -117,7 +114,6 @@ describe('a real sshd', () => {
     const connection = await connectSsh('real', endpoint({ agent: true, identityFiles: [] }))
     expect((await connection.exec('true', { timeoutSeconds: 5 })).code).toBe(0)
     await connection.close()
-    vi.unstubAllEnvs()
     agent.kill()
     await once(agent, 'exit')
   })
@@ -126,7 +122,6 @@ describe('a real sshd', () => {
     vi.stubEnv('SSH_AUTH_SOCK', join(folder, 'none'))
     const connection = await connectSsh('real', endpoint({ agent: true }))
     await connection.close()
-    vi.unstubAllEnvs()
   })
 })
 

@@ -1,16 +1,17 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { afterAll, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { writeProgram } from '../testing/files.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { connectLocal } from './local.ts'
 import { pieceBytes, upload } from './upload.ts'
 
 suiteNeeds('root')
 
-const top = mkdtempSync(join(tmpdir(), 'andamio-upload-stream-'))
+const top = useSharedFolder()
 const folder = join(top, "it's a folder")
 const path = join(folder, 'file')
 const local = connectLocal('here')
@@ -19,7 +20,6 @@ beforeEach(() => {
   rmSync(folder, { recursive: true, force: true })
   mkdirSync(folder)
 })
-afterAll(() => rmSync(top, { recursive: true }))
 
 const put = (connection: Connection, content: Uint8Array) =>
   upload(connection, { path, content, mode: '0600', owner: '0:0' })
@@ -85,7 +85,7 @@ test('a disk error during the transfer is reported at its end', async () => {
   const shims = join(top, 'shims')
   mkdirSync(shims)
   const failing = `[ -e ${top}/told ] || { : >${top}/told; echo "sync: error syncing: Input/output error" >&2; exit 1; }`
-  writeFileSync(join(shims, 'sync'), `#!/bin/sh\n${failing}\nexec /bin/sync "$@"\n`, { mode: 0o755 })
+  writeProgram(shims, 'sync', `${failing}\nexec /bin/sync "$@"`)
   writeFileSync(path, 'old')
   const worn = connectLocal('here', { env: { PATH: `${shims}:/usr/bin:/bin` } })
   await expect(put(worn, Buffer.alloc(3_000_000, 'new'))).rejects.toMatchObject({

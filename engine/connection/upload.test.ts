@@ -1,26 +1,17 @@
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { writeProgram } from '../testing/files.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection, ExecOptions, UploadDirectory, UploadFile } from './connection.ts'
 import { connectLocal } from './local.ts'
 import { fitting, sendEntries, upload } from './upload.ts'
 
 suiteNeeds('root')
 
-const top = mkdtempSync(join(tmpdir(), 'andamio-upload-'))
+const top = useSharedFolder()
 const folder = join(top, "it's a folder")
 const path = join(folder, '-name $(id)')
 const local = connectLocal('here')
@@ -30,7 +21,6 @@ beforeEach(() => {
   rmSync(folder, { recursive: true, force: true })
   mkdirSync(folder)
 })
-afterAll(() => rmSync(top, { recursive: true }))
 
 describe('upload', () => {
   test.each([0, 1, 65_535, 65_536, 65_537, 3_000_001])('%i bytes arrive completely', async size => {
@@ -175,9 +165,7 @@ describe('upload', () => {
   test('is accessible only for root while its owner changes', async () => {
     const shims = join(top, 'shims')
     mkdirSync(shims)
-    writeFileSync(join(shims, 'chown'), `#!/bin/sh\nstat -c %a . "$3" >>${shims}/modes\nexec /bin/chown "$@"\n`, {
-      mode: 0o755,
-    })
+    writeProgram(shims, 'chown', `stat -c %a . "$3" >>${shims}/modes\nexec /bin/chown "$@"`)
     const watched = connectLocal('here', { env: { PATH: `${shims}:/usr/bin:/bin` } })
     await upload(watched, { path, content: 'x', mode: '0440', owner: '10001:10002' })
     expect(readFileSync(join(shims, 'modes'), 'utf8')).toBe('700\n600\n')

@@ -1,17 +1,13 @@
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
+import { useEmptyFolder, writeFolder } from '../testing/scratch.ts'
 import { loadInventory } from './load.ts'
 
 const builtinFolder = fileURLToPath(new URL('../../inventory', import.meta.url))
 const fixture = (path: string) => fileURLToPath(new URL(`fixtures/${path}`, import.meta.url))
-let cwd = ''
-beforeEach(async () => {
-  cwd = await mkdtemp(join(tmpdir(), 'inventory-'))
-})
-afterEach(() => rm(cwd, { recursive: true }))
+const cwd = useEmptyFolder()
 
 /** The variables that these inventories set; the playbooks' tests check that the roles have them. */
 const roleVars = { 'control-plane': { ignorePreflightErrors: [] }, 'file-manager': { variant: '' } }
@@ -54,12 +50,8 @@ describe('loading', () => {
   })
 
   it('uses the given path in messages about another folder', async () => {
-    const elsewhere = await mkdtemp(join(tmpdir(), 'elsewhere-'))
-    const path = join(elsewhere, 'theirs.yaml')
-    await writeFile(path, 'lab: Theirs\n')
-    const error = await load(path)
-      .finally(() => rm(elsewhere, { recursive: true }))
-      .catch(error => error)
+    const path = join(writeFolder({ 'theirs.yaml': 'lab: Theirs\n' }), 'theirs.yaml')
+    const error = await load(path).catch(error => error)
     expect(error).toMatchObject({ failure: { place: `${path}:1:1` } })
   })
 

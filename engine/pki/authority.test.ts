@@ -1,13 +1,13 @@
 import { execFile } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { createServer, get } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { existingAuthority, openAuthority } from './authority.ts'
 import { whyRenew } from './standing.ts'
 import { makeAuthority } from './x509.ts'
@@ -16,12 +16,7 @@ suiteNeeds('openssl')
 
 const run = promisify(execFile)
 const names = ['registry.lab.internal', '127.0.0.1']
-let folder: string
-
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-pki-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 test('an authority is created once, and then opened again', async () => {
   expect(await existingAuthority(folder)).toBeUndefined()

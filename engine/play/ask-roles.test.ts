@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Found } from '../provider/provider.ts'
@@ -10,6 +9,7 @@ import { command } from '../resources/command.ts'
 import { directory } from '../resources/directory.ts'
 import { file } from '../resources/file.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder, useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
 import { perform } from './playbook.ts'
 import { type AnyRole, defineRole, type RoleView } from './role.ts'
@@ -17,8 +17,8 @@ import { labOf, strictProvider } from './testing/lab.ts'
 
 suiteNeeds('root')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-roles-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
+useStateHome()
 
 const role = (name: string, resources: (view: RoleView) => unknown): AnyRole =>
   defineRole({ name, summary: '', vars: {}, resources: (_, view) => resources(view) as [] })
@@ -32,7 +32,6 @@ async function run(roles: readonly AnyRole[], { check = false, is = 'running' as
       : is === 'unknown'
         ? { is, why: '' }
         : { is }
-  process.env.XDG_STATE_HOME = join(folder, 'state')
   const exit = await perform(
     { name: 'site', steps: [play('Set up', { on: 'all', roles })], exclusive: false },
     {
@@ -45,7 +44,7 @@ async function run(roles: readonly AnyRole[], { check = false, is = 'running' as
       provider: async () => strictProvider({ a: found }),
       connect: () => async host => connectLocal(host),
     },
-  ).finally(() => delete process.env.XDG_STATE_HOME)
+  )
   const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
   return { exit, ends, seen: ends.map(({ role, kind, outcome }) => `${role}: ${kind} ${outcome}`) }
 }

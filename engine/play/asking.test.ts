@@ -1,21 +1,12 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { readdir } from 'node:fs/promises'
+import { expect, it } from 'vitest'
 import { usageError } from '../errors.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { perform } from './playbook.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
-let state: string
-beforeEach(async () => {
-  state = await mkdtemp(join(tmpdir(), 'andamio-asking-'))
-  process.env.XDG_STATE_HOME = state
-})
-afterEach(async () => {
-  delete process.env.XDG_STATE_HOME
-  await rm(state, { recursive: true })
-})
+const state = useStateHome()
 
 const run = (steps: readonly Step[], check = false) =>
   perform(

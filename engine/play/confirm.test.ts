@@ -1,13 +1,11 @@
 import { PassThrough } from 'node:stream'
-import { afterEach, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { AndamioError } from '../errors.ts'
 import type { Provider } from '../provider/provider.ts'
 import { askToSpend, confirmName } from './confirm.ts'
 import { Run } from './run.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
-
-afterEach(() => vi.restoreAllMocks())
 
 interface Asked {
   readonly typed?: string

@@ -1,24 +1,13 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import type { Provider } from '../provider/provider.ts'
 import type { Event } from '../report/events.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { hosts } from './hosts.ts'
 import { perform } from './playbook.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'ended-early-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  vi.restoreAllMocks()
-  await rm(folder, { recursive: true })
-})
+useStateHome()
 
 const left = { text: 'One machine runs, for 1 USD an hour.', data: { machines: ['m-1'] } }
 

@@ -1,27 +1,17 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import { file } from '../resources/file.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
 const root = usePrivateRoot()
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-first-question-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await root().sh('rm -rf /run/cloud-init /srv/*')
-  await rm(folder, { recursive: true })
-})
+useStateHome()
+afterEach(() => root().sh('rm -rf /run/cloud-init /srv/*'))
 
 /** A file with the host's operating system, which the role knows only after the host has answered. */
 const role = defineRole({

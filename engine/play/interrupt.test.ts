@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { parallel, play } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
@@ -17,16 +17,7 @@ import { labOf, strictProvider } from './testing/lab.ts'
 
 suiteNeeds('root')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'interrupt-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  vi.restoreAllMocks()
-  await rm(folder, { recursive: true })
-})
+const folder = useStateHome()
 
 /** Performs one step on the host `a`, which is this machine, and returns the events. */
 function performing(step: Partial<Step> & Pick<Step, 'perform'>, unread?: AbortSignal) {

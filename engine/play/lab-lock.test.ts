@@ -1,17 +1,13 @@
 import { spawn } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { identify, type ProcessIdentity } from '../process/identity.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { labsFolder, stateFolder } from './folders.ts'
 import { type Holder, lockLab, removeDead, rightTo } from './lab-lock.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-lock-'))
-})
-afterEach(() => rm(folder, { recursive: true, force: true }))
+const folder = useEmptyFolder()
 
 /** Starts a run; the result has a function that ends it. */
 async function startHolder(): Promise<{ readonly holder: Holder; kill(): Promise<void> }> {
@@ -33,14 +29,14 @@ async function deadHolder(): Promise<Holder> {
   return holder
 }
 
-const lockPath = () => join(folder, 'lock')
+const lockPath = join(folder, 'lock')
 const leave = (path: string, holder: Holder) => writeFile(path, JSON.stringify(holder))
 
 /** Creates the lock of a killed process. */
 async function leaveDeadLock(): Promise<Holder> {
   const holder = await deadHolder()
   await mkdir(folder, { recursive: true })
-  await leave(lockPath(), holder)
+  await leave(lockPath, holder)
   return holder
 }
 
@@ -91,18 +87,18 @@ describe('a stale lock that another run is removing', () => {
   it('has one winner after several holders of the removal lock were killed in turn', async () => {
     for (let round = 0; round < 10; round++) {
       const [first, second, third] = [await leaveDeadLock(), await deadHolder(), await deadHolder()]
-      await leave(rightTo(lockPath(), first), second)
-      await leave(rightTo(lockPath(), first, second), third)
+      await leave(rightTo(lockPath, first), second)
+      await leave(rightTo(lockPath, first, second), third)
       const tries = await Promise.allSettled(Array.from({ length: 8 }, () => lockLab(folder, 'up')))
       expect(tries.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
       expect(await readdir(folder)).toEqual(['lock'])
-      await rm(lockPath())
+      await rm(lockPath)
     }
   })
 
   it('is waited for while that run removes it, however long that takes', async () => {
     const [dead, remover] = [await leaveDeadLock(), await startHolder()]
-    const right = rightTo(lockPath(), dead)
+    const right = rightTo(lockPath, dead)
     await leave(right, remover.holder)
     await utimes(right, 1, 1)
     let ended = false
@@ -111,7 +107,7 @@ describe('a stale lock that another run is removing', () => {
     })
     const started = performance.now()
     await expect.poll(() => performance.now() - started > 200 || ended).toBe(true)
-    expect([ended, JSON.parse(await readFile(lockPath(), 'utf8'))]).toEqual([false, dead])
+    expect([ended, JSON.parse(await readFile(lockPath, 'utf8'))]).toEqual([false, dead])
     await remover.kill()
     await (await waiting).release()
   })
@@ -119,10 +115,10 @@ describe('a stale lock that another run is removing', () => {
   it('does not remove the lock that has replaced it, even if a removal lock was late', async () => {
     const dead = await leaveDeadLock()
     const next = await startHolder()
-    await leave(lockPath(), next.holder)
+    await leave(lockPath, next.holder)
     const mine = join(folder, 'mine')
     await leave(mine, await deadHolder())
-    await removeDead(lockPath(), dead, mine)
+    await removeDead(lockPath, dead, mine)
     await expect(lockLab(folder, 'up')).rejects.toMatchObject({ failure: { code: 'lab-locked' } })
     expect((await readdir(folder)).sort()).toEqual(['lock', 'mine'])
     await next.kill()
@@ -131,7 +127,6 @@ describe('a stale lock that another run is removing', () => {
 
 describe('the folder of a lab', () => {
   beforeEach(() => vi.stubEnv('XDG_STATE_HOME', folder))
-  afterEach(() => vi.unstubAllEnvs())
 
   it('is removed if it is empty, and so is the folder of all labs', async () => {
     await (await lockLab(stateFolder('one'), 'down')).release()

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { writeFileSync } from 'node:fs'
+import { expect, it } from 'vitest'
 import { AndamioError } from '../errors.ts'
 import type { Failure, Loss } from '../report/events.ts'
 import { type AnyResource, operator } from '../resource/resource.ts'
 import { task } from '../resource/task.ts'
+import { writeFolder } from '../testing/scratch.ts'
 import { type Backups, protectionFile } from './loss-gate.ts'
 import { playList } from './play-roles.ts'
 import { backupsFact, Run } from './run.ts'
@@ -15,8 +14,7 @@ import { typeAnswers } from './testing/terminal.ts'
 
 /** A run whose `log` has its warnings, applied resources and error codes in order. */
 function start(options: Partial<RunOptions> = {}, take?: Backups['take']) {
-  const stateFolder = mkdtempSync(join(tmpdir(), 'andamio-gate-'))
-  onTestFinished(() => rmSync(stateFolder, { recursive: true }))
+  const stateFolder = writeFolder()
   const log: string[] = []
   const failures: Failure[] = []
   const run = new Run({

@@ -1,25 +1,15 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ResourceList } from '../resource/resource.ts'
 import { resources } from '../resources/catalogue.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { Secret } from '../shell/secret.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import type { RunOptions } from './run-parts.ts'
 import { type Declare, runRole } from './testing/run-role.ts'
 
 const { attempt, command, directory, file, fileAbsent, folder, read, symlink, text } = resources
 const root = usePrivateRoot()
-let state: string
-beforeAll(() => {
-  state = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
-  vi.stubEnv('XDG_STATE_HOME', state)
-})
-afterAll(() => {
-  vi.unstubAllEnvs()
-  rmSync(state, { recursive: true })
-})
+useStateHome()
 beforeEach(() => root().sh('rm -rf /etc/t /var/lib/andamio; mkdir -m 1777 /etc/t'))
 
 const run = (declare: Declare, options?: Partial<RunOptions>, plays?: string[]) =>

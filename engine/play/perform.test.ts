@@ -1,7 +1,6 @@
-import { chmod, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { chmod, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
 import { connectLocal } from '../connection/local.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
@@ -14,6 +13,7 @@ import { file } from '../resources/file.ts'
 import { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { inOrder, parallel, play } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
@@ -22,15 +22,8 @@ import { labOf, strictProvider } from './testing/lab.ts'
 
 suiteNeeds('root')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-perform-'))
-  process.env.XDG_STATE_HOME = join(folder, 'state')
-})
-afterEach(async () => {
-  delete process.env.XDG_STATE_HOME
-  await rm(folder, { recursive: true, force: true })
-})
+const folder = useEmptyFolder()
+beforeEach(() => void vi.stubEnv('XDG_STATE_HOME', join(folder, 'state')))
 
 /** A resource for a file, created by a real shell. */
 function made(name: string, script?: string): Resource<boolean> {

@@ -1,7 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { AndamioError } from '../errors.ts'
@@ -9,21 +6,14 @@ import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { Secret } from '../shell/secret.ts'
 import { needs } from '../testing/needs.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
 import { perform, redactEvent } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-redact-'))
-  process.env.XDG_STATE_HOME = folder
-})
-afterEach(async () => {
-  delete process.env.XDG_STATE_HOME
-  await rm(folder, { recursive: true, force: true })
-})
+useStateHome()
 
 /** All events of a run, as a program reads them with `--json`. */
 async function outputOf(step: Step): Promise<string> {

@@ -1,12 +1,10 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import type { ResourceList } from '../resource/resource.ts'
 import { file } from '../resources/file.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { play, readingAhead } from './play.ts'
 import { perform } from './playbook.ts'
 import { defineRole, type RoleView } from './role.ts'
@@ -14,16 +12,10 @@ import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 
 const root = usePrivateRoot()
-let folder: string
+useStateHome()
 const reset = () => root().sh('rm -rf /srv/*; umask 022; printf old >/srv/a; printf old >/srv/b')
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-read-ahead-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
   await reset()
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
 })
 
 const step = (perform: Step['perform']): Step => ({ title: 'step', roles: [], groups: [], perform })

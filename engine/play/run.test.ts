@@ -1,7 +1,6 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Found } from '../provider/provider.ts'
@@ -10,6 +9,7 @@ import type { ApiTarget } from '../resource/probe.ts'
 import { type AnyResource, absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { sh } from '../shell/sh.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { lockLab } from './lab-lock.ts'
 import { play } from './play.ts'
 import { perform } from './playbook.ts'
@@ -61,14 +61,9 @@ it('a failed connection to a host is tried again', async () => {
 })
 
 const root = usePrivateRoot()
-let folder: string
+const folder = useEmptyFolder()
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-run-lease-'))
   await root().sh('rm -rf /var/lib/andamio /run/lock/andamio-lease* /srv/*')
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
 })
 
 const lease = () => root().sh('cat /var/lib/andamio/lease 2>/dev/null || echo none')

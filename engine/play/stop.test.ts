@@ -1,19 +1,12 @@
-import { access, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { access, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { labsFolder } from './folders.ts'
 import { fileTrouble } from './stop.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-trouble-'))
-  vi.stubEnv('XDG_STATE_HOME', join(folder, 'state'))
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
-})
+const folder = useEmptyFolder()
+beforeEach(() => void vi.stubEnv('XDG_STATE_HOME', join(folder, 'state')))
 
 /** An error as Node throws it; simulated, because root is refused nothing that a test could set up. */
 const refused = (code: string, syscall: string, path?: string) =>

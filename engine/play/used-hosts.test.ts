@@ -1,8 +1,5 @@
 /** Roles on hosts with a history: what they do not declare stays, or `--check` says that it cannot. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest'
 import type { ResourceList } from '../resource/resource.ts'
 import { resources as r } from '../resources/catalogue.ts'
 import { sha256 } from '../resources/content.ts'
@@ -10,20 +7,13 @@ import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { Secret } from '../shell/secret.ts'
 import { whyNotRead } from '../shell/testing/read-only.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { defineRole } from './role.ts'
 import { runRole } from './testing/run-role.ts'
 
 suiteNeeds('setfacl', 'setfattr', 'chattr', 'curl', 'git')
 const root = usePrivateRoot()
-let state: string
-beforeAll(() => {
-  state = mkdtempSync(join(tmpdir(), 'andamio-used-hosts-'))
-  vi.stubEnv('XDG_STATE_HOME', state)
-})
-afterAll(() => {
-  vi.unstubAllEnvs()
-  rmSync(state, { recursive: true })
-})
+useStateHome()
 beforeEach(() => root().sh('rm -rf /var/lib/andamio; mount -t tmpfs -o size=8m,mode=755 none /srv'))
 afterEach(() => root().sh('umount -R /srv'))
 

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import type { Event } from './events.ts'
 import { renderPage } from './html/html.ts'
 import { prettyReporter } from './pretty.ts'
@@ -6,7 +6,7 @@ import { ended } from './samples/parts.ts'
 import { Script } from './samples/script.ts'
 import { Sink } from './samples/sink.ts'
 
-vi.stubEnv('FORCE_COLOR', undefined)
+beforeEach(() => void vi.stubEnv('FORCE_COLOR', undefined))
 
 /** A check of two hosts: one exists; for the other there is only the record of its image. */
 function look(absent: 'ok' | 'assumed'): readonly Event[] {

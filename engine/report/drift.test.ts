@@ -1,7 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { writeFolder } from '../testing/scratch.ts'
 import { driftReporter } from './drift.ts'
 import type { Event } from './events.ts'
 import { Sink } from './samples/sink.ts'
@@ -17,7 +17,7 @@ const looked: Event = {
 }
 
 it('reports no difference only if everything was checked, also on the page of a workflow', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-drift-'))
+  const folder = writeFolder()
   const output = (name: string, ...events: readonly Event[]) => {
     const stream = new Sink()
     const page = join(folder, name)
@@ -37,11 +37,10 @@ it('reports no difference only if everything was checked, also on the page of a 
     'Interrupted: not all was looked at; nothing so far differs: 1 thing looked at in 5.4 s.',
     'Interrupted: not all was looked at.',
   ])
-  rmSync(folder, { recursive: true })
 })
 
 it('writes the same text into the table of a workflow as to the terminal, with any characters', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-drift-'))
+  const folder = writeFolder()
   const page = join(folder, 'page')
   const reporter = driftReporter({ stream: new Sink(), env: { GITHUB_STEP_SUMMARY: page }, quiet: false, fix: 'up' })
   const changes = [{ attribute: 'mode', before: '0777', after: '0644' }]
@@ -51,5 +50,4 @@ it('writes the same text into the table of a workflow as to the terminal, with a
     .split('\n')
     .filter(line => line.startsWith('| cp'))
   expect(row).toBe('| cp | file /srv/a\\|b\\_\\*&#60;c&#62; | mode 0777 -&#62; 0644 |')
-  rmSync(folder, { recursive: true })
 })

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
-import { lstat, mkdir, mkdtemp, readdir, readFile, rm, rmdir, stat, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { lstat, mkdir, readdir, readFile, rmdir, stat, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import type { Event, Reporter } from './events.ts'
 import { annotation } from './failures.ts'
 import { jsonReporter } from './json.ts'
@@ -16,11 +16,7 @@ import { Sink } from './samples/sink.ts'
 
 suiteNeeds('python3')
 
-let folder = ''
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'report-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 async function send(reporters: readonly Reporter[], events: readonly Event[]): Promise<void> {
   for (const event of events) for (const reporter of reporters) reporter.on(event)

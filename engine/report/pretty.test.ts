@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Event } from './events.ts'
 import { styleOf } from './layout.ts'
 import { prettyReporter } from './pretty.ts'
@@ -9,12 +9,7 @@ import { Tally } from './tally.ts'
 import { liveLines } from './terminal.ts'
 
 // Colour depends on the terminal; a CI that forces it must not change the compared text.
-beforeEach(() => {
-  vi.stubEnv('FORCE_COLOR', undefined)
-})
-afterEach(() => {
-  vi.unstubAllEnvs()
-})
+beforeEach(() => void vi.stubEnv('FORCE_COLOR', undefined))
 
 const golden = (name: string) => new URL(`fixtures/${name}.txt`, import.meta.url).pathname
 
@@ -126,12 +121,7 @@ describe('a run on a pipe', () => {
 })
 
 describe('a long silence on a pipe', () => {
-  beforeEach(() => {
-    vi.useFakeTimers({ now: Date.UTC(2026, 0, 12, 9) })
-  })
-  afterEach(() => {
-    vi.useRealTimers()
-  })
+  beforeEach(() => void vi.useFakeTimers({ now: Date.UTC(2026, 0, 12, 9) }))
 
   it('is interrupted by a line every half a minute', () => {
     const stream = new Sink()
@@ -151,12 +141,7 @@ describe('a long silence on a pipe', () => {
 })
 
 describe('a line that others may share', () => {
-  beforeEach(() => {
-    vi.useFakeTimers({ now: Date.UTC(2026, 0, 12, 9) })
-  })
-  afterEach(() => {
-    vi.useRealTimers()
-  })
+  beforeEach(() => void vi.useFakeTimers({ now: Date.UTC(2026, 0, 12, 9) }))
 
   it.each([
     ['waits a few seconds for them', (events: readonly Event[]) => events, 4000, 6000],

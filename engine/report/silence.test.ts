@@ -1,15 +1,10 @@
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { prettyReporter } from './pretty.ts'
 import { Sink } from './samples/sink.ts'
 
 const began = Date.UTC(2026, 0, 12, 9)
 
-beforeEach(() => {
-  vi.useFakeTimers({ now: began })
-})
-afterEach(() => {
-  vi.useRealTimers()
-})
+beforeEach(() => void vi.useFakeTimers({ now: began }))
 
 it('on a pipe, names the host that is slow to answer, or else the play', () => {
   const stream = new Sink()

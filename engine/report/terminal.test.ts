@@ -1,17 +1,12 @@
 import fc from 'fast-check'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { styleOf } from './layout.ts'
 import { Screen } from './samples/screen.ts'
 import { Sink } from './samples/sink.ts'
 import { Tally } from './tally.ts'
 import { createTerminal, liveLines } from './terminal.ts'
 
-beforeEach(() => {
-  vi.useFakeTimers()
-})
-afterEach(() => {
-  vi.useRealTimers()
-})
+beforeEach(() => void vi.useFakeTimers())
 
 /** A terminal with the live lines `live`; each `show` waits for the repaint. */
 function setUp(columns = 40, rows = 12) {

@@ -1,20 +1,19 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
 import { sendEntries } from '../connection/upload.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { guard } from './writer.ts'
 
 suiteNeeds('root')
 
-const top = mkdtempSync(join(tmpdir(), 'andamio-guard-'))
+const top = useSharedFolder()
 const calls = join(top, 'calls')
 mkdirSync(join(top, 'programs'))
 writeFileSync(join(top, 'programs', 'sync'), `#!/bin/sh\necho "$@" >>${calls}\nexec /bin/sync "$@"\n`, { mode: 0o755 })
 beforeEach(() => writeFileSync(calls, ''))
-afterAll(() => rmSync(top, { recursive: true }))
 
 /** Runs on this machine, with its own fence file and lock in private mounts. */
 const host = connectLocal('here', {

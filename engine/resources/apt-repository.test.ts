@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { writeFolder } from '../testing/scratch.ts'
 import { listName, renderSource } from './apt-repository.ts'
 
 suiteNeeds('apt-get')
@@ -16,7 +16,7 @@ test('lists are named as apt itself names them', () => {
     ['http://host/x@y+z', 'sub/dir/'],
     ['file:/srv/repo', './'],
   ] as const
-  const folder = mkdtempSync(join(tmpdir(), 'apt-source-'))
+  const folder = writeFolder()
   const list = join(folder, 'some.list')
   writeFileSync(
     list,
@@ -27,7 +27,6 @@ test('lists are named as apt itself names them', () => {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'ignore'],
   })
-  rmSync(folder, { recursive: true })
   const named = [...output.matchAll(/ (\S+)InRelease /g)].map(([, name]) => name)
   expect(places.map(([uri, suite]) => listName({ name: 'x', uri, suite, components: [] })).sort()).toEqual(named.sort())
 })

@@ -1,8 +1,8 @@
-import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { absent } from '../resource/resource.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { directory } from './directory.ts'
 import { directoryAbsent } from './directory-absent.ts'
 import { fileAbsent } from './file.ts'
@@ -57,11 +57,7 @@ test.each(['echo data >/srv/taken', 'ln -s /etc /srv/taken'])('something else at
 })
 
 const host = usePrivateRoot()
-let from: string
-beforeEach(async () => {
-  from = await mkdtemp(join(tmpdir(), 'folder-'))
-})
-afterEach(() => rm(from, { recursive: true }))
+const from = useEmptyFolder()
 
 test('a folder is copied with its content, and other files there stay', async () => {
   await mkdir(join(from, 'bin'))

@@ -1,21 +1,19 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { Late } from '../resource/late.ts'
 import type { AnyResource, Present } from '../resource/resource.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
 import { hostNames, hostNamesAbsent, namesWithoutHost } from './host-names.ts'
 
 suiteNeeds('linux')
 
-let folder: string
+const folder = useEmptyFolder()
 let path: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-names-'))
+beforeEach(() => {
   path = join(folder, 'hosts')
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 /** Applies a resource as a run does, and returns its changes. */
 async function converge(resource: AnyResource): Promise<readonly unknown[]> {

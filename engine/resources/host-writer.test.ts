@@ -1,7 +1,7 @@
 import { uptime } from 'node:os'
 import { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Connection, ExecOptions, UploadFile } from '../connection/connection.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { HostWriterOverSsh, LeaseRefused, type Permission, type Permit } from '../resource/writer.ts'
@@ -10,9 +10,6 @@ import { usePrivateRoot } from './testing/private-root.ts'
 
 const root = usePrivateRoot()
 beforeEach(() => root().sh('rm -rf /var/lib/andamio /srv/*'))
-afterEach(() => {
-  vi.useRealTimers()
-})
 
 const fence = () => root().sh('cat /var/lib/andamio/fence')
 const made = () => root().sh('ls -A /srv')

@@ -1,14 +1,12 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { expiries, fingerprints, lastExpiry } from './openpgp.ts'
 
 suiteNeeds('gpg')
 
-const home = mkdtempSync(join(tmpdir(), 'andamio-gpg-'))
+const home = useSharedFolder()
 const gpg = (...args: string[]): Buffer =>
   execFileSync('gpg', ['--homedir', home, '--batch', '--passphrase', '', ...args], {
     stdio: ['ignore', 'pipe', 'ignore'],
@@ -19,7 +17,6 @@ beforeAll(() => {
 })
 afterAll(() => {
   execFileSync('gpgconf', ['--homedir', home, '--kill', 'all'])
-  rmSync(home, { recursive: true })
 })
 
 const saidByGpg = (): string[] => {

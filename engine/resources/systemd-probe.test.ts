@@ -1,15 +1,14 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import { sumInputs, sumsOf } from './systemd-probe.ts'
 
 suiteNeeds('linux')
 
-const folder = mkdtempSync(join(tmpdir(), 'freshness-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 const at = (name: string) => join(folder, name)
 const shell = (script: string) => execFileSync('sh', ['-euc', script], { encoding: 'utf8', timeout: 30_000 })
 

@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { Late } from '../resource/late.ts'
 import { redact } from '../shell/redact.ts'
 import { Secret } from '../shell/secret.ts'
+import { writeFolder } from '../testing/scratch.ts'
 import { render, template } from './template.ts'
 
 test('variables are printed unescaped, and lines keep their ends', () => {
@@ -48,12 +48,11 @@ test('of a text with a secret, only the secret is masked in later output', () =>
 })
 
 test('a file is rendered, and named in errors', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'template-'))
+  const folder = writeFolder()
   const path = join(folder, 'some.conf')
   writeFileSync(path, 'port <%= port %>\n')
   expect(template(pathToFileURL(path), { port: 22 })).toBe('port 22\n')
   expect(() => template(path, {})).toThrow(
     expect.objectContaining({ failure: expect.objectContaining({ place: path }) }),
   )
-  rmSync(folder, { recursive: true })
 })

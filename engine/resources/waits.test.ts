@@ -1,4 +1,4 @@
-import { afterEach, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import type { HostWriter } from '../resource/host.ts'
 import { absent } from '../resource/resource.ts'
 import { aptUpdate } from './apt-get.ts'
@@ -6,9 +6,6 @@ import { usePrivateRoot } from './testing/private-root.ts'
 import { waitFor } from './wait-for.ts'
 
 const root = usePrivateRoot()
-afterEach(() => {
-  vi.useRealTimers()
-})
 
 /** A host that always gives the same answer. */
 function host(answer: string, waiting: () => void, signal = new AbortController().signal): HostWriter {

@@ -249,7 +249,6 @@ describe('waiting', () => {
 
 describe('retries', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }))
-  afterEach(() => void vi.useRealTimers())
 
   /** The answer of kube-apiserver 1.36 while it has too many requests (filters/priority-and-fairness.go). */
   const busy = (seconds?: string) => ({

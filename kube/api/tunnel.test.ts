@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createSecureServer, type Http2SecureServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
@@ -18,11 +17,12 @@ import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { cluster } from './cluster.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-tunnel-'))
+const folder = useSharedFolder()
 /** An address of this machine where nothing listens: a request that bypasses the tunnel is refused. */
 const unreachable = '127.9.9.9'
 const authority = await makeAuthority('cluster', 1)
@@ -43,10 +43,7 @@ beforeAll(async () => {
   wire = await startFaultyWire(bastion.port)
   writeFileSync(join(folder, 'known_hosts'), knownHostLine('here', host.publicKey))
 })
-afterAll(async () => {
-  await Promise.all([wire.close(), bastion.close(), controlPlane.close()])
-  rmSync(folder, { recursive: true })
-})
+afterAll(() => Promise.all([wire.close(), bastion.close(), controlPlane.close()]))
 
 beforeEach(async () => {
   requests = []

@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { type Contents, readBackup, readSection, writeBackup } from './archive.ts'
 import { emptySectionBytes, packFolder, parseUsage, unpackFolder, usageScript } from './folders.ts'
 import { type BackupKey, createKey, readKey } from './key.ts'
@@ -12,7 +12,7 @@ import { type BackupKey, createKey, readKey } from './key.ts'
 suiteNeeds('age', 'age-keygen')
 const root = usePrivateRoot()
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-backup-'))
+const folder = useSharedFolder()
 const file = join(folder, 'lab.tar.age')
 const [odd, zeros] = ['volumes/nfs/srv/ñ,&', 'volumes/worker/srv/zeros']
 let key: BackupKey
@@ -40,7 +40,6 @@ chown -R 10001:10002 .; chmod 2770 .; chmod 4711 random
 head -c 204800 /dev/zero >/srv/zeros/last`)
   await writeBackup(file, key, contentsOf({ [zeros]: '/srv/zeros', [odd]: '/srv/odd' }))
 })
-afterAll(() => rmSync(folder, { recursive: true }))
 
 it('opens with age and tar, and only its owner can read it', () => {
   const open = (args: string) => execFileSync('sh', ['-c', `age -d -i key lab.tar.age | tar ${args}`], { cwd: folder })

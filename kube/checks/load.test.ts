@@ -1,15 +1,13 @@
-import { mkdtemp, rm } from 'node:fs/promises'
 import { type RequestListener, createServer as serveHttp } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo, Server } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { describeLoad, expectServed, noneLost, underLoad } from './load.ts'
 
 suiteNeeds('ssh-keygen')
@@ -40,10 +38,9 @@ function counting(answer: RequestListener) {
 }
 
 it('reaches a host by its name without name resolution, and trusts the given authority only', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-load-'))
+  const folder = writeFolder()
   const authority = await openAuthority(folder, 'demo')
   const { key, certificate } = await authority.server('web', ['*.lab.test'])
-  await rm(folder, { recursive: true })
   const { listener, got } = counting(({ headers }, answer) => answer.end(headers.host))
   const port = await portOf(createServer({ key: key.reveal(), cert: certificate }, listener))
   const heard: string[] = []

@@ -5,13 +5,14 @@ import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { write } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
 import { type NodesReader, parseFiles } from '../nodes/target.ts'
 import { compareKubelet, kubeletScript, kubeletSettings } from './kubelet.ts'
 
-const root = useNodeRoot()
-const paths = () => nodePaths(root())
+const root = useEmptyFolder()
+const paths = nodePaths(root)
 const [authority, another] = [await makeAuthority('ours', 3650), await makeAuthority('another', 3650)]
 const pair = await makeServer(authority, ['worker1'], 365)
 
@@ -28,32 +29,32 @@ const rendered = new Map([
   ['config.yaml', 'authentication:\n  anonymous:\n    enabled: false\n'],
   ['kubeadm-flags.env', 'KUBELET_KUBEADM_ARGS="--node-ip=10.0.0.11"\n'],
 ])
-const client = () => `${paths().kubelet}/pki/kubelet-client-current.pem`
+const client = () => `${paths.kubelet}/pki/kubelet-client-current.pem`
 
 beforeEach(() => {
-  for (const [name, text] of rendered) write(`${paths().kubelet}/${name}`, text)
-  write(paths().ca, authority.certificate)
-  write(paths().kubeletConf, '    server: https://10.0.0.10:6443\n    client-key-data: cHJpdmF0ZQ==\n')
+  for (const [name, text] of rendered) write(`${paths.kubelet}/${name}`, text)
+  write(paths.ca, authority.certificate)
+  write(paths.kubeletConf, '    server: https://10.0.0.10:6443\n    client-key-data: cHJpdmF0ZQ==\n')
   write(client(), `${pair.certificate}\n${pair.key}`)
-  write(`${paths().kubelet}/pki/kubelet.crt`, pair.certificate)
+  write(`${paths.kubelet}/pki/kubelet.crt`, pair.certificate)
 })
 
 const run = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' })
 const edit = (path: string, from: string, to: string) => write(path, readFileSync(path, 'utf8').replace(from, to))
 const differing = (inDays = 0) =>
   compareKubelet(
-    parseFiles(run(kubeletScript(paths()))),
+    parseFiles(run(kubeletScript(paths))),
     rendered,
     worker,
-    paths(),
+    paths,
     new Date(Date.now() + inDays * 86_400_000),
   ).map(({ attribute }) => attribute)
 
 test('names each manual change', () => {
   expect(differing()).toEqual([])
-  edit(paths().kubeletConfig, 'false', 'true')
-  edit(`${paths().kubelet}/kubeadm-flags.env`, '--node-ip', '--max-pods=3 --node-ip')
-  edit(paths().kubeletConf, '6443', '6445')
+  edit(paths.kubeletConfig, 'false', 'true')
+  edit(`${paths.kubelet}/kubeadm-flags.env`, '--node-ip', '--max-pods=3 --node-ip')
+  edit(paths.kubeletConf, '6443', '6445')
   rmSync(client())
   expect(differing()).toEqual([
     ...['config.yaml authentication.anonymous.enabled', 'kubeadm-flags.env --max-pods'],
@@ -70,21 +71,21 @@ test('leaves the client certificate to the kubelet until it has expired, and ren
 })
 
 test('the probe prints no private key', () => {
-  const output = run(kubeletScript(paths()))
+  const output = run(kubeletScript(paths))
   for (const secret of ['cHJpdmF0ZQ', pair.key.split('\n')[1]]) expect(output).not.toContain(secret)
 })
 
 test('compares only a node of this cluster, and leaves any other host to its join', async () => {
-  edit(paths().kubeletConfig, 'false', 'true')
+  edit(paths.kubeletConfig, 'false', 'true')
   const dryRun = [...rendered].map(([name, text]) => text.trimEnd().replace(/^/gm, `${name}:`)).join('\n')
   const read = async (_: string, script: string) => present(script.includes('--dry-run') ? dryRun : run(script))
   async function verdict(ca = worker.ca) {
-    const { probe } = kubeletSettings({ ...worker, ca }, paths())
+    const { probe } = kubeletSettings({ ...worker, ca }, paths)
     const answer = await (probe as ApiProbe<{ changes: [] }, NodesReader>).read({ read } as NodesReader)
     return answer.is === 'present' ? answer.state.changes.length : answer.is
   }
   const cas = [worker.ca, present(another.certificate), absent, unknown('until cp answers')]
   expect(await Promise.all(cas.map(verdict))).toEqual([1, 0, 0, 'unknown'])
-  write(`${paths().manifests}/kube-apiserver.yaml`)
+  write(`${paths.manifests}/kube-apiserver.yaml`)
   expect(await verdict(), 'a former control plane').toBe(0)
 })

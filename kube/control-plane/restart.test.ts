@@ -5,16 +5,17 @@ import { stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
 import type { RunOptions } from '../../engine/resource/host-shell.ts'
 import { present } from '../../engine/resource/resource.ts'
+import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type Component, components } from '../kubeadm/config.ts'
-import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
 import { type NodesWriter, turns } from '../nodes/target.ts'
 import { restartComponents } from './restart.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 suiteNeeds('linux')
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 
 /**
  * A kubelet that acts while the script sleeps: a "process" is a copy of its manifest. The messages are those of kubectl and
@@ -40,9 +41,9 @@ kubectl() {
 }`
 
 async function run(script: string, { what }: RunOptions): Promise<string> {
-  const inRoot = `${node}\n${script}`.replace(/(?<=[ '=<])\/(etc|var|proc)\//g, `${root()}$&`)
+  const inRoot = `${node}\n${script}`.replace(/(?<=[ '=<])\/(etc|var|proc)\//g, `${root}$&`)
   const { status, stdout, stderr } = spawnSync('sh', ['-euc', inRoot], {
-    cwd: root(),
+    cwd: root,
     encoding: 'utf8',
     timeout: 20_000,
   })
@@ -68,7 +69,7 @@ function restart(flags: Partial<Record<Component, string>>, image?: string): Pro
   return restartComponents(nodes, { host: 'cp', manifests, prepare: '' })
 }
 
-const filesOf = (name: Component) => [`${root()}/etc/kubernetes/manifests/${name}.yaml`, `${root()}/running/${name}`]
+const filesOf = (name: Component) => [`${root}/etc/kubernetes/manifests/${name}.yaml`, `${root}/running/${name}`]
 
 /** Of each component; two if its process and its manifest differ. */
 const flagsInEffect = (): string =>
@@ -83,15 +84,15 @@ beforeEach(() => {
 test('ends when the new processes run, and leaves no copies', async () => {
   await restart({ etcd: '--new', 'kube-scheduler': '--new' })
   expect(flagsInEffect()).toBe('--new --old --old --new')
-  expect(existsSync(`${root()}/etc/kubernetes/tmp/andamio`)).toBe(false)
+  expect(existsSync(`${root}/etc/kubernetes/tmp/andamio`)).toBe(false)
 })
 
 test('an API server that waits for its watches is killed, but only after it has closed its port', async () => {
-  write(`${root()}/watches`, '')
+  write(`${root}/watches`, '')
   // As in proc(5). One line goes with each sleep.
-  write(`${root()}/proc/net/tcp6`, `0: ${'0'.repeat(32)}:192B ${'0'.repeat(32)}:0000 0A\n`.repeat(3))
+  write(`${root}/proc/net/tcp6`, `0: ${'0'.repeat(32)}:192B ${'0'.repeat(32)}:0000 0A\n`.repeat(3))
   await restart({ 'kube-apiserver': '--new' })
-  expect([flagsInEffect(), readFileSync(`${root()}/killed`, 'utf8')]).toEqual(['--old --new --old --old', ''])
+  expect([flagsInEffect(), readFileSync(`${root}/killed`, 'utf8')]).toEqual(['--old --new --old --old', ''])
 })
 
 test.each(components)('if %s keeps crashing, all components get their previous manifests back', async name => {

@@ -1,15 +1,14 @@
 import { execFileSync } from 'node:child_process'
-import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { beforeAll, beforeEach, expect, test } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder, useSharedFolder } from '../../engine/testing/scratch.ts'
 import { components, configScript, type NodeSettings, nodePaths, runsHereScript } from '../kubeadm/config.ts'
 import { Rendering } from '../kubeadm/render.ts'
-import { useNodeRoot } from '../kubeadm/testing/node-root.ts'
 import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
 import { compareCredential, credentials, nextExpiry } from './certificates.ts'
 import { desiredObjects } from './cluster-settings.ts'
@@ -21,13 +20,13 @@ import { evidenceScript, parseEvidence } from './survey.ts'
 // The real kubeadm writes to a folder of the test, which a mount namespace shows as /etc/kubernetes and /var/lib.
 suiteNeeds('root', 'kubeadm')
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 const paths = nodePaths()
-const template = mkdtempSync(join(tmpdir(), 'andamio-kubeadm-'))
+const template = useSharedFolder()
 let settings: NodeSettings
 let rendered: Files
 
-function onNode(script: string, folder = root()): string {
+function onNode(script: string, folder = root): string {
   const enter = `set -e; cd ${folder}; mkdir -p etc work lib
 mount -t overlay overlay -o lowerdir=/etc,upperdir=etc,workdir=work /etc; mount --bind lib /var/lib; set +e`
   return execFileSync('unshare', ['--mount', '--net', 'sh', '-c', `${enter}\n${script}`], {
@@ -48,7 +47,7 @@ const runningHere = (): string =>
   onNode(
     `${runsHereScript(paths)}\nfor name in ${components.join(' ')}; do if runs_here $name; then echo $name; fi; done`,
   )
-const file = (name: string): string => join(root(), 'etc/kubernetes', name)
+const file = (name: string): string => join(root, 'etc/kubernetes', name)
 const edit = (name: string, from: string | RegExp, to: string): void =>
   writeFileSync(file(name), readFileSync(file(name), 'utf8').replace(from, to))
 
@@ -70,9 +69,8 @@ beforeAll(async () => {
   rendered = await new Rendering('static-pods', settings).files(nodes(template))
 })
 beforeEach(() => {
-  for (const folder of ['etc', 'lib']) cpSync(join(template, folder), join(root(), folder), { recursive: true })
+  for (const folder of ['etc', 'lib']) cpSync(join(template, folder), join(root, folder), { recursive: true })
 })
-afterAll(() => rmSync(template, { recursive: true }))
 
 test("a dry run gives what kubeadm has written, and the survey finds the lab's member", () => {
   expect(plan()).toEqual({ changes: [], restart: [], reissue: [], fetch: [], strays: [], exposed: [] })

@@ -1,6 +1,6 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect } from 'node:net'
@@ -8,22 +8,23 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { writeProgram } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
+import { write } from '../kubeadm/testing/node-root.ts'
 import { asidePath, startScript, stopScript, whileStopped, whyUnhealthy } from './components.ts'
 
-const root = useNodeRoot()
-const paths = () => nodePaths(root())
+const root = useEmptyFolder()
+const paths = () => nodePaths(root)
 const manifest = () => `${paths().manifests}/etcd.yaml`
 const shell = (script: string) =>
-  promisify(execFile)('sh', ['-euc', script], { env: { PATH: `${root()}/bin:${process.env.PATH}` } })
+  promisify(execFile)('sh', ['-euc', script], { env: { PATH: `${root}/bin:${process.env.PATH}` } })
 
 test('stopping moves the manifest aside and kills the process; starting puts it back', async () => {
   const etcd = spawn('sleep', ['60'])
   const ended = once(etcd, 'exit')
   // The real pidof would find any etcd on this machine.
-  write(`${root()}/bin/pidof`, `#!/bin/sh\nkill -0 ${etcd.pid} 2>/dev/null && echo ${etcd.pid}`)
-  chmodSync(`${root()}/bin/pidof`, 0o755)
+  writeProgram(root, 'bin/pidof', `kill -0 ${etcd.pid} 2>/dev/null && echo ${etcd.pid}`)
   write(manifest(), 'original')
   write(`${paths().etcdMember}/wal`)
   await shell(stopScript('etcd', paths()))

@@ -1,11 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { write } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
 import { flags, patchFor, replaceFlagScript } from './faults.ts'
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 
 test('a patch names only its field, but repeats a whole list', () => {
   const ports = [{ port: 53 }, { port: 80, targetPort: 8080 }]
@@ -21,7 +22,7 @@ test('a patch names only its field, but repeats a whole list', () => {
 })
 
 test('one flag is misspelled, and the undo restores the manifest exactly, also twice', () => {
-  const paths = nodePaths(root())
+  const paths = nodePaths(root)
   const manifest = `${paths.manifests}/kube-scheduler.yaml`
   const original = '    - --authentication-kubeconfig=/a\n    - --kubeconfig=/a\n'
   const replace = (from: string, to: string): string => {

@@ -1,16 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type ArchivedImage, type SavedImage, scanArchive } from './archive.ts'
 import { withBuiltImage } from './build.ts'
 import { buildContext } from './context.ts'
 import { layer, saveImages } from './testing/saved.ts'
 
 async function scan(content: Buffer): Promise<SavedImage> {
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-archive-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = writeFolder()
   const archive = join(folder, 'image.tar')
   writeFileSync(archive, content)
   return { name: 'web', archive, ...((await scanArchive(archive))[0] as ArchivedImage) }

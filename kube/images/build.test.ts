@@ -1,35 +1,35 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { writeProgram } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { builders, findBuilder } from './build.ts'
 import { onlyPrograms } from './testing/only-programs.ts'
 
 const program = onlyPrograms()
 
 test('skips a Docker client without a daemon', async () => {
-  await program(
+  program(
     'docker',
     'echo "Cannot connect to the Docker daemon at unix:///var/run/docker.sock. Is the docker daemon running?" >&2; exit 1',
   )
-  await program('buildah', 'exit 0')
+  program('buildah', 'exit 0')
   expect((await findBuilder()).program).toBe('buildah')
 })
 
 test('prefers Docker if its daemon answers and is new enough', async () => {
-  await program('docker', 'echo 27.1.2')
-  await program('podman', 'exit 0')
+  program('docker', 'echo 27.1.2')
+  program('podman', 'exit 0')
   expect((await findBuilder()).program).toBe('docker')
-  await program('docker', 'echo 24.0.9')
+  program('docker', 'echo 24.0.9')
   expect((await findBuilder()).program).toBe('podman')
 })
 
 test('if none works, the error has the reason for each', async () => {
-  await program(
+  program(
     'docker',
     'echo "Cannot connect to the Docker daemon at unix:///var/run/docker.sock. Is the docker daemon running?" >&2; exit 1',
   )
-  await program('podman', 'echo "newuidmap: not permitted" >&2; exit 125')
+  program('podman', 'echo "newuidmap: not permitted" >&2; exit 125')
   await expect(findBuilder()).rejects.toMatchObject({
     failure: {
       code: 'no-image-builder',
@@ -38,21 +38,13 @@ test('if none works, the error has the reason for each', async () => {
   })
 })
 
-let bin: string
-beforeEach(() => {
-  bin = mkdtempSync(join(tmpdir(), 'andamio-builders-'))
-  vi.stubEnv('PATH', `${bin}:${process.env.PATH}`)
-})
-afterEach(() => {
-  vi.unstubAllEnvs()
-  rmSync(bin, { recursive: true })
-})
+const bin = useEmptyFolder()
+beforeEach(() => void vi.stubEnv('PATH', `${bin}:${process.env.PATH}`))
 
 describe.each(['docker', 'podman'] as const)('%s', program => {
   test('reports that it cannot save an image, not that its tag remains', async () => {
     const lines = ['build) ;;', "save) echo 'no space left' >&2; exit 1 ;;", "image) echo 'in use' >&2; exit 1 ;;"]
-    writeFileSync(join(bin, program), `#!/bin/sh\ncase $1 in\n${lines.join('\n')}\n*) exit 99 ;;\nesac\n`)
-    chmodSync(join(bin, program), 0o755)
+    writeProgram(bin, program, `case $1 in\n${lines.join('\n')}\n*) exit 99 ;;\nesac`)
     const builder = builders.find(one => one.program === program)
     const order = {
       name: 'probe',
@@ -83,8 +75,7 @@ printf 'subprocess exited with status 3\\nError: building at STEP "RUN make it":
     into: join(bin, 'oci'),
   }
   for (const program of ['buildah', 'podman']) {
-    writeFileSync(join(bin, program), `#!/bin/sh\n${recorded}\n`)
-    chmodSync(join(bin, program), 0o755)
+    writeProgram(bin, program, `${recorded}`)
     const build = builders.find(one => one.program === program)?.build(order)
     const stderr = expect.arrayContaining(['why it failed', 'Error: building at STEP "RUN make it": exit status 3'])
     await expect(build).rejects.toMatchObject({ failure: { code: 'image-build-failed', stderr } })

@@ -1,17 +1,17 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { writeFiles } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { bundle, bundleParts } from './bundle.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
-let root: string
+const root = useEmptyFolder()
 const entry = 'images/demo/server/main.ts'
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'andamio-bundle-'))
   symlinkSync(join(project, 'node_modules'), join(root, 'node_modules'))
   write('images/demo/server/main.ts', [
     "import {\n  greeting,\n} from '../shared/greeting.ts'",
@@ -26,11 +26,9 @@ beforeEach(() => {
   write('images/demo/server/wish.ts', ['export type Wish = string'])
   write('images/demo/server/main.test.ts', ["import './main.ts'"])
 })
-afterEach(() => rmSync(root, { recursive: true }))
 
 function write(file: string, lines: readonly string[]): void {
-  mkdirSync(dirname(join(root, file)), { recursive: true })
-  writeFileSync(join(root, file), `${lines.join('\n')}\n`)
+  writeFiles(root, { [file]: `${lines.join('\n')}\n` })
 }
 
 test('finds all imported sources, and packages in their installed versions', () => {

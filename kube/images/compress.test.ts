@@ -1,19 +1,15 @@
 import { createHash } from 'node:crypto'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { Image } from '../registry/oci-layout.ts'
 import { compressed } from './compress.ts'
 
 const plain = 'application/vnd.oci.image.layer.v1.tar'
 const digestOf = (content: string | Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-compress-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 async function imageOf(...layers: readonly { readonly text: string; readonly mediaType: string }[]): Promise<Image> {
   const parts = [{ text: '{}', mediaType: 'application/vnd.oci.image.config.v1+json' }, ...layers]

@@ -1,29 +1,24 @@
-import { chmod, mkdir, mkdtemp, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { chmod, mkdir, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { write, writeFiles } from '../../engine/testing/files.ts'
+import { useEmptyFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { buildContext, type ImageBuild, imageContext } from './context.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 const read = () => imageContext('demo', 'linux/amd64', folder)
 const tag = (platform = 'linux/amd64') => imageContext('demo', platform, folder).tag
 
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-context-'))
-  await mkdir(join(folder, 'src'))
-  await writeFile(join(folder, 'Dockerfile'), 'FROM scratch\n')
-  await writeFile(join(folder, 'src', 'main'), 'one\n')
-})
-afterEach(() => rm(folder, { recursive: true }))
+beforeEach(() => writeFiles(folder, { Dockerfile: 'FROM scratch\n', 'src/main': 'one\n' }))
 
 test("the tag does not depend on the sources' times and folder", async () => {
   const before = tag()
   expect(before).toMatch(/^[0-9a-f]{16}$/)
   await utimes(join(folder, 'Dockerfile'), 0, 0)
   expect(tag()).toBe(before)
-  await rename(folder, `${folder}-elsewhere`)
-  folder = `${folder}-elsewhere`
-  expect(tag()).toBe(before)
+  const elsewhere = join(writeFolder(), 'elsewhere')
+  await rename(folder, elsewhere)
+  expect(imageContext('demo', 'linux/amd64', elsewhere).tag).toBe(before)
 })
 
 test('contents, names, execute bits and the platform change the tag', async () => {
@@ -98,10 +93,7 @@ test('an image of a nested folder has a name that every registry accepts', () =>
 
 test('a .dockerignore leaves files out, and links among them are no error', async () => {
   const names = ['a.log', 'kept.log', 'src/deep/b.log', 'src/deep/c.txt', 'node_modules/x/y.js', 'docs/a.md']
-  for (const name of names) {
-    await mkdir(join(folder, name, '..'), { recursive: true })
-    await writeFile(join(folder, name), '')
-  }
+  for (const name of names) write(join(folder, name))
   await symlink('/etc/passwd', join(folder, 'node_modules', 'link'))
   const patterns = ['# comment', '**/*.log', '!kept.log', '/node_modules/', 'd?cs', 'Dockerfile', 'src/*/c.txt']
   await writeFile(join(folder, '.dockerignore'), patterns.join('\n'))
@@ -127,12 +119,6 @@ test('the recipe of a base image changes the tag, and its place in the Dockerfil
   expect(context.bases).toEqual([{ reference: 'docker.io/library/node:24-slim', written: 'node:24-slim', line: 2 }])
 })
 
-async function write(files: Readonly<Record<string, string>>): Promise<void> {
-  for (const [path, text] of Object.entries(files)) {
-    await mkdir(join(folder, path, '..'), { recursive: true })
-    await writeFile(join(folder, path), text)
-  }
-}
 const build = (more: Partial<ImageBuild> = {}) =>
   buildContext({ name: 'demo', folder, dockerfile: join(folder, 'docker/web'), ...more }, 'linux/amd64')
 
@@ -151,21 +137,21 @@ test('links are hashed by their text, and empty folders stay', async () => {
 })
 
 test("the Dockerfile's own ignore file wins, with exceptions below ignored folders", async () => {
-  await write({ '.dockerignore': 'src', 'c++/a': '', 'c++/kept/b': '', README: '' })
-  await write({ 'Dockerfile.dockerignore': '\ufeffc++\r\n!c++/kept\r\nreadme\r\n*.dockerignore' })
+  writeFiles(folder, { '.dockerignore': 'src', 'c++/a': '', 'c++/kept/b': '', README: '' })
+  writeFiles(folder, { 'Dockerfile.dockerignore': '\ufeffc++\r\n!c++/kept\r\nreadme\r\n*.dockerignore' })
   expect(read().files).toEqual(['Dockerfile', 'README', 'c++/kept/b', 'src/main'])
-  await write({ 'Dockerfile.dockerignore': '[a' })
+  writeFiles(folder, { 'Dockerfile.dockerignore': '[a' })
   expect(read).toThrow('invalid pattern')
 })
 
 test('a folder of sources with the name of the module is not a program to compile', async () => {
-  await write({ 'go.mod': 'module api\n', 'api/main.go': '', Dockerfile: 'FROM golang:1.26\nCOPY api ./api' })
+  writeFiles(folder, { 'go.mod': 'module api\n', 'api/main.go': '', Dockerfile: 'FROM golang:1.26\nCOPY api ./api' })
   expect(read().program).toBeUndefined()
 })
 
 test("an app's build has only what the stages of its target read", async () => {
   const stages = 'FROM scratch AS web\nCOPY ["./src/", "pack*.json", "/"]\nFROM scratch\nCOPY . /'
-  await write({ 'docker/web': stages, 'package.json': '', 'src2/a': '', 'main.ts': '' })
+  writeFiles(folder, { 'docker/web': stages, 'package.json': '', 'src2/a': '', 'main.ts': '' })
   expect(build({ target: 'web' }).files).toEqual(['Dockerfile', 'package.json', 'src/main'])
   expect(build().files).toContain('main.ts')
   await symlink('src2/a', join(folder, 'pack.json'))
@@ -173,10 +159,10 @@ test("an app's build has only what the stages of its target read", async () => {
 })
 
 test("Dockerfile, target and arguments change the tag of an app's image, and .git does not", async () => {
-  await write({ 'docker/web': 'FROM scratch AS a\nCOPY . /', '.dockerignore': 'docker' })
+  writeFiles(folder, { 'docker/web': 'FROM scratch AS a\nCOPY . /', '.dockerignore': 'docker' })
   const seen = [build(), build({ target: 'a' }), build({ args: { MODE: 'lab' } })].map(({ tag }) => tag)
-  await write({ '.git/index': '' })
+  writeFiles(folder, { '.git/index': '' })
   expect(build().tag).toBe(seen[0])
-  await write({ 'docker/web': 'FROM scratch AS a\nCOPY . /srv' })
+  writeFiles(folder, { 'docker/web': 'FROM scratch AS a\nCOPY . /srv' })
   expect(new Set([...seen, build().tag]).size).toBe(4)
 })

@@ -1,19 +1,14 @@
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { BuildStep } from './buildah.ts'
 import { buildDockerfile, type RunBuilder } from './dockerfile-build.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-build-'))
   for (const name of ['context', 'scratch']) await mkdir(join(folder, name))
   vi.stubEnv('PIP_INDEX_URL', 'https://me:open-sesame@pip.example.org/simple')
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
 })
 
 /** Builds with a builder that prints these lines and fails; returns its arguments, and the error. */

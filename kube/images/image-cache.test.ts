@@ -1,18 +1,16 @@
-import { mkdtemp, readdir, readFile, rm, truncate, utimes, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readFile, rm, truncate, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { sha256 } from '../../engine/resources/content.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { blobFile, type Image } from '../registry/oci-layout.ts'
 import { ImageCache } from './image-cache.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 let cache: ImageCache
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-image-cache-'))
+beforeEach(() => {
   cache = new ImageCache(folder)
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const type = 'application/vnd.oci.image'
 

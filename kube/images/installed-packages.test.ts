@@ -1,16 +1,14 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { installedPackages } from './bundle.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 /** Folder of the program. Its packages may be in a folder above it, if the program is an installed package itself. */
-let root: string
+const root = join(folder, 'node_modules/program')
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'andamio-installed-'))
-  root = join(folder, 'node_modules/program')
   mkdirSync(root, { recursive: true })
   install('a', '1.0.0', ['b', 'c'])
   install('a/node_modules/b', '2.0.0', ['c'])
@@ -18,7 +16,6 @@ beforeEach(() => {
   install('c', '1.5.0', ['a'])
   install('@x/y', '3.0.0')
 })
-afterEach(() => rmSync(folder, { recursive: true }))
 
 function install(path: string, version: string, dependencies: readonly string[] = []): void {
   const at = join(folder, 'node_modules', path)

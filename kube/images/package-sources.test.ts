@@ -1,15 +1,13 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { packageSources, secretsIn } from './package-sources.ts'
 
-let home: string
+const home = useEmptyFolder()
 beforeEach(async () => {
-  home = await mkdtemp(join(tmpdir(), 'andamio-home-'))
   await mkdir(join(home, '.config/pip'), { recursive: true })
 })
-afterEach(() => rm(home, { recursive: true }))
 
 test('takes where packages come from, and nothing else', async () => {
   await writeFile(

@@ -3,11 +3,12 @@ import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { Late } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
+import { write } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { findForeignAddress, initConfig, type NodePaths, nodePaths, proxyConfigScript } from './config.ts'
 import { kubeadmInit } from './init.ts'
 import { kubeadmJoin } from './join.ts'
-import { useNodeRoot, write } from './testing/node-root.ts'
 
 const settings = {
   lab: 'demo',
@@ -45,13 +46,13 @@ test('API servers behind HAProxy wait longer for etcd, unless the inventory says
   expect(timeoutsOf({ isHighlyAvailable: true, flags })).toEqual(['9s', '3s'])
 })
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the number of connections if it may', () => {
   const run = (paths: NodePaths) =>
     execFileSync('unshare', ['--net', 'sh', '-euc', proxyConfigScript(paths)], { encoding: 'utf8' })
   expect(parse(run(nodePaths()))).toMatchObject({ conntrack: { maxPerCore: 0 } })
-  write(nodePaths(root()).trackedConnections)
-  expect(parse(run(nodePaths(root())))).not.toHaveProperty('conntrack')
+  write(nodePaths(root).trackedConnections)
+  expect(parse(run(nodePaths(root)))).not.toHaveProperty('conntrack')
 })
 
 const late = <T>(value: T | undefined) => new Late('something', () => value)

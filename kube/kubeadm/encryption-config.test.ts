@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { Secret } from '../../engine/shell/secret.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
 import {
   createEncryptionScript,
@@ -11,13 +12,12 @@ import {
   parseKeyNames,
   parseKeys,
 } from './encryption-config.ts'
-import { useNodeRoot } from './testing/node-root.ts'
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 const text = encryptionConfig([{ name: 'key2', secret: new Secret('c2Vjb25kLWtleQ==') }, { name: identity }])
 
 function create(name: string): string {
-  const paths = nodePaths(root())
+  const paths = nodePaths(root)
   execFileSync('sh', ['-euc', createEncryptionScript(paths, name)])
   return readFileSync(paths.encryption, 'utf8')
 }
@@ -29,7 +29,7 @@ test('a host generates a private key of 32 bytes once, and never replaces it', (
     Buffer.from(secret?.reveal() ?? '', 'base64').length,
   ])
   expect(keys).toEqual([['key1', 32]])
-  expect(statSync(nodePaths(root()).encryption).mode & 0o777).toBe(0o600)
+  expect(statSync(nodePaths(root).encryption).mode & 0o777).toBe(0o600)
   expect(['key1', 'key2', identity].map(create)).toEqual([created, created, created])
 })
 

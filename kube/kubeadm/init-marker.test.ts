@@ -1,15 +1,16 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { write, writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
 import { evidenceScript, readEvidence } from './init.ts'
 import { initScript } from './init-scripts.ts'
-import { useNodeRoot, write } from './testing/node-root.ts'
 
 suiteNeeds('linux')
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 const settings = {
   lab: 'lab',
   host: 'cp',
@@ -21,10 +22,9 @@ const settings = {
 describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
   /** Runs the script with a fake kubeadm that logs its arguments and exits with `status`. */
   function runInit(status: number): string {
-    const bin = join(root(), 'bin')
-    write(join(bin, 'kubeadm'), `#!/bin/sh\nprintf '%s\\n' "$*" >>${root()}/calls\nexit ${status}\n`)
-    execFileSync('chmod', ['+x', join(bin, 'kubeadm')])
-    const script = `set -eu\n${initScript(nodePaths(root()), settings)}`
+    const bin = join(root, 'bin')
+    writeProgram(bin, 'kubeadm', `printf '%s\\n' "$*" >>${root}/calls\nexit ${status}`)
+    const script = `set -eu\n${initScript(nodePaths(root), settings)}`
     const env = { PATH: `${bin}:${process.env.PATH}` }
     try {
       execFileSync(shell, ['-c', script], { env, stdio: 'pipe' })
@@ -34,20 +34,20 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
     }
   }
   const calls = () =>
-    execFileSync('cat', [join(root(), 'calls')], { encoding: 'utf8' })
+    execFileSync('cat', [join(root, 'calls')], { encoding: 'utf8' })
       .trim()
       .split('\n')
-  const marked = () => readEvidence(execFileSync('sh', ['-c', evidenceScript(nodePaths(root()))]).toString()).begun
+  const marked = () => readEvidence(execFileSync('sh', ['-c', evidenceScript(nodePaths(root))]).toString()).begun
 
   test('runs all checks on an empty host, and removes the marker after success', () => {
-    write(`${nodePaths(root()).manifests}/.kubelet-keep`) // the kubelet's package contains it
+    write(`${nodePaths(root).manifests}/.kubelet-keep`) // the kubelet's package contains it
     expect(runInit(0)).toBe('done')
     expect(calls()[0]).toMatch(/--ignore-preflight-errors=none$/)
     expect(marked()).toBe(false)
   })
 
   test('in a container, neither needs the configuration of the kernel nor evicts pods for the disk', () => {
-    const { container, initConfig } = nodePaths(root())
+    const { container, initConfig } = nodePaths(root)
     write(container)
     expect(runInit(1)).toBe('failed')
     expect(calls()[0]).toMatch(/--ignore-preflight-errors=none,SystemVerification$/)
@@ -56,7 +56,7 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
   })
 
   test('completes an interrupted init without the checks that its leftovers fail', () => {
-    write(`${nodePaths(root()).manifests}/.kubelet-keep`)
+    write(`${nodePaths(root).manifests}/.kubelet-keep`)
     expect(runInit(1)).toBe('failed')
     expect(marked()).toBe(true)
     expect(runInit(0)).toBe('done')
@@ -65,7 +65,7 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
   })
 
   test('sets no marker on a control plane that another tool created, so it is never reset', () => {
-    write(`${nodePaths(root()).etcdMember}/wal`)
+    write(`${nodePaths(root).etcdMember}/wal`)
     expect(runInit(1)).toBe('failed')
     expect(marked()).toBe(false)
   })

@@ -1,24 +1,22 @@
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
 import { snapshotScript } from './init-scripts.ts'
 
 suiteNeeds('root')
 
-let root: string
+const root = useEmptyFolder()
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'andamio-snapshot-'))
   mkdirSync(nodePaths(root).etcdMember, { recursive: true })
   writeFileSync(join(nodePaths(root).etcdMember, 'wal'), 'the log')
   copyFileSync('/bin/sleep', join(root, 'etcd'))
   execFileSync('chmod', ['755', join(root, 'etcd')])
 })
-afterEach(() => rmSync(root, { recursive: true }))
 
 /** Runs in a PID namespace of its own, where the only process called etcd is the test's. */
 const inNamespace = (shell: string, then: string): string[] => {

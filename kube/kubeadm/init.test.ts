@@ -4,7 +4,9 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { HostWriter, RunOptions } from '../../engine/resource/host.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
 import {
   type ControlPlane,
@@ -16,11 +18,10 @@ import {
   readEvidence,
   runInit,
 } from './init.ts'
-import { useNodeRoot, write } from './testing/node-root.ts'
 
 suiteNeeds('linux')
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 
 const conf = (cluster: string, user = '') =>
   `apiVersion: v1\nclusters:\n- cluster:\n    server: https://10.0.0.10:6443\n  name: ${cluster}\ncontexts:\n- context: {}\n  name: me@${cluster}\n${user}`
@@ -47,14 +48,14 @@ const whole: InitEvidence = {
 }
 
 describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
-  const look = () => readEvidence(execFileSync(shell, ['-c', evidenceScript(nodePaths(root()))], { encoding: 'utf8' }))
+  const look = () => readEvidence(execFileSync(shell, ['-c', evidenceScript(nodePaths(root))], { encoding: 'utf8' }))
 
   test('an empty host has no evidence', () => {
     expect(look()).toEqual(nothing)
   })
 
   test('a complete control plane has all evidence', () => {
-    const paths = nodePaths(root())
+    const paths = nodePaths(root)
     write(paths.adminConf, conf('lab'))
     write(paths.kubeletConf, conf('lab', '    client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem\n'))
     write(`${paths.manifests}/etcd.yaml`)
@@ -69,19 +70,19 @@ describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
 
   test('a connection to port 6443 elsewhere is not a listener here', () => {
     write(
-      `${nodePaths(root()).listening}/tcp`,
+      `${nodePaths(root).listening}/tcp`,
       '   0: 0A00370A:C350 0B00370A:192B 01 0\n   1: 0A00370A:192B 0B00370A:C350 01 0\n',
     )
     expect(look().listening).toBe(false)
   })
 
   test('a partly written admin.conf counts as existing, and names no cluster', () => {
-    write(nodePaths(root()).adminConf, 'apiVersion: v1\nclu')
+    write(nodePaths(root).adminConf, 'apiVersion: v1\nclu')
     expect(look()).toEqual({ ...nothing, adminConf: true })
   })
 
   test("a worker's kubelet.conf names the cluster as the kubelet wrote it", () => {
-    write(nodePaths(root()).kubeletConf, conf('default-cluster'))
+    write(nodePaths(root).kubeletConf, conf('default-cluster'))
     expect(look().cluster).toBe('default-cluster')
   })
 })

@@ -5,7 +5,9 @@ import { makeAuthority } from '../../engine/pki/x509.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
+import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { ApiRefusal } from '../api/errors.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { nodePaths } from './config.ts'
@@ -21,7 +23,6 @@ import {
   watched,
   withJoinToken,
 } from './join.ts'
-import { useNodeRoot, write } from './testing/node-root.ts'
 
 suiteNeeds('linux', 'openssl')
 
@@ -84,11 +85,11 @@ test.each<[string, Worker, readonly string[]]>([
   expect(diff.flatMap(({ loses = [] }) => loses.map(({ consent }) => consent))).toEqual(consents)
 })
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 
 describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
   const look = (files: (paths: ReturnType<typeof nodePaths>) => Record<string, string>): JoinEvidence => {
-    const paths = nodePaths(root())
+    const paths = nodePaths(root)
     const all = { [paths.machineId]: `${machineId}\n`, ...files(paths) }
     for (const [path, content] of Object.entries(all)) write(path, content)
     return readJoinEvidence(execFileSync(shell, ['-c', joinScript(paths)], { encoding: 'utf8' }))

@@ -1,21 +1,13 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { readFolder } from './folders.ts'
 
 const settings = 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n'
 
 function read(files: Readonly<Record<string, string>>, data: TemplateData = {}) {
-  const root = mkdtempSync(join(tmpdir(), 'andamio-files-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(root, name)), { recursive: true })
-    writeFileSync(join(root, name), text)
-  }
-  return readFolder('a', data, root)
+  return readFolder('a', data, writeFolder(files))
 }
 
 test('takes the files that earlier releases refused with manifest-name', () => {

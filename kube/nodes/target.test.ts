@@ -4,14 +4,15 @@ import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { write } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
-import { useNodeRoot, write } from '../kubeadm/testing/node-root.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { filesScript, isRunning, parseFiles, runningScript, turns } from './target.ts'
 
-const root = useNodeRoot()
+const root = useEmptyFolder()
 
 test('reads whole files or some of their lines, and leaves out missing ones', () => {
-  const [file, missing] = [join(root(), 'a file'), join(root(), 'missing')]
+  const [file, missing] = [join(root, 'a file'), join(root, 'missing')]
   const text = 'server: https://a:1\n\n  key: b\n'
   write(file, text)
   const read = (paths: readonly string[], pattern?: string) => [
@@ -45,7 +46,7 @@ test.runIf(needs('linux'))(
   'finds a running program whose name the kernel has cut, and not one that only starts alike',
   async () => {
     const programs = ['andamio-test-controller-manager', 'andamio-test']
-    const path = join(root(), 'andamio-test-controller-manager')
+    const path = join(root, 'andamio-test-controller-manager')
     symlinkSync('/bin/sh', path)
     const child = spawn(path, ['-c', 'echo; read line'])
     await once(child.stdout, 'data')

@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { RegistryClient } from './client.ts'
 import type { Image } from './oci-layout.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 let server: Server
 /** Requests so far, and the stored content by digest or tag. */
 const requests: string[] = []
@@ -17,7 +17,6 @@ const stored = new Map<string, Buffer>()
 const digestOf = (content: Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-client-'))
   requests.length = 0
   stored.clear()
   server = createServer(async (request, response) => {
@@ -33,10 +32,7 @@ beforeEach(async () => {
   })
   await new Promise<void>(resolve => server.listen(join(folder, 's'), resolve))
 })
-afterEach(async () => {
-  await new Promise(resolve => server.close(resolve))
-  await rm(folder, { recursive: true })
-})
+afterEach(() => new Promise(resolve => server.close(resolve)))
 
 async function image(): Promise<Image> {
   const [config, layer, content] = [Buffer.from('config'), Buffer.from('layer'), Buffer.from('manifest')]

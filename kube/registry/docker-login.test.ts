@@ -1,15 +1,14 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { onlyPrograms } from '../images/testing/only-programs.ts'
 import { findLogin } from './docker-login.ts'
 
 const program = onlyPrograms()
 
 async function loginIn(config: object, registry: string): Promise<string | undefined> {
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-login-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
+  const folder = writeFolder()
   await writeFile(join(folder, 'config.json'), JSON.stringify(config))
   const login = await findLogin(registry, { DOCKER_CONFIG: folder, XDG_RUNTIME_DIR: folder })
   return login && `${login.user} ${login.password.reveal()}`
@@ -24,7 +23,7 @@ test('reads the login of that registry only', async () => {
 test("asks Docker Desktop's credential helper", async () => {
   // As in docs.docker.com/reference/cli/docker/login, "Credential helper protocol".
   const script = `read -r server; [ "$1 $server" = 'get ghcr.io' ] && echo '{"Username":"david","Secret":"passw0rd1"}'`
-  await program('docker-credential-desktop', script)
+  program('docker-credential-desktop', script)
   const config = { auths: { 'ghcr.io': {} }, credsStore: 'desktop' }
   expect(await loginIn(config, 'ghcr.io')).toBe('david passw0rd1')
   expect(await loginIn(config, 'quay.io')).toBeUndefined()

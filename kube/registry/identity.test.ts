@@ -1,17 +1,12 @@
-import { mkdtemp, rm, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { compare } from 'bcryptjs'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { existingRegistryIdentity, openRegistryIdentity, registryAccess } from './identity.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 const address = '10.55.0.15'
-
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-registry-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
 
 test('reading creates nothing', async () => {
   expect(await existingRegistryIdentity(folder, address)).toBeUndefined()

@@ -1,19 +1,17 @@
 import { createHash } from 'node:crypto'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { readImage } from './oci-layout.ts'
 
 const manifestType = 'application/vnd.oci.image.manifest.v1+json'
 const indexType = 'application/vnd.oci.image.index.v1+json'
-let folder: string
+const folder = useEmptyFolder()
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-layout-'))
   await mkdir(join(folder, 'blobs/sha256'), { recursive: true })
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 async function blob(content: string, mediaType: string) {
   const hex = createHash('sha256').update(content).digest('hex')

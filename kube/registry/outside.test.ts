@@ -1,11 +1,11 @@
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { chmod, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { image, imagePlace, imageReference } from '../images/image.ts'
 import { outsideRegistry } from './outside.ts'
 
@@ -13,7 +13,7 @@ import { outsideRegistry } from './outside.ts'
  * A registry like Docker Hub: it accepts only tokens, each for one repository. A token server issues them for a
  * password.
  */
-let folder: string
+const folder = useEmptyFolder()
 let server: Server
 let requests: string[]
 let scheme: 'Bearer' | 'Basic'
@@ -21,7 +21,6 @@ let port: number
 const basic = `Basic ${btoa('somebody:the password')}`
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-outside-'))
   requests = []
   scheme = 'Bearer'
   const authority = await openAuthority(folder, 'demo')
@@ -48,10 +47,9 @@ beforeEach(async () => {
   await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
   port = (server.address() as AddressInfo).port
 })
-afterEach(async () => {
+afterEach(() => {
   server.closeAllConnections()
   server.close()
-  await rm(folder, { recursive: true })
 })
 
 const named = (over = {}) => ({

@@ -1,12 +1,10 @@
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:https'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { push as pushed } from '../images/image.ts'
 import { labRegistry, openRegistryIdentity } from './identity.ts'
 import type { Image } from './oci-layout.ts'
@@ -17,12 +15,11 @@ const image: Image = {
   manifest: { mediaType: 'application/vnd.oci.image.manifest.v1+json', content: Buffer.from('{}'), digest: 'sha256:0' },
   blobs: [{ digest: 'sha256:1', bytes: 1, content: Buffer.from('x') }],
 }
-let folder: string
+const folder = useEmptyFolder()
 let server: Server
 let requests: string[]
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-push-'))
   requests = []
   const { key, certificate } = await openRegistryIdentity(folder, 'demo', address)
   server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
@@ -32,10 +29,9 @@ beforeEach(async () => {
   })
   await new Promise<void>(done => server.listen(labRegistry.pushPort, address, done))
 })
-afterEach(async () => {
+afterEach(() => {
   server.closeAllConnections()
   server.close()
-  await rm(folder, { recursive: true })
 })
 
 async function push(mayWrite: () => Promise<void>): Promise<void> {

@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto'
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import type { OutgoingHttpHeaders } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { RegistryClient } from './client.ts'
 import type { Image } from './oci-layout.ts'
 import { pushing } from './target.ts'
@@ -23,22 +23,20 @@ const image: Image = {
   blobs: [there, missing].map(blob => ({ digest: digestOf(blob), bytes: blob.length, content: blob })),
 }
 
-let folder: string
+const folder = useEmptyFolder()
 let server: Server
 /** Requests in order, without credentials. */
 let requests: string[]
 /** Scopes of the issued tokens. */
 let scopes: string[][]
 
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-registries-'))
+beforeEach(() => {
   requests = []
   scopes = []
 })
-afterEach(async () => {
+afterEach(() => {
   server.closeAllConnections()
   server.close()
-  await rm(folder, { recursive: true })
 })
 
 /** Starts a server with the recorded answers of a registry; unexpected requests get 500. */

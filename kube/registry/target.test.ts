@@ -1,24 +1,17 @@
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:https'
 import { type AddressInfo, createConnection } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labRegistry, openRegistryIdentity } from './identity.ts'
 import { registry } from './target.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 /** An address that nothing else uses: all of 127/8 is loopback. */
 const address = '127.77.13.5'
-
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-target-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
 
 const reach = (readOn: Answer<string>, over: Partial<Reach> = {}): Reach => ({
   lab: 'demo',

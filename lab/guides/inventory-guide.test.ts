@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import type { RoleVars } from '../../engine/inventory/variables.ts'
 import { play } from '../../engine/play/play.ts'
 import { AddressesOf } from '../../engine/play/role.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { labNeeds } from '../inventory/lab-needs.ts'
 import * as roles from '../inventory/roles.ts'
@@ -52,13 +52,12 @@ it('shows an inventory that `up` accepts', () => {
 })
 
 it('shows an inventory whose whole plan --check knows before any host exists', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'guide-'))
+  const folder = writeFolder()
   const inventory = join(folder, 'guide.yaml')
   // This machine may already have a lab with the guide's name.
   await writeFile(inventory, example.replace(/^lab: .*/m, `lab: guide-${process.pid}`))
   const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
   const { exit, stdout } = await inProcess('up', ['--check', '--json', '--inventory', inventory], env)
-  await rm(folder, { recursive: true })
   expect(exit).toBe(2)
   expect(stdout).toContain('"id":"/srv/share"')
 })

@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import type { HostCount, Outcome } from '../../engine/report/events.ts'
 import { hostLineOf } from '../../engine/report/host-lines.ts'
 import { styleOf } from '../../engine/report/layout.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { ownInventory } from '../testing/own-inventory.ts'
@@ -49,10 +48,9 @@ it('explains each word that can begin a line of a resource, and each column of t
 })
 
 it('explains each play of `up`, in order', async () => {
-  const home = await mkdtemp(join(tmpdir(), 'andamio-guide-'))
+  const home = writeFolder()
   const env = { XDG_STATE_HOME: join(home, 'state'), XDG_CACHE_HOME: join(home, 'cache') }
   const { stdout } = await inProcess('up', ['--check', '--json', '--inventory', (await ownInventory()).file], env)
-  await rm(home, { recursive: true })
   const events = eventsOf(stdout)
   const played = events.flatMap(event => (event.type === 'play.start' ? [event.play] : []))
   // This title appears only for a lab with a file manager.

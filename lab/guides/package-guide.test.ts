@@ -1,23 +1,20 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import type { ResourceEnd, RunEnd } from '../../engine/report/events.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { writeGuideProject } from '../testing/guide-project.ts'
 
-let project: string
-let commands: readonly string[]
+const project = useSharedFolder()
+const { commands } = await writeGuideProject(project)
 beforeAll(async () => {
-  project = await mkdtemp(join(tmpdir(), 'andamio-project-'))
-  ;({ commands } = await writeGuideProject(project))
   await mkdir(join(project, 'node_modules'))
   await symlink(fileURLToPath(new URL('../..', import.meta.url)), join(project, 'node_modules/andamio'))
 })
-afterAll(() => rm(project, { recursive: true }))
 
 interface Ended {
   readonly exit: number

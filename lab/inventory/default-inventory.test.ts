@@ -1,24 +1,19 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { stepOf } from '../../engine/play/testing/machine.ts'
+import { useStateHome } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { chooseInventory, type Machine } from './default-inventory.ts'
 
 let announced: string[]
+useStateHome()
 beforeEach(() => {
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-default-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
   announced = []
-  return () => {
-    vi.unstubAllEnvs()
-    rmSync(folder, { recursive: true })
-  }
 })
 
 const mac: Machine = {

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { viewOf } from '../../roles/role-fixture.ts'
 import { defineSystem, systemsOf } from '../../roles/systems/system.ts'
 import { inProcess } from '../testing/in-process.ts'
@@ -27,11 +27,11 @@ it('refuses a cycle, and names the system that requires a missing one', () => {
   expect(() => used(always('a', ['off']), off)).toThrow('a requires the system off, which its variables leave out')
 })
 
+// Node caches modules by their path, so each test needs another one.
 let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'systems-'))
+beforeEach(() => {
+  folder = writeFolder()
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const guide = readFileSync(new URL('../../docs/systems/overview.md', import.meta.url), 'utf8')
 /** The files that the guide shows, by path. */

@@ -1,16 +1,15 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { play } from '../../engine/play/play.ts'
 import { defineRole } from '../../engine/play/role.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { file } from '../../engine/resources/file.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-own-roles-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 const library = fileURLToPath(new URL('../program/library.ts', import.meta.url))
 const contents = {

@@ -1,27 +1,25 @@
-import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { chmod, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { play } from '../../engine/play/play.ts'
 import { defineRole } from '../../engine/play/role.ts'
 import { onOperator, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { operatorFile } from '../../engine/resources/operator-file.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { thisMachine } from '../steps/credentials.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 type Any = Resource<never, undefined>
 
-let folder: string
+const folder = useEmptyFolder()
 const path = (name: string) => join(folder, name)
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'drift-'))
   const hosts = '  cp: { groups: [control-plane], address: 192.0.2.1 }\n'
   await writeFile(path('lab.yaml'), `lab: drifting\nprovider: static\nhosts:\n${hosts}`)
   await writeFile(path('a'), 'as it was', { mode: 0o600 })
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const unknownResource: Any = {
   ...{ kind: 'late', id: 'x', diff: () => [], apply: async () => undefined },

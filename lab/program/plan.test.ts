@@ -1,25 +1,23 @@
 import { createHash } from 'node:crypto'
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { play } from '../../engine/play/play.ts'
 import { defineRole } from '../../engine/play/role.ts'
 import { onOperator, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { thisMachine } from '../steps/credentials.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { differences, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'plan-'))
   const hosts = '  cp: { groups: [control-plane], address: 192.0.2.1 }\n'
   await writeFile(join(folder, 'lab.yaml'), `lab: planned\nprovider: static\nhosts:\n${hosts}`)
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const path = (name: string) => join(folder, name)
 const steps = (...resources: readonly Resource<never, undefined>[]): Steps => {

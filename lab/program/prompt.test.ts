@@ -6,7 +6,6 @@ import { createTerminal } from '../../engine/report/terminal.ts'
 
 it('paints nothing over an open question, and keeps the lines of other hosts for later', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval'] })
-  onTestFinished(() => void vi.useRealTimers())
   typeAnswers('no')
   const screen = new PassThrough({ encoding: 'utf8' })
   const terminal = createTerminal(screen, () => ['a live line'])

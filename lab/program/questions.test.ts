@@ -1,13 +1,13 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { beforeAll, expect, it, vi } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
@@ -16,9 +16,8 @@ const project = fileURLToPath(new URL('../..', import.meta.url))
 const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')
 const keys = { 'Ctrl-C': '\x03', 'Ctrl-D': '\x04' }
 
-let folder: string
+const folder = useSharedFolder()
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'questions-'))
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', 'secret', '-f', join(folder, 'key')])
   const groups = `groups:\n  cluster: { children: [control-plane] }\n`
   await writeFile(
@@ -31,7 +30,6 @@ beforeAll(async () => {
 hosts:\n  one: { groups: [control-plane], address: 127.0.0.1, port: 9 }\n${groups}`,
   )
 })
-afterAll(() => rm(folder, { recursive: true }))
 
 const inventoryOf = (playbook: string) => ['--inventory', join(folder, `${playbook}.yaml`)]
 const env = () => ({ HOME: folder, XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') })

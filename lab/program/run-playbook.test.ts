@@ -1,6 +1,4 @@
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -11,6 +9,7 @@ import { freePort } from '../../engine/connection/testing/sshd.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { optionsOf } from '../../engine/play/options.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { commandOf, connector } from './run-playbook.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
@@ -89,23 +88,19 @@ it.each([
 })
 
 it('an interrupt ends the attempts to reach a host', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'connector-'))
-  try {
-    const options = optionsOf('up', { values: {}, args: [] }, { summary: '', examples: [] })
-    const interrupt = new AbortController()
-    const lab = {} as LabHosts
-    const emit = (): void => interrupt.abort(new Error('interrupted'))
-    const connect = connector(
-      { lab, stateFolder: folder, cacheFolder: folder, emit },
-      { options, patienceSeconds: 30, logged: bare => bare, signal: interrupt.signal },
-    )
-    const endpoint = sshEndpoint({
-      port: await freePort(),
-      identityFiles: [makeKey(folder, 'key').file],
-      knownHostsFile: join(folder, 'known_hosts'),
-    })
-    await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toThrow('interrupted')
-  } finally {
-    await rm(folder, { recursive: true })
-  }
+  const folder = writeFolder()
+  const options = optionsOf('up', { values: {}, args: [] }, { summary: '', examples: [] })
+  const interrupt = new AbortController()
+  const lab = {} as LabHosts
+  const emit = (): void => interrupt.abort(new Error('interrupted'))
+  const connect = connector(
+    { lab, stateFolder: folder, cacheFolder: folder, emit },
+    { options, patienceSeconds: 30, logged: bare => bare, signal: interrupt.signal },
+  )
+  const endpoint = sshEndpoint({
+    port: await freePort(),
+    identityFiles: [makeKey(folder, 'key').file],
+    knownHostsFile: join(folder, 'known_hosts'),
+  })
+  await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toThrow('interrupted')
 })

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 const text = `lab: entered
@@ -15,16 +15,13 @@ groups:
   cluster: { children: [control-plane, workers] }
 `
 
-let folder: string
-let file: string
+const folder = useEmptyFolder()
+const file = join(folder, 'config/andamio/entered/file-manager.json')
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'file-manager-'))
   await writeFile(join(folder, 'lab.yaml'), text)
   await mkdir(join(folder, 'config/andamio/entered'), { recursive: true })
-  file = join(folder, 'config/andamio/entered/file-manager.json')
   await writeFile(file, '{ "token": "a token of clients" }')
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const down = (...args: readonly string[]) => run('down', ...args)
 

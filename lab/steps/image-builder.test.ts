@@ -9,11 +9,10 @@ import { machineChecks } from '../commands/doctor/machine.ts'
 import { imageBuilder } from './image-builder.ts'
 
 const program = onlyPrograms()
-beforeEach(async () => {
+beforeEach(() => {
   // Cached images need no builder.
   vi.stubEnv('XDG_CACHE_HOME', '/nowhere')
-  await program('go', 'exit 0')
-  return () => vi.unstubAllEnvs()
+  program('go', 'exit 0')
 })
 
 function runOf(
@@ -34,13 +33,13 @@ function runOf(
 
 it('refuses a new lab at once if there is no image builder', async () => {
   await expect(imageBuilder().perform(runOf())).rejects.toMatchObject({ failure: { code: 'no-image-builder' } })
-  await program('buildah', 'exit 0')
+  program('buildah', 'exit 0')
   await imageBuilder().perform(runOf())
 })
 
 it('refuses a lab whose programs cannot be compiled', async () => {
-  await program('buildah', 'exit 0')
-  await program('go', 'echo "no such toolchain" >&2; exit 1')
+  program('buildah', 'exit 0')
+  program('go', 'echo "no such toolchain" >&2; exit 1')
   await expect(imageBuilder().perform(runOf())).rejects.toMatchObject({ failure: { code: 'go-missing' } })
   await expect(imageBuilder().perform(runOf({ provider: 'local' }))).rejects.toMatchObject({
     failure: { code: 'go-missing' },
@@ -48,13 +47,13 @@ it('refuses a lab whose programs cannot be compiled', async () => {
 })
 
 it('refuses a Go that cannot download a newer toolchain', async () => {
-  await program('buildah', 'exit 0')
-  await program('go', 'echo go version go1.18.1 linux/amd64')
+  program('buildah', 'exit 0')
+  program('go', 'echo go version go1.18.1 linux/amd64')
   await expect(imageBuilder().perform(runOf())).rejects.toThrow('Go is too old')
 })
 
 it('needs neither Go nor a builder with `source: upstream`', async () => {
-  await program('go', 'exit 1')
+  program('go', 'exit 1')
   const run = runOf({ source: 'upstream' })
   await imageBuilder().perform(run)
   expect(run.view('nfs').lab.fact('builder').value).toBeDefined()

@@ -1,16 +1,16 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { present } from '../../engine/resource/resource.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
-import { scratchFolder } from '../../mirror/testing/fixtures.ts'
 import { noClients } from './credentials.ts'
 import { mergedContexts, updateKubeconfig } from './kubeconfig.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const adminConf = `clusters:
 - cluster:
     certificate-authority-data: Y2E=
@@ -32,7 +32,7 @@ function startRun(check = false) {
     options: { playbook: 'up', check, forks: 1, yes: true },
     lab: labOf(['cp'], { 'control-plane': ['cp'] }),
     provider: strictProvider({}),
-    stateFolder: folder.path,
+    stateFolder: folder,
     emit: () => undefined,
     connect: () => Promise.reject(new Error('unexpected connection')),
     signal: new AbortController().signal,
@@ -48,18 +48,17 @@ test.each([
   ['is not written if none was fetched', undefined, undefined],
 ])('the kubeconfig %s', async (_, fetchedAt, server) => {
   const { run, reach } = startRun()
-  const path = join(folder.path, 'kubeconfig')
+  const path = join(folder, 'kubeconfig')
   if (fetchedAt) await writeKubeconfig({ ...reach, addressOf: () => fetchedAt }, path, '')
   await updateKubeconfig().perform(run)
   expect(await readServer(path, 'test')).toBe(server)
 })
 
 test('up keeps a merged context current and down removes it, both as --check predicts', async () => {
-  const file = join(folder.path, 'config')
+  const file = join(folder, 'config')
   vi.stubEnv('KUBECONFIG', file)
-  onTestFinished(() => void vi.unstubAllEnvs())
-  await writeKubeconfig({ ...startRun().reach, addressOf: () => '198.51.100.7' }, join(folder.path, 'kubeconfig'), '')
-  await new MergedContext('test', folder.path).add()
+  await writeKubeconfig({ ...startRun().reach, addressOf: () => '198.51.100.7' }, join(folder, 'kubeconfig'), '')
+  await new MergedContext('test', folder).add()
   const countChanges = async (step: ReturnType<typeof noClients>) => {
     const runs = [true, false, false].map(check => startRun(check).run)
     for (const run of runs) await step.perform(run)

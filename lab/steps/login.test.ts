@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { mkdtemp, open, readFile, rm } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,6 +15,7 @@ import type { Run } from '../../engine/play/run.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { kubeconfig, login } from './login.ts'
 
@@ -24,7 +25,7 @@ const zx = fileURLToPath(new URL('../../node_modules/zx/build/cli.js', import.me
 const program = fileURLToPath(new URL('../../playbooks/ssh.mjs', import.meta.url))
 /** Paths in which a shell or ssh would misread characters without quotes. */
 const home = mkdtempSync(join(tmpdir(), "andamio it's 100%h "))
-const plain = mkdtempSync(join(tmpdir(), 'andamio-login-'))
+const plain = useSharedFolder()
 let hosts: readonly Sshd[]
 let hostKey: KeyPair
 
@@ -37,7 +38,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await Promise.all(hosts.map(host => host.close()))
   rmSync(home, { recursive: true })
-  rmSync(plain, { recursive: true })
 })
 
 const ports = () => hosts.map(({ port }) => port)
@@ -147,7 +147,7 @@ users: [{ name: admin, user: { client-certificate-data: Y2VydA==, client-key-dat
 `
 
 it('reports the kubeconfig and how to use it, as text and as an event', async () => {
-  const stateFolder = await mkdtemp(join(tmpdir(), 'andamio-kubeconfig-'))
+  const stateFolder = writeFolder()
   const events: Event[] = []
   const run = {
     lab: { groups: new Map([['control-plane', ['cp']]]) },
@@ -164,15 +164,11 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
       tunnelTo: () => undefined,
     }),
   }
-  try {
-    await kubeconfig(undefined).perform(run as unknown as Run)
-    const path = join(stateFolder, 'kubeconfig')
-    expect(await readFile(path, 'utf8')).toContain('198.51.100.7')
-    const text = expect.stringMatching(
-      `Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .*kubectl.mjs get nodes`,
-    )
-    expect(events).toEqual([{ type: 'notice', level: 'info', text, path }])
-  } finally {
-    await rm(stateFolder, { recursive: true })
-  }
+  await kubeconfig(undefined).perform(run as unknown as Run)
+  const path = join(stateFolder, 'kubeconfig')
+  expect(await readFile(path, 'utf8')).toContain('198.51.100.7')
+  const text = expect.stringMatching(
+    `Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .*kubectl.mjs get nodes`,
+  )
+  expect(events).toEqual([{ type: 'notice', level: 'info', text, path }])
 })

@@ -1,16 +1,16 @@
 import { execFileSync } from 'node:child_process'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present, unknown } from '../../engine/resource/resource.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { sourceOf } from '../../kube/source.ts'
 import { daemonLives, startDaemon, stopDaemon } from '../../mirror/serve/daemon.ts'
 import { eventsOf } from '../testing/events-of.ts'
@@ -19,11 +19,7 @@ import { supply } from './supply.ts'
 
 suiteNeeds('gpg')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'supply-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 it("down stops the mirror's servers even if the inventory has `source: upstream`, because `up` may have had another source", async () => {
   const inventory = join(folder, 'lab.yaml')

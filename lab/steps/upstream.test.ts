@@ -1,9 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import type { RequestListener } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { beforeAll, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { proxyPassword, proxyVariables, startProxy, useProxy } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
@@ -14,6 +13,7 @@ import type { Reach } from '../../engine/resource/probe.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
 import { redact } from '../../engine/shell/redact.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { outsideRegistry } from '../../kube/registry/outside.ts'
 import { images } from '../../kube/versions.ts'
 import { eventsOf } from '../testing/events-of.ts'
@@ -35,8 +35,7 @@ vi.mock('../inventory/providers.ts', async original => ({
   }),
 }))
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-upstream-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 const authority = await makeAuthority('upstream', 2)
 const pair = await makeServer(authority, ['cache.test', 'auth.test', 'ec2.test', 'registry-1.docker.io'], 2)
@@ -132,8 +131,7 @@ async function run(
       },
     },
   }
-  const home = mkdtempSync(join(folder, 'home-'))
-  writeFileSync(join(home, 'lab.yaml'), stringify(inventory, { aliasDuplicateObjects: false }))
+  const home = writeFolder({ 'lab.yaml': stringify(inventory, { aliasDuplicateObjects: false }) })
   const [playbook = '', ...args] = command.split(' ')
   const homes = { XDG_STATE_HOME: home, XDG_CACHE_HOME: home, VAGRANT_HOME: home }
   const { exit, stdout, stderr } = await inProcess(

@@ -1,10 +1,8 @@
 // A lab for tests of `status` and of drills. Its hosts are folders in which the real script of `status` runs.
 import { execFile } from 'node:child_process'
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { onTestFinished } from 'vitest'
 import { LossGate } from '../../engine/play/loss-gate.ts'
 import { ReadAhead } from '../../engine/play/read-ahead.ts'
 import { inventoryView } from '../../engine/play/role.ts'
@@ -12,11 +10,12 @@ import type { Run } from '../../engine/play/run.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
+import { write, writeProgram } from '../../engine/testing/files.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type AnyObject, keyOf, type ObjectRef, refOf } from '../../kube/api/objects.ts'
 import { recordedEtcd } from '../../kube/control-plane/testing/recorded.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
 import { components } from '../../kube/kubeadm/config.ts'
-import { write } from '../../kube/kubeadm/testing/node-root.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { ownerLabel } from '../../kube/manifest/ownership.ts'
 import { isMapping } from '../../kube/manifest/read/reading.ts'
@@ -78,7 +77,7 @@ export const haGroups = {
 }
 
 export class FakeLab {
-  readonly folder = mkdtempSync(join(tmpdir(), 'andamio-fake-lab-'))
+  readonly folder: string = writeFolder()
   readonly events: Event[] = []
   readonly objects = new Map<string, AnyObject>()
   readonly found: Map<string, { is: string }>
@@ -97,7 +96,6 @@ export class FakeLab {
   readonly #groups: Readonly<Record<string, readonly string[]>>
 
   constructor(groups: Readonly<Record<string, readonly string[]>> = haGroups) {
-    onTestFinished(() => rmSync(this.folder, { recursive: true }))
     this.#groups = groups
     const { cluster = [], workers = [], 'control-plane': controlPlanes = [], etcd = controlPlanes } = groups
     this.found = new Map(Object.values(groups).flatMap(hosts => hosts.map(host => [host, { is: 'running' }])))
@@ -109,14 +107,8 @@ export class FakeLab {
       for (const file of files) write(this.path(host, file))
       write(this.path(host, 'proc/sys/net/ipv4/ip_forward'), '1\n')
     }
-    const programs = {
-      pidof: '[ -e "$ROOT/running/$2" ]',
-      systemctl: 'cat "$ROOT/units/$2" 2>/dev/null || echo active',
-    }
-    for (const [name, script] of Object.entries(programs)) {
-      write(join(this.folder, 'bin', name), `#!/bin/sh\n${script}`)
-      chmodSync(join(this.folder, 'bin', name), 0o755)
-    }
+    writeProgram(this.folder, 'bin/pidof', '[ -e "$ROOT/running/$2" ]')
+    writeProgram(this.folder, 'bin/systemctl', 'cat "$ROOT/units/$2" 2>/dev/null || echo active')
     const objects = [
       ...Object.values(addons).flatMap(({ objects }) =>
         objects.map(({ name, namespace, ...kind }) => ({ ...kind, metadata: { name, namespace }, status: {} })),

@@ -1,7 +1,6 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { onTestFinished } from 'vitest'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 
 const builtin = new URL('../../inventory/local.yaml', import.meta.url)
 
@@ -10,9 +9,7 @@ const builtin = new URL('../../inventory/local.yaml', import.meta.url)
  * exist. Removed after the test.
  */
 export async function ownInventory(): Promise<{ readonly lab: string; readonly file: string }> {
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-inventory-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
-  const [lab, file] = [`own-${process.pid}`, join(folder, 'own.yaml')]
+  const [lab, file] = [`own-${process.pid}`, join(writeFolder(), 'own.yaml')]
   await writeFile(file, (await readFile(builtin, 'utf8')).replace(/^lab: .*/m, `lab: ${lab}`))
   return { lab, file }
 }

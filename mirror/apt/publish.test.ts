@@ -4,17 +4,18 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { aptKeys } from '../apt.ts'
 import { buildStep } from '../build-step.ts'
 import type { MirrorStep } from '../step.ts'
-import { buildOptions, scratchFolder, stepOf } from '../testing/fixtures.ts'
+import { buildOptions, stepOf } from '../testing/fixtures.ts'
 import { buildPackage, type DebPackage } from './package.ts'
 import { packagesIndex, publish, releaseFile } from './publish.ts'
 
 suiteNeeds('apt-get', 'gpg')
 
 const run = promisify(execFile)
-const cache = scratchFolder()
+const cache = useEmptyFolder()
 
 const greeter: DebPackage = {
   name: 'greeter',
@@ -49,16 +50,16 @@ const repository: MirrorStep = stepOf({
 })
 
 test('the real apt accepts the repository with its key, fetches the package, and refuses a modified one', async () => {
-  const options = buildOptions(cache.path)
+  const options = buildOptions(cache)
   const keys = await buildStep(aptKeys, options)
   const root = await buildStep(repository, options)
   const apt = await privateApt(join(keys, 'docker.asc'), root)
   await apt('update')
   await apt('download', 'greeter')
-  const { stdout } = await run('dpkg-deb', ['--contents', join(cache.path, 'apt', 'greeter_1.2-3_amd64.deb')])
+  const { stdout } = await run('dpkg-deb', ['--contents', join(cache, 'apt', 'greeter_1.2-3_amd64.deb')])
   expect(stdout).toMatch(/-rwxr-xr-x root\/root .* \.\/usr\/bin\/greet\n/)
 
-  const fetched = join(cache.path, 'apt', 'greeter_1.2-3_amd64.deb')
+  const fetched = join(cache, 'apt', 'greeter_1.2-3_amd64.deb')
   const published = await readFile(fetched)
   published[published.length - 1] = (published.at(-1) ?? 0) ^ 1
   await writeFile(join(root, 'dists/bookworm/pool/greeter_1.2-3_amd64.deb'), published)
@@ -67,7 +68,7 @@ test('the real apt accepts the repository with its key, fetches the package, and
 })
 
 test("rejects another vendor's key, and reports fingerprints as gpg does", async () => {
-  const options = buildOptions(cache.path)
+  const options = buildOptions(cache)
   const keys = await buildStep(aptKeys, options)
   const apt = await privateApt(join(keys, 'kubernetes.asc'), await buildStep(repository, options))
   await expect(apt('update')).rejects.toThrow('NO_PUBKEY')
@@ -79,7 +80,7 @@ test("rejects another vendor's key, and reports fingerprints as gpg does", async
 })
 
 async function privateApt(key: string, root: string): Promise<(...args: string[]) => Promise<unknown>> {
-  const folder = join(cache.path, 'apt')
+  const folder = join(cache, 'apt')
   for (const name of ['lists/partial', 'archives/partial']) await mkdir(join(folder, name), { recursive: true })
   const source = join(folder, 'sources.list')
   await writeFile(source, `deb [signed-by=${key}] copy:${root} bookworm stable\n`)

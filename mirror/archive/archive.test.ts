@@ -4,16 +4,17 @@ import { mkdir, readdir, readFile, readlink, stat, symlink, truncate, writeFile 
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { folderOf } from '../step-key.ts'
-import { buildOptions, scratchFolder, stepOf } from '../testing/fixtures.ts'
+import { buildOptions, stepOf } from '../testing/fixtures.ts'
 import { writeArchive } from './export.ts'
 import { importArchive } from './import.ts'
 
 suiteNeeds('linux')
 
-const folder = scratchFolder()
-const at = (...parts: string[]) => join(folder.path, ...parts)
+const folder = useEmptyFolder()
+const at = (...parts: string[]) => join(folder, ...parts)
 const disk = stepOf({ name: 'disk' })
 const steps = [stepOf({ name: 'programs' }), disk]
 const importInto = (known = steps) =>
@@ -43,7 +44,7 @@ async function expectRefusal(code: string, cause: string, known = steps): Promis
 /** Unpacks the archive, lets a script change its members, and packs it again. */
 const repack = (script: string, members = 'programs.tar.gz disk.tar.gz images.tar.gz') =>
   execFileSync('sh', ['-euc', `tar -xf class.tar\n${script}\ntar -Pcf class.tar mirror.json ${members}`], {
-    cwd: folder.path,
+    cwd: folder,
   })
 
 test('an import restores modes, links and holes, and a second one adds nothing', async () => {

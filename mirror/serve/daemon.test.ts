@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
-import { scratchFolder } from '../testing/fixtures.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type Daemon, daemonState, httpStatus, startDaemon, stopDaemon } from './daemon.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const server = fileURLToPath(new URL('./static-server.mjs', import.meta.url))
 const signal = new AbortController().signal
 let daemon: Daemon
@@ -16,12 +16,12 @@ let url: string
 beforeEach(async () => {
   const port = await freePort()
   url = `http://127.0.0.1:${port}`
-  await mkdir(join(folder.path, 'served'))
-  await writeFile(join(folder.path, 'served', 'file'), 'content')
+  await mkdir(join(folder, 'served'))
+  await writeFile(join(folder, 'served', 'file'), 'content')
   daemon = {
     name: 'sample',
-    folder: join(folder.path, 'state'),
-    command: [process.execPath, server, join(folder.path, 'served'), '127.0.0.1', String(port)],
+    folder: join(folder, 'state'),
+    command: [process.execPath, server, join(folder, 'served'), '127.0.0.1', String(port)],
     settings: ['1'],
     answers: async () => (await httpStatus(`${url}/file`)) === 200,
   }
@@ -49,7 +49,7 @@ test('starts, keeps running with the same settings, restarts with others, and st
 
 test('is not restarted by another checkout with another path of the program', async () => {
   await startDaemon(daemon, signal)
-  const copy = join(folder.path, 'static-server.mjs')
+  const copy = join(folder, 'static-server.mjs')
   await copyFile(server, copy)
   const elsewhere = { ...daemon, command: daemon.command.map(word => (word === server ? copy : word)) }
   expect(await daemonState(elsewhere)).toBe('running')

@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { httpStatus } from './daemon.ts'
 
 const program = fileURLToPath(new URL('./static-server.mjs', import.meta.url))
@@ -13,10 +13,9 @@ const program = fileURLToPath(new URL('./static-server.mjs', import.meta.url))
 const address = `127.${(process.pid >> 16) & 255}.${(process.pid >> 8) & 255}.${(process.pid & 127) + 2}`
 const port = 8140
 let server: ChildProcess
-let folder: string
+const folder = useSharedFolder()
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-static-'))
   const root = join(folder, 'root')
   await mkdir(join(root, 'core:', 'deb'), { recursive: true })
   await writeFile(join(root, 'core:', 'deb', 'a~b_1+2.deb'), '0123456789')
@@ -26,9 +25,8 @@ beforeAll(async () => {
   for (const end = Date.now() + 10_000; (await httpStatus(`http://${address}:${port}/`)) === 0; await pause(20))
     if (Date.now() > end) throw new Error('waited 10 s for the server')
 })
-afterAll(async () => {
+afterAll(() => {
   server.kill()
-  await rm(folder, { recursive: true })
 })
 
 /** Sends the path unchanged; `fetch` would normalize it. */

@@ -1,20 +1,6 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach } from 'vitest'
 import type { Progress } from '../../engine/report/events.ts'
 import type { BuildOptions } from '../build-step.ts'
 import type { MirrorStep } from '../step.ts'
-
-/** For tests: a temporary folder for each test. */
-export function scratchFolder(): { readonly path: string } {
-  const folder = { path: '' }
-  beforeEach(async () => {
-    folder.path = await mkdtemp(join(tmpdir(), 'andamio-mirror-'))
-  })
-  afterEach(() => rm(folder.path, { recursive: true, force: true }))
-  return folder
-}
 
 /** For tests: a step without needs, with these fields changed. */
 export const stepOf = (differing: Partial<MirrorStep>): MirrorStep => ({

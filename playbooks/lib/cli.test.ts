@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { scratchFolder } from '../../mirror/testing/fixtures.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const cli = fileURLToPath(new URL('./cli.mjs', import.meta.url))
@@ -34,13 +34,13 @@ test('refuses an unknown command, and suggests the closest one', () => {
   expect(execFileSync(process.execPath, [cli, '--version'], { encoding: 'utf8' })).toMatch(/^\d+\.\d+\.\d+\n$/)
 })
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 
 test.each([
   ['bin/andamio', 'andamio'],
   ['node_modules/.bin/andamio', 'npx andamio'],
 ])('called as %s, help and errors say `%s`', (path, typed) => {
-  const link = join(folder.path, path)
+  const link = join(folder, path)
   mkdirSync(dirname(link), { recursive: true })
   symlinkSync(cli, link)
   const call = (...args: string[]) => spawnSync(process.execPath, [link, ...args], { encoding: 'utf8' })

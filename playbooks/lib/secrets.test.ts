@@ -1,15 +1,14 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { keys, Terminal } from '../../images/file-manager/testing/terminal.ts'
 import { askSecret, secretFile } from './index.mjs'
 
 suiteNeeds('linux')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-secrets-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 function put(name: string, text: string, mode = 0o600): string {
   const file = join(folder, name)
@@ -23,7 +22,6 @@ test('a secret is the content of its file, without the final newline', () => {
   expect([secret.reveal(), `${secret}`]).toEqual(['one two ', '***'])
   vi.stubEnv('HOME', folder)
   expect(secretFile('~/password').reveal()).toBe('one two ')
-  vi.unstubAllEnvs()
 })
 
 test.each([

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { failureOf, runAsPredicted } from '../../engine/resources/testing/run-list.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { viewOf } from '../role-fixture.ts'
 import { haproxyPackage } from './package.ts'
 
@@ -13,8 +13,7 @@ suiteNeeds('apt-get', 'dpkg-deb')
 
 /** It has no network. */
 const root = usePrivateRoot()
-const folder = mkdtempSync(join(tmpdir(), 'andamio-haproxy-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 function buildPackage(name: string, depends = ''): string {
   const tree = join(folder, name)

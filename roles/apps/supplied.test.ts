@@ -1,14 +1,14 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { armor, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import { redact } from '../../engine/shell/redact.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { differences } from '../../kube/manifest/differences.ts'
 import { findUpdateLosses } from '../../kube/manifest/losses.ts'
-import { writeFolder } from '../../kube/manifest/read/testing/folder.ts'
 import { configMap, deployment, note, secret, textOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
 import type { SystemView } from '../systems/system.ts'
 import { type App, readApps } from './app.ts'
@@ -104,7 +104,6 @@ test('a ConfigMap takes the files of a folder, byte for byte', async () => {
 test('a value comes from an age-encrypted file', async () => {
   const key = await generateIdentity()
   vi.stubEnv('ANDAMIO_AGE_KEY', key)
-  onTestFinished(() => void vi.unstubAllEnvs())
   const encrypter = new Encrypter()
   encrypter.addRecipient(await identityToRecipient(key))
   const files = { 'secrets.age': armor.encode(await encrypter.encrypt('db: "0123"')) }

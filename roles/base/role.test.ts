@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import type { HostWriter, RunOptions } from '../../engine/resource/host.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
@@ -122,12 +122,7 @@ chmod 0755 systemctl timedatectl`)
 
 const keeper = { kind: 'command', id: 'keep the time' }
 
-beforeEach(() => {
-  vi.useFakeTimers({ now: 1_800_000_000_000 })
-})
-afterEach(() => {
-  vi.useRealTimers()
-})
+beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }))
 
 /** Returns the changes for a clock that is ahead by some seconds, if request and answer take this long. */
 function judged(aheadSeconds: number, answerTakesSeconds = 0, questionTakesSeconds = 0): readonly unknown[] {

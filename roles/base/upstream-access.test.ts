@@ -1,9 +1,8 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { proxyPassword, startProxy } from '../../engine/connection/testing/http.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { bytes } from '../../engine/resources/content.ts'
@@ -11,13 +10,13 @@ import { rootFile } from '../../engine/resources/file-part.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { listObeysLaws, runAsPredicted, runList } from '../../engine/resources/testing/run-list.ts'
 import { needs } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { containerd } from '../containerd/role.ts'
 import { hiding, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
 import { fileSet } from './file-set.ts'
 import { accessFiles } from './upstream-access.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-access-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 function loginWith(password: string) {
   writeFileSync(join(folder, 'password'), password, { mode: 0o600 })

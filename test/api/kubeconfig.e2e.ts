@@ -16,7 +16,6 @@ test("they work until down, which leaves the user's other contexts", async () =>
   const { folder, adminConf, program, stop } = await startControlPlane('test')
   onTestFinished(stop)
   vi.stubEnv('HOME', folder).stubEnv('KUBECONFIG', undefined)
-  onTestFinished(() => void vi.unstubAllEnvs())
   const call = async (file: string, args: string) => (await promisify(execFile)(file, args.split(' '))).stdout
   const kubectl = (args: string) => call(program('kubectl'), args)
   const run = new Run({

@@ -1,9 +1,8 @@
 /** Repairs a control plane of the real kubeadm, etcd and API server, whose static pods run as plain processes. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
@@ -13,6 +12,7 @@ import { converge } from '../../engine/resource/converge.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { type AnyResource, present, unknown } from '../../engine/resource/resource.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { etcdWritable, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { decide } from '../../kube/control-plane/decision.ts'
 import { etcdctlScript, readMembers } from '../../kube/control-plane/etcd.ts'
@@ -29,7 +29,7 @@ import { step } from '../support/step.ts'
 if (!process.env.ANDAMIO_ISOLATED) throw new Error('This test changes addresses: run it with npm run e2e.')
 
 const paths = nodePaths()
-const folder = mkdtempSync(join(tmpdir(), 'andamio-repair-'))
+const folder = useSharedFolder()
 const programs = [...components, 'etcdctl', 'kubeadm', 'kubectl'].map(await findPrograms())
 const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: folder }
 const standIn = fileURLToPath(new URL('../support/control-plane/static-pods.sh', import.meta.url))
@@ -40,7 +40,6 @@ if (!kubelet.stdout.read()) throw new Error(await text(kubelet.stderr))
 afterAll(async () => {
   kubelet.stdin.end()
   await once(kubelet, 'exit')
-  rmSync(folder, { recursive: true })
 })
 
 async function run(script: string): Promise<string> {

@@ -1,5 +1,5 @@
 // Seeded sequences of a student's edits, slips and faults lose no data unannounced. Arguments: COUNT (500), FIRST SEED.
-import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import * as identity from '../../engine/play/lab-identity.ts'
 import { ApiClient } from '../../kube/api/client.ts'
 import { readAdminConf, serverName } from '../../kube/api/cluster.ts'
@@ -32,7 +32,6 @@ afterAll(async () => {
   client.close()
   await controlPlane.stop()
 })
-afterEach(() => void vi.restoreAllMocks())
 
 async function play(first: number, last: number): Promise<void> {
   const world = new Doubles(api, controlPlane.adminConf)

@@ -3,8 +3,7 @@
  * AppArmor. It is emulated, which needs no KVM but is too slow for a control plane, so a standalone kubelet runs the pod.
  * Needs root and the packages that .ci/long installs.
  */
-import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
@@ -13,6 +12,7 @@ import { labEndpoint } from '../../engine/provider/lab/keys.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { images } from '../../kube/versions.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { libvirtBox } from '../support/libvirt/box.ts'
@@ -28,7 +28,7 @@ suiteNeeds('root', 'vagrant', 'libvirtd', 'virsh', 'qemu-system-x86_64', 'dnsmas
 const lab = 'libvirt'
 const address = '192.168.56.10'
 const nodePlaybook = 'test/support/guests/node.mjs'
-const folder = await mkdtemp(join(tmpdir(), 'andamio-libvirt-'))
+const folder = useSharedFolder()
 const inventory = join(folder, 'lab.yaml')
 const env = {
   XDG_STATE_HOME: join(folder, 'state'),
@@ -78,10 +78,7 @@ beforeAll(async () => {
   await writeFile(inventory, stringify(document))
 })
 
-afterAll(async () => {
-  await upstream?.end()
-  await rm(folder, { recursive: true })
-})
+afterAll(() => upstream?.end())
 
 step('without libvirtd, the run says how to start it, and changes nothing', async () => {
   const refused = await run(70, nodePlaybook)

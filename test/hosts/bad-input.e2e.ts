@@ -4,18 +4,17 @@
  * are the timeout for a package lock.
  */
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect } from 'vitest'
+import { beforeAll, describe, expect } from 'vitest'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { firstBootSteps, userData } from '../support/bad-input/first-boot.ts'
 import { LabOfOne } from '../support/bad-input/lab-of-one.ts'
 import { makeKey, reachingSteps } from '../support/bad-input/reaching.ts'
 import { loginSteps, stateSteps, turnSteps } from '../support/bad-input/states.ts'
 import { usageSteps } from '../support/bad-input/usage.ts'
 
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-bad-'))
-afterAll(() => rm(scratch, { recursive: true, force: true }))
+const scratch = useSharedFolder()
 const env = { XDG_STATE_HOME: join(scratch, 'state') }
 const userDataFile = join(scratch, 'user-data')
 const cloud = new LabOfOne('badcloud', { image: 'cloud', userData: userDataFile })

@@ -1,7 +1,6 @@
 import assert from 'node:assert'
 import { existsSync } from 'node:fs'
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
@@ -9,6 +8,7 @@ import { recordedProcess } from '../../engine/provider/local/host-process.ts'
 import { labNames } from '../../engine/provider/local/names.ts'
 import { makeNetwork, removeNetwork } from '../../engine/provider/local/network.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { runApart } from '../support/apart.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { figure } from '../support/log.ts'
@@ -31,7 +31,7 @@ const cluster = {
   nfs: { memory: '1G', cpus: 1 },
 }
 const names = Object.keys(cluster)
-const scratch = await mkdtemp(join(tmpdir(), 'local-hosts-'))
+const scratch = useSharedFolder()
 const labAt = (name: string, hosts: Parameters<typeof scratchLab>[0]['hosts']) =>
   scratchLab({ name, stateFolder: join(scratch, name), hosts })
 
@@ -196,5 +196,4 @@ step('after the last lab is removed, the machine is unchanged', async () => {
 
 afterAll(async () => {
   for (const { provider } of [lab, beside]) await down(provider)
-  await rm(scratch, { recursive: true, force: true })
 })

@@ -1,6 +1,5 @@
 import assert from 'node:assert'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
@@ -9,6 +8,7 @@ import { listedFolders, type Recorded, recordFile } from '../../engine/provider/
 import type { Json } from '../../engine/report/events.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { say } from '../support/log.ts'
@@ -28,7 +28,7 @@ const record = recordFile(image)
 /** One host of each type; workers differ only in their names. */
 const sorts = ['cp', 'worker1', 'nfs']
 const name = nameOfThisRun('pristine')
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-pristine-'))
+const scratch = useSharedFolder()
 const env = {
   XDG_STATE_HOME: join(scratch, 'state'),
   XDG_CONFIG_HOME: join(scratch, 'config'),
@@ -142,5 +142,4 @@ step('the answers are those on record', async () => {
 
 afterAll(async () => {
   if (lab) await convergePlan(lab.provider.destroy(), 'hosts-first')
-  await rm(scratch, { recursive: true, force: true })
 })

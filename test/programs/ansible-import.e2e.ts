@@ -5,16 +5,17 @@
  */
 
 import assert from 'node:assert'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir, userInfo } from 'node:os'
-import { dirname, join } from 'node:path'
+import { writeFile } from 'node:fs/promises'
+import { userInfo } from 'node:os'
+import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { afterAll } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { readAnsible } from '../../engine/inventory/ansible/read.ts'
 import { inventories, inventoryFolders } from '../../engine/inventory/ansible/testing/inventories.ts'
 import { listOf } from '../../engine/inventory/ansible/testing/list.ts'
 import { pythonEnvironment } from '../../engine/play/testing/python.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { loginsOfAnsible, loginsOfImport, randomLogins } from '../support/ansible/logins.ts'
 import { oracle } from '../support/ansible/oracle.ts'
 import { figure, say } from '../support/log.ts'
@@ -23,7 +24,7 @@ import { step } from '../support/step.ts'
 const version = '2.19.15'
 const [count = 300, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
 
-const folder = await mkdtemp(join(tmpdir(), 'ansible-import-'))
+const folder = useSharedFolder()
 
 const environment = await pythonEnvironment({ name: 'ansible-core', packages: [`ansible-core==${version}`] })
 const program = join(environment, 'bin', 'python')
@@ -42,12 +43,7 @@ for (const [kind, ending] of [
 step(`${count} folders are read as Ansible reads them`, async () => {
   const all = inventoryFolders(count, seed)
   const paths = all.map((_, i) => join(folder, `folder-${i}`))
-  for (const [i, files] of all.entries())
-    for (const [name, text] of Object.entries(files)) {
-      const file = join(paths[i] ?? '', name)
-      await mkdir(dirname(file), { recursive: true })
-      await writeFile(file, text)
-    }
+  for (const [i, files] of all.entries()) writeFiles(paths[i] ?? '', files)
   const shown = all.map(files => JSON.stringify(files, undefined, 2))
   await compare('folders', program, paths, shown)
 })
@@ -65,8 +61,6 @@ step(`${count} hosts get the login that Ansible passes to ssh`, async () => {
   figure('logins alike', count - misses.length, { atLeast: count }, `of ${count}`)
   assert(misses.length === 0, misses.slice(0, 3).join('\n---\n'))
 })
-
-afterAll(() => rm(folder, { recursive: true }))
 
 async function compare(
   kind: string,

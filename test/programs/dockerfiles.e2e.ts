@@ -1,13 +1,14 @@
 import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { afterAll, beforeAll, expect } from 'vitest'
+import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { type Workshop, withBuiltImage } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { runTool } from '../../kube/images/tool.ts'
@@ -25,7 +26,7 @@ const password = 'correct-horse-battery'
 const [address, port] = ['127.0.0.41', 8091]
 const signal = new AbortController().signal
 const patient = { timeoutSeconds: 600 }
-let folder = ''
+const folder = useSharedFolder()
 
 const emit: Emit = event => {
   if (event.type === 'notice') say(event.text)
@@ -72,10 +73,7 @@ async function built(name: string, files: Readonly<Record<string, string>>, more
 
 async function contextWith(name: string, files: Readonly<Record<string, string>>) {
   const context = join(folder, name)
-  for (const [path, text] of Object.entries(files)) {
-    await mkdir(dirname(join(context, path)), { recursive: true })
-    await writeFile(join(context, path), text)
-  }
+  writeFiles(context, files)
   return imageContext(name, 'linux/amd64', context)
 }
 
@@ -104,7 +102,6 @@ async function keepsNothing({ own, description }: Built): Promise<void> {
 }
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-dockerfiles-'))
   await needImageBuilder()
 })
 
@@ -291,5 +288,3 @@ const failed = (name: string, dockerfile: string): Promise<string> =>
     () => 'built',
     error => JSON.stringify(failureOf(error)),
   )
-
-afterAll(() => rm(folder, { recursive: true, force: true }))

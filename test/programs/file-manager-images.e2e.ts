@@ -1,13 +1,13 @@
 import assert from 'node:assert'
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { buildsFor } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace } from '../../kube/images/image.ts'
@@ -33,11 +33,10 @@ const signal = new AbortController().signal
 const contexts = ['broker', 'server'].map(name => imageContext(`file-manager/${name}`, 'linux/amd64'))
 const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit: () => undefined, signal })
 const running: ChildProcess[] = []
-let folder = ''
 let registry: TokenRegistry
 const stored = new Map<string, StoredImage>()
 
-folder = await mkdtemp(join(tmpdir(), 'andamio-file-manager-'))
+const folder = useSharedFolder()
 const passwordFile = join(folder, 'password')
 
 step('a registry outside the lab is running', async () => {
@@ -172,8 +171,7 @@ async function saying(child: ChildProcess, line: RegExp): Promise<void> {
   })
 }
 
-afterAll(async () => {
+afterAll(() => {
   for (const child of running) child.kill()
   registry?.stop()
-  await rm(folder, { recursive: true, force: true })
 })

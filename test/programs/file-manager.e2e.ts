@@ -4,10 +4,8 @@
  * minutes. An argument is the seed of an earlier run.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll } from 'vitest'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { Random } from '../../images/file-manager/testing/random.ts'
 import { Bed } from '../support/file-manager/bed.ts'
 import { frameSteps, lorisSteps, nameSteps } from '../support/file-manager/hostile.ts'
@@ -15,7 +13,7 @@ import { killSteps, sizeSteps } from '../support/file-manager/transfers.ts'
 import { say } from '../support/log.ts'
 
 const [seed] = process.argv.slice(2)
-const scratch = mkdtempSync(join(tmpdir(), 'andamio-file-manager-'))
+const scratch = useSharedFolder()
 const random = new Random(seed === undefined ? undefined : Number(seed))
 say(`seed=${random.seed}`)
 const bed = await Bed.make(scratch)
@@ -26,7 +24,4 @@ nameSteps(bed, random, 20_000)
 lorisSteps(bed, 500, 100)
 killSteps(bed, random, 50)
 
-afterAll(async () => {
-  await bed.close()
-  rmSync(scratch, { recursive: true, force: true })
-})
+afterAll(() => bed.close())

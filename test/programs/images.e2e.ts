@@ -1,16 +1,16 @@
 import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { afterAll, beforeAll, expect } from 'vitest'
+import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { template } from '../../engine/resources/template.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image } from '../../kube/images/image.ts'
 import { askTool, runTool } from '../../kube/images/tool.ts'
@@ -38,12 +38,8 @@ const reach = {
   ...noOtherTargets,
 }
 const running: ReturnType<typeof spawn>[] = []
-let folder = ''
+const folder = useSharedFolder()
 let identity: RegistryIdentity
-
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-images-'))
-})
 
 step('the probe passes its own tests', async () => {
   await runTool('go', ['test', './...'], { cwd: join(project, 'images/probe'), timeoutSeconds: 300 })
@@ -164,7 +160,6 @@ async function get(path: string): Promise<string> {
 const manifestLayers = async (): Promise<readonly string[]> =>
   JSON.parse(await get(`manifests/${context.tag}`)).layers.map(({ digest }: { digest: string }) => digest)
 
-afterAll(async () => {
+afterAll(() => {
   for (const child of running) child.kill()
-  await rm(folder, { recursive: true, force: true })
 })

@@ -1,8 +1,7 @@
 import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -11,6 +10,7 @@ import { openAuthority } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { DebianRelease } from '../../engine/provider/local/apt-sources.ts'
 import { sha256 } from '../../engine/resources/content.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { images, versions } from '../../kube/versions.ts'
 import { buildMirror, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { partsOf } from '../../mirror/images/image.ts'
@@ -30,11 +30,10 @@ const address = '127.0.0.40'
 /** Steps that are built within seconds, for the kills; each uses other tools (apt, gcc, gpg). */
 const quickSteps = ['pause', 'apt-keys', 'registry-program', 'image-programs']
 const kills = 8
-let folder = ''
+const folder = useSharedFolder()
 let options: ServeOptions
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-mirror-'))
   options = {
     address,
     stateFolder: folder,
@@ -186,7 +185,4 @@ function buildQuickSteps(cache: string): ReturnType<typeof spawn> {
   })
 }
 
-afterAll(async () => {
-  await stopMirror(folder)
-  await rm(folder, { recursive: true })
-})
+afterAll(() => stopMirror(folder))

@@ -2,14 +2,14 @@ import assert from 'node:assert'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { chmod, chown, cp, mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { chmod, chown, cp, mkdir } from 'node:fs/promises'
 import { Agent, request } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, expect } from 'vitest'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
@@ -20,7 +20,7 @@ import { until } from '../support/until.ts'
  * all on loopback. Their programs must be in the PATH; `npm run e2e -- notebook`.
  */
 const images = join(project, 'images/fullstack')
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-notebook-'))
+const scratch = useSharedFolder()
 const [databasePort, cachePort, onePort, otherPort] = await freePorts(4)
 /** PostgreSQL refuses to run as root. */
 const isRoot = process.getuid?.() === 0
@@ -245,5 +245,4 @@ for (const folder of ['data', 'backups']) {
 afterAll(async () => {
   agent.destroy()
   await Promise.all([...running].map(child => end(child, 'SIGKILL')))
-  await rm(scratch, { recursive: true, force: true })
 })

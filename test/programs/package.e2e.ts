@@ -6,11 +6,11 @@
 
 import assert from 'node:assert'
 import { execFile } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import type { Change, Event, ResourceEnd } from '../../engine/report/events.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
@@ -18,7 +18,7 @@ import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-package-'))
+const scratch = useSharedFolder()
 const homes = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(scratch, 'config') }
 const env = { ...process.env, ...homes, XDG_CACHE_HOME: join(scratch, 'cache'), AWS_EC2_METADATA_DISABLED: 'true' }
 const checkout = join(project, 'playbooks/lib/cli.mjs')
@@ -254,5 +254,3 @@ function testLab(folder: string): void {
     expect(await leftovers(name, homes.XDG_STATE_HOME), 'files left of the lab').toEqual([])
   })
 }
-
-afterAll(() => rm(scratch, { recursive: true }))

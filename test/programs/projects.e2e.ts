@@ -6,15 +6,15 @@
 
 import assert from 'node:assert'
 import { spawnSync } from 'node:child_process'
-import { mkdtemp, rm, symlink } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdtemp, symlink } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
-import { afterAll, test } from 'vitest'
+import { test } from 'vitest'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
 
 const folders = process.argv.slice(2).map(folder => resolve(folder))
-const scratch = await mkdtemp(join(tmpdir(), 'andamio-projects-'))
+const scratch = useSharedFolder()
 
 function andamio(cwd: string, ...args: readonly string[]) {
   const command = ['--net', process.execPath, join(project, 'playbooks/lib/cli.mjs'), ...args]
@@ -42,5 +42,3 @@ test('each project gets a plan, or a list of its mistakes', async () => {
   say(`${planned} of ${folders.length} planned, ${refused} refused`)
   figure('projects with neither a plan nor a refusal', folders.length - planned - refused, { atMost: 0 }, '')
 })
-
-afterAll(() => rm(scratch, { recursive: true }))

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { labLayout } from '../../engine/provider/lab/layout.ts'
@@ -13,11 +13,11 @@ import { vagrant } from '../../engine/provider/vagrant/client.ts'
 import { machineFile, vagrantfile } from '../../engine/provider/vagrant/project.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { scratchFolder } from '../../mirror/testing/fixtures.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 
 suiteNeeds('vagrant', 'curl')
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const exec = promisify(execFile)
 
 const plugin = `
@@ -29,26 +29,25 @@ Class.new(Vagrant.plugin('2')) { name 'box only'; provider(:boxonly) { BoxOnly }
 `
 
 async function up(from: 'a URL' | 'a file', checksum?: string): Promise<string | undefined> {
-  const path = (name: string) => join(folder.path, name)
+  const path = (name: string) => join(folder, name)
   const file = path('my debian.box')
   vi.stubEnv('VAGRANT_HOME', path('home'))
-  onTestFinished(() => void vi.unstubAllEnvs())
   mkdirSync(path('home'))
   writeFileSync(path('home/Vagrantfile'), plugin)
   writeFileSync(path('metadata.json'), '{"provider":"boxonly"}')
-  await exec('tar', ['-czf', file, '-C', folder.path, 'metadata.json'])
+  await exec('tar', ['-czf', file, '-C', folder, 'metadata.json'])
   const url = `${await serve((_, response) => response.end(readFileSync(file)))}/debian.box`
   const settings = {
     box: from === 'a URL' ? url : file,
     boxSha256: checksum ?? (await hashOfFile(file, 'sha256', 'hex')),
   }
   const box = boxOf({ settings, file: path('lab.yaml') })
-  const layout = labLayout(folder.path)
+  const layout = labLayout(folder)
   writeRecord(layout.network, { subnet: '192.168.56.0/24', addresses: { cp: '192.168.56.10' } })
-  const machine = machineFile(folder.path, layout, { lab: 'box', host: 'cp', box, memory: '1G', cpus: 1 })
-  for (const resource of [vagrantfile(folder.path), machine]) await resource.apply(undefined, absent)
+  const machine = machineFile(folder, layout, { lab: 'box', host: 'cp', box, memory: '1G', cpus: 1 })
+  for (const resource of [vagrantfile(folder), machine]) await resource.apply(undefined, absent)
   const env = { ...process.env, VAGRANT_CHECKPOINT_DISABLE: '1', VAGRANT_DEFAULT_PROVIDER: 'boxonly' }
-  await exec('vagrant', ['up', '--provider', 'boxonly'], { cwd: folder.path, env })
+  await exec('vagrant', ['up', '--provider', 'boxonly'], { cwd: folder, env })
   return installedVersion(box)
 }
 

@@ -1,13 +1,13 @@
 // Servers on loopback that end with their test.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect, type Server, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
+import { writeFolder } from '../../testing/scratch.ts'
 
 export async function listen(server: Server): Promise<number> {
   const sockets: Socket[] = []
@@ -45,7 +45,7 @@ export async function startProxy(respond: RequestListener, tls?: KeyPair): Promi
     socket.pipe(connect(Number(target), '127.0.0.1').on('error', () => undefined)).pipe(socket)
   })
   const [upstream, port] = [await listen(internet), await findFreePort()]
-  const folder = mkdtempSync(join(tmpdir(), 'andamio-proxy-'))
+  const folder = writeFolder()
   const settings = [
     'Listen 127.0.0.1',
     `Port ${port}`,
@@ -55,10 +55,7 @@ export async function startProxy(respond: RequestListener, tls?: KeyPair): Promi
   ]
   writeFileSync(join(folder, 'conf'), `${settings.join('\n')}\n`)
   const proxy = spawn('tinyproxy', ['-d', '-c', join(folder, 'conf')], { stdio: 'ignore' })
-  onTestFinished(() => {
-    proxy.kill('SIGKILL')
-    rmSync(folder, { recursive: true })
-  })
+  onTestFinished(() => void proxy.kill('SIGKILL'))
   await vi.waitFor(() => once(connect(port, '127.0.0.1').end().resume(), 'close'), { timeout: 10_000 })
   return { host: `127.0.0.1:${port}`, log: () => readFileSync(join(folder, 'log'), 'utf8') }
 }
@@ -68,5 +65,4 @@ export const proxyVariables = (url: string) => ({ http_proxy: url, https_proxy: 
 
 export function useProxy(url: string): void {
   for (const [name, value] of Object.entries(proxyVariables(url))) vi.stubEnv(name, value)
-  onTestFinished(() => void vi.unstubAllEnvs())
 }

@@ -1,20 +1,18 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { writeFiles } from '../../testing/files.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { convert } from './convert.ts'
 import { readAnsible } from './read.ts'
 import { write } from './write.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'ansible-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 function put(name: string, text: string): string {
-  const file = join(folder, name)
-  mkdirSync(dirname(file), { recursive: true })
-  writeFileSync(file, text)
-  return file
+  writeFiles(folder, { [name]: text })
+  return join(folder, name)
 }
 
 const noSettings = { vars: new Map(), from: [], folder }

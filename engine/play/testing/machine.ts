@@ -1,6 +1,5 @@
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import type { LabHosts } from '../../inventory/lab.ts'
@@ -23,6 +22,7 @@ import { vagrantProvider } from '../../provider/vagrant/provider.ts'
 import { VagrantStandIn } from '../../provider/vagrant/testing/stand-in.ts'
 import type { Event } from '../../report/events.ts'
 import type { AnyResource } from '../../resource/resource.ts'
+import { writeFolder } from '../../testing/scratch.ts'
 import { forgetLab } from '../forget-lab.ts'
 import { hosts, noHosts } from '../hosts.ts'
 import { type PlaybookContext, perform } from '../playbook.ts'
@@ -52,7 +52,7 @@ interface More extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check
  * environment says, and local hosts have keys and disks but do not boot.
  */
 export class TestMachine {
-  readonly folder: string = realpathSync(mkdtempSync(join(tmpdir(), 'andamio-machine-')))
+  readonly folder: string = realpathSync(writeFolder({ image: 'a disk image' }))
   docker: DockerStandIn = new DockerStandIn()
   readonly multipass: MultipassStandIn = new MultipassStandIn(
     { version: '1.17.0', instances: {} },
@@ -63,13 +63,8 @@ export class TestMachine {
 
   constructor() {
     for (const name of ['STATE', 'CONFIG']) vi.stubEnv(`XDG_${name}_HOME`, join(this.folder, name))
-    writeFileSync(join(this.folder, 'image'), 'a disk image')
     this.#sshd.listen(0, '127.0.0.1')
-    onTestFinished(() => {
-      this.#sshd.close()
-      vi.unstubAllEnvs()
-      rmSync(this.folder, { recursive: true })
-    })
+    onTestFinished(() => void this.#sshd.close())
   }
 
   /** A lab `test` with the host cp. */

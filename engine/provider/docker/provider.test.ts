@@ -1,8 +1,8 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { join } from 'node:path'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labLayout } from '../lab/layout.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
@@ -16,7 +16,7 @@ import { DockerStandIn } from './testing/stand-in.ts'
 
 /** Answers as a host's sshd until the provider has seen it. */
 let sshd: Server
-let state: string
+const state = join(useEmptyFolder(), 'test')
 let standIn: DockerStandIn
 beforeAll(async () => {
   sshd = createServer(socket => socket.on('error', () => undefined).end('SSH-2.0-test\r\n'))
@@ -24,12 +24,10 @@ beforeAll(async () => {
 })
 afterAll(() => void sshd.close())
 beforeEach(() => {
-  state = join(mkdtempSync(join(tmpdir(), 'docker-')), 'test')
   mkdirSync(state)
   standIn = new DockerStandIn()
   standIn.sshPort = (sshd.address() as AddressInfo).port
 })
-afterEach(() => rmSync(dirname(state), { recursive: true }))
 
 const call: CallTool = async (_, { args, stdin }) => {
   const { code, stdout, stderr } = standIn.answer(args, stdin)
@@ -132,7 +130,6 @@ describe('a lab', () => {
   })
 
   it("gets Docker's MTU and the proxies that containers can reach, without a password in any argument", async () => {
-    onTestFinished(() => void vi.unstubAllEnvs())
     vi.stubEnv('https_proxy', 'http://ada:hunter2@proxy.example:3128')
     vi.stubEnv('http_proxy', 'http://127.0.0.1:8118')
     // The option's name is in Docker's manual of the bridge driver.

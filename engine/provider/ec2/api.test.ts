@@ -1,11 +1,11 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { makeAuthority, makeServer } from '../../pki/x509.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { openApi, ownerOf } from './api.ts'
 import { serviceError } from './service-error.ts'
 
@@ -20,7 +20,7 @@ source_profile = base
 mfa_serial = arn:aws:iam::444455556666:mfa/me
 `
 
-const home = mkdtempSync(join(tmpdir(), 'ec2-api-'))
+const home = useSharedFolder()
 /** Access key that signed each request. */
 let signed: string[] = []
 let server: Server
@@ -44,7 +44,6 @@ beforeAll(async () => {
 afterAll(() => {
   server.closeAllConnections()
   server.close()
-  rmSync(home, { recursive: true })
 })
 
 beforeEach(() => {
@@ -57,7 +56,6 @@ beforeEach(() => {
   vi.stubEnv('AWS_CA_BUNDLE', undefined)
   vi.stubEnv('AWS_ENDPOINT_URL_EC2', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
 })
-afterEach(() => void vi.unstubAllEnvs())
 
 function given(profile: string | undefined, key?: string): void {
   vi.stubEnv('AWS_PROFILE', profile)

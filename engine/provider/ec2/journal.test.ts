@@ -1,12 +1,10 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, expect, test } from 'vitest'
+import { statSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { Journal, visibilitySeconds } from './journal.ts'
 import { tokenOf, userData } from './launch.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-journal-'))
-afterEach(() => rmSync(folder, { recursive: true, force: true }))
+const folder = useEmptyFolder()
 
 test('the next run knows a request by the same nonce, until its result can no longer appear', () => {
   let now = 1_000_000

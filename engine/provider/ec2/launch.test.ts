@@ -1,8 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { AnyResource } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labLayout } from '../lab/layout.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
@@ -31,11 +29,7 @@ test('another placement is tried if AWS lacks capacity or does not support this 
   expect(notHere(new Error('Unsupported'), place)).toBeUndefined()
 })
 
-let state: string
-beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'ec2-'))
-})
-afterEach(() => rmSync(state, { recursive: true }))
+const state = useEmptyFolder()
 
 /** A clock that advances only when something sleeps. */
 function clock(): Clock {

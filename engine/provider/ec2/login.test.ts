@@ -1,20 +1,20 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir, userInfo } from 'node:os'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { knownHostLine, knownName } from '../../connection/known-hosts.ts'
 import { sshEndpoint } from '../../connection/testing/endpoint.ts'
 import { type KeyPair, makeKey } from '../../connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../connection/testing/sshd.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { labLayout } from '../lab/layout.ts'
 import { answers, endpointTo, loginOf } from './login.ts'
 import { seenInstance } from './seen.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const home = mkdtempSync(join(tmpdir(), 'ec2-login-'))
-const realHome = process.env.HOME
+const home = useSharedFolder()
 let bastion: Sshd
 let target: Sshd
 let user: KeyPair
@@ -27,13 +27,9 @@ beforeAll(async () => {
   target = await startSshd(home, { host: [host], user })
   const lines = [knownName('127.0.0.1', bastion.port), 'cp'].map(name => knownHostLine(name, host.publicKey))
   writeFileSync(join(home, '.ssh', 'known_hosts'), lines.join(''))
-  process.env.HOME = home
 })
-afterAll(async () => {
-  process.env.HOME = realHome
-  await bastion.close()
-  rmSync(home, { recursive: true })
-})
+beforeEach(() => void vi.stubEnv('HOME', home))
+afterAll(() => bastion.close())
 
 test('jump hosts are logged in to with the keys and files of ssh, the host with those of the lab', () => {
   const login = loginOf('ubuntu', [`root@127.0.0.1:${bastion.port}`])

@@ -1,9 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import type { Change, Emit } from '../../report/events.ts'
 import { absent } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import type { Provider } from '../provider.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
@@ -12,15 +10,13 @@ import { ec2Provider } from './provider.ts'
 import { realClock } from './retry.ts'
 import { diskTag, groupTag, hostTag, idTag, labTag, tagList } from './seen.ts'
 
-let state: string
+const state = useEmptyFolder()
 let id: string
 beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'ec2-'))
   const journal = new Journal(state, realClock)
   journal.begin()
   id = journal.id ?? ''
 })
-afterEach(() => rmSync(state, { recursive: true }))
 
 interface There {
   /** Network of the lab's security groups. */

@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { Journal } from './journal.ts'
@@ -10,11 +8,7 @@ import { realClock } from './retry.ts'
 import { diskTag, groupTag, hostTag, idTag, imageTag, labTag, tagList } from './seen.ts'
 import { refused } from './testing/answers.ts'
 
-let state: string
-beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'ec2-'))
-})
-afterEach(() => rmSync(state, { recursive: true }))
+const state = useEmptyFolder()
 
 type Spec = Readonly<Record<string, unknown>>
 
@@ -125,7 +119,6 @@ test('the message about missing credentials names a missing profile', async () =
   expect(await provider.foresee?.()).toMatchObject([
     { code: 'ec2-no-credentials', cause: expect.stringMatching(/^Could not load credentials; AWS_PROFILE is nosuch:/) },
   ])
-  vi.unstubAllEnvs()
 })
 
 /** The request fields that policies check most. */

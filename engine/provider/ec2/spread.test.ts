@@ -1,8 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { absent } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { Journal } from './journal.ts'
@@ -11,11 +9,7 @@ import { ec2Provider } from './provider.ts'
 import { realClock } from './retry.ts'
 import { refused } from './testing/answers.ts'
 
-let state: string
-beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'ec2-'))
-})
-afterEach(() => rmSync(state, { recursive: true }))
+const state = useEmptyFolder()
 
 const offered = {
   'us-east-1a': ['t3.medium'],

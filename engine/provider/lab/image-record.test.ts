@@ -1,15 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, test } from 'vitest'
+import { expect, it, test } from 'vitest'
 import { absent, present, unknown } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { ImageRecord, withName, withoutName } from './image-record.ts'
 
-let folder: string
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'image-record-'))
-})
-afterEach(() => rmSync(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 const image = 'ami-1'
 

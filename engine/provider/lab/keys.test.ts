@@ -1,22 +1,17 @@
 import { execFileSync } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { mkdir, readdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises'
+import { expect, it } from 'vitest'
 import type { ApiProbe } from '../../resource/probe.ts'
 import { absent, type Present } from '../../resource/resource.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { type HostKeyState, hostKey, type KeyState, loginKey, noHostKey, noLoginKey } from './keys.ts'
 import { labLayout } from './layout.ts'
 import { readRecord, writeRecord } from './subnet.ts'
 
 suiteNeeds('ssh-keygen')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'keys-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 const ask = (resource: { probe: unknown }) => (resource.probe as ApiProbe<KeyState, undefined>).read(undefined)
 const modeOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8)

@@ -1,17 +1,12 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { present } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { writeRecord } from '../lab/subnet.ts'
 import type { NetworkSpec } from './names.ts'
 import { chooseSubnet, labNetwork } from './network.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'subnet-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 const spec = (more: Partial<NetworkSpec> = {}): NetworkSpec => ({
   lab: 'unit-test',

@@ -1,19 +1,14 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { sh } from '../../shell/sh.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { runHere } from './command.ts'
 
 suiteNeeds('linux')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'command-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 it('returns the output of a script, and reports a failure with its last output', async () => {
   expect(await runHere('saying', 'echo said')).toBe('said\n')

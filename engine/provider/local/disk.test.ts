@@ -1,32 +1,25 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, mkdtemp, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, open, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { Late } from '../../resource/late.ts'
 import { absent } from '../../resource/resource.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
-import { type HostLayout, labLayout } from '../lab/layout.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
+import { labLayout } from '../lab/layout.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 
 suiteNeeds('linux')
 
-let folder: string
-let image: string
-let layout: HostLayout
+const folder = useEmptyFolder()
+const image = join(folder, "an image's copy")
+const layout = labLayout(folder).host('cp')
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'disk-'))
-  image = join(folder, "an image's copy")
-  layout = labLayout(folder).host('cp')
   const file = await open(image, 'w')
   await file.write('begin')
   await file.truncate(8 * 2 ** 20)
   await file.close()
-})
-afterEach(() => {
-  vi.unstubAllEnvs()
-  return rm(folder, { recursive: true })
 })
 
 it('copies the image, private, whole and with its holes', async () => {

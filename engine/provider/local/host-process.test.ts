@@ -1,30 +1,28 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { identify } from '../../process/identity.ts'
+import { writeProgram } from '../../testing/files.ts'
 import { needs, suiteNeeds } from '../../testing/needs.ts'
-import { type HostLayout, labLayout } from '../lab/layout.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
+import { labLayout } from '../lab/layout.ts'
 import { describeExit, endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
 
 suiteNeeds('linux')
 
-let folder: string
-let layout: HostLayout
+const folder = useEmptyFolder()
+const layout = labLayout(folder).host('cp')
 let child: ChildProcess
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'host-process-'))
-  layout = labLayout(folder).host('cp')
   await mkdir(layout.folder, { recursive: true })
   // Leads its own session and has a child process, as a host does.
   child = spawn('sh', ['-c', 'sleep 60 & echo $!; wait'], { detached: true, stdio: ['ignore', 'pipe', 'ignore'] })
 })
-afterEach(async () => {
+afterEach(() => {
   if (child.pid && child.exitCode === null && child.signalCode === null) process.kill(-child.pid, 'SIGKILL')
-  await rm(folder, { recursive: true })
 })
 
 async function helperOf(): Promise<number> {
@@ -90,8 +88,8 @@ it('contains no absolute path, which could contain a comma or a space', () => {
 
 /** A host whose kernel is `sleep`, and an `ip` that does not change the namespace. */
 async function started(urgent: boolean): Promise<number> {
-  await writeFile(join(folder, 'ip'), '#!/bin/sh\nshift 3\nexec "$@"\n', { mode: 0o755 })
-  await writeFile(join(folder, 'linux'), '#!/bin/sh\nexec sleep 60\n', { mode: 0o755 })
+  writeProgram(folder, 'ip', 'shift 3\nexec "$@"')
+  writeProgram(folder, 'linux', 'exec sleep 60')
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
   startHost(join(folder, 'linux'), { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, urgent }, layout)
   vi.unstubAllEnvs()

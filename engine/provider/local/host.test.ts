@@ -1,19 +1,14 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { ownIdentity } from '../../process/identity.ts'
-import { type LabLayout, labLayout } from '../lab/layout.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
+import { labLayout } from '../lab/layout.ts'
 import { writeRecord } from '../lab/subnet.ts'
 import { findHost } from './host.ts'
 
-let lab: LabLayout
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'find-'))
-  lab = labLayout(folder)
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
+const lab = labLayout(folder)
 
 it('finds nothing if nothing was created', async () => {
   expect(await findHost('cp', labLayout(join(folder, 'none')))).toEqual({ is: 'absent' })

@@ -1,18 +1,16 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { writeRecord } from '../lab/subnet.ts'
 import { labOfAnother } from './lab-of-another.ts'
 import { labNames } from './names.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'another-'))
   await mkdir(join(folder, 'netns'))
   await mkdir(join(folder, 'net'))
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const foreignLab = (uid: number) =>
   labOfAnother({ lab: 'unit-test', record: join(folder, 'unit-test', 'network.json') }, uid, {

@@ -1,14 +1,10 @@
-import { mkdtemp, rm, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { withMachineLock } from './machine-setting.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'machine-lock-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 it('lets one lab at a time change shared settings', async () => {
   const order: string[] = []

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { needs, suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import {
   currentValue,
   lackOfSetting,
@@ -19,15 +19,13 @@ import {
 
 suiteNeeds('linux')
 
-let folder: string
+const folder = useEmptyFolder()
 let setting: MachineSetting
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'machine-setting-'))
   setting = { name: 'vm.sample', file: join(folder, 'sample'), ledger: join(folder, 'ledger') }
   await writeFile(setting.file, '65530\n')
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const wanted = 1_048_576
 

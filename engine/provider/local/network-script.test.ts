@@ -1,32 +1,27 @@
 import { execFile } from 'node:child_process'
-import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { writeProgram } from '../../testing/files.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labNames } from './names.ts'
 import { removeNetwork } from './network.ts'
 
 suiteNeeds('linux')
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'network-script-'))
-  await program('nft', '')
-  await program('ip', 'exit 1')
+const folder = useEmptyFolder()
+beforeEach(() => {
+  writeProgram(folder, 'nft', '')
+  writeProgram(folder, 'ip', 'exit 1')
 })
-afterEach(() => rm(folder, { recursive: true }))
-
-async function program(name: string, script: string): Promise<void> {
-  await writeFile(join(folder, name), `#!/bin/sh\n${script}\n`)
-  await chmod(join(folder, name), 0o755)
-}
 
 /** Removes a network while iptables exits with these statuses, one per call, and then with that of a missing rule. */
 async function removedWith(...statuses: readonly number[]) {
   await writeFile(join(folder, 'statuses'), statuses.map(status => `${status}\n`).join(''))
   await writeFile(join(folder, 'calls'), '')
-  await program(
+  writeProgram(
+    folder,
     'iptables',
     `cd ${folder}; echo "$*" >>calls; read -r status <statuses || status=1; sed -i 1d statuses
 [ $status -eq 0 ] || echo "iptables ends with $status" >&2

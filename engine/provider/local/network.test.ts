@@ -1,17 +1,13 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import type { ApiProbe } from '../../resource/probe.ts'
 import { absent, present } from '../../resource/resource.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { forgetAddress, readRecord, subnetsOfOthers, writeRecord } from '../lab/subnet.ts'
 import { labNetwork, type NetworkState, noLabNetwork } from './network.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'network-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 const still = { change: () => false }
 const whole: NetworkState = {

@@ -1,13 +1,12 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, rm, truncate, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../process/identity.ts'
 import { needs, suiteNeeds } from '../../testing/needs.ts'
-import { gigabytes, type HostLayout, inBytes, labLayout } from '../lab/layout.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
+import { gigabytes, inBytes, labLayout } from '../lab/layout.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
 
 suiteNeeds('linux')
@@ -51,21 +50,18 @@ it('requires nothing if every host exists already', () => {
   expect(shortOf([], { memoryFile: 0, memory: 0, disk: 0 })).toEqual([])
 })
 
-let folder: string
-let layout: HostLayout
+const folder = useEmptyFolder()
+const layout = labLayout(folder).host('w')
 let child: ChildProcess | undefined
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'size-'))
-  layout = labLayout(folder).host('w')
   await mkdir(layout.folder, { recursive: true })
   await writeFile(layout.disk, '')
   await truncate(layout.disk, 16 * 2 ** 30)
 })
-afterEach(async () => {
+afterEach(() => {
   child?.kill('SIGKILL')
   child = undefined
-  await rm(folder, { recursive: true })
 })
 
 /** A process with the command line of a host's kernel. */

@@ -1,19 +1,13 @@
 import { execFileSync } from 'node:child_process'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { useProxy } from '../../connection/testing/http.ts'
+import { writeFiles } from '../../testing/files.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { aptProxy, makeSeed, resolverFor } from './seed.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'seed-'))
-  const release = join(folder, 'modules', '7.2.0-lab')
-  await mkdir(release, { recursive: true })
-  await writeFile(join(release, 'modules.builtin'), 'kernel/fs/overlayfs/overlay.ko\n')
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
+beforeEach(() => writeFiles(folder, { 'modules/7.2.0-lab/modules.builtin': 'kernel/fs/overlayfs/overlay.ko\n' }))
 
 const seed = (userData?: string) =>
   makeSeed({

@@ -1,20 +1,18 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { refuseMissingKeys } from './static.ts'
 
-let folder: string
+const folder = useSharedFolder()
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'keys-'))
   await writeFile(join(folder, 'mine'), 'a key', { mode: 0o600 })
   await writeFile(join(folder, 'open'), 'a key', { mode: 0o640 })
   await writeFile(join(folder, 'mine.pub'), 'ssh-ed25519 AAAAC3Nza me@here\n', { mode: 0o600 })
   await mkdir(join(folder, 'folder'))
 })
-afterAll(() => rm(folder, { recursive: true }))
 
 function messages(text: string): readonly string[] {
   const file = join(folder, 'lab.yaml')

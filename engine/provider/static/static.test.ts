@@ -1,8 +1,8 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir, userInfo } from 'node:os'
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest'
 import type { SshEndpoint } from '../../connection/connection.ts'
 import { knownHostLine } from '../../connection/known-hosts.ts'
 import { connectSsh } from '../../connection/ssh.ts'
@@ -16,11 +16,12 @@ import { write } from '../../inventory/ansible/write.ts'
 import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { configOf, loginOf, refuseUnplaced, staticProvider } from './static.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const home = mkdtempSync(join(tmpdir(), 'static-'))
+const home = useSharedFolder()
 let keys: { readonly host: readonly KeyPair[]; readonly user: KeyPair }
 let hosts: readonly Sshd[]
 
@@ -34,11 +35,7 @@ beforeEach(() => {
   vi.stubEnv('HOME', home)
   vi.stubEnv('SSH_AUTH_SOCK', undefined)
 })
-afterEach(() => vi.unstubAllEnvs())
-afterAll(async () => {
-  await Promise.all(hosts.map(host => host.close()))
-  rmSync(home, { recursive: true })
-})
+afterAll(() => Promise.all(hosts.map(host => host.close())))
 
 const here = { cwd: home, env: {} }
 const knownLine = ({ port }: Sshd): string => knownHostLine(`[127.0.0.1]:${port}`, keys.host[0]?.publicKey as Buffer)

@@ -1,18 +1,12 @@
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { chmod, mkdir, rm, writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { writeProgram } from '../../testing/files.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { askTool, callTool, findProgram, isOlder, oddAnswer, type Tool, type ToolCall } from './call-tool.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'tool-'))
-  vi.stubEnv('PATH', `${folder}${delimiter}${process.env.PATH}`)
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
-})
+const folder = useEmptyFolder()
+beforeEach(() => void vi.stubEnv('PATH', `${folder}${delimiter}${process.env.PATH}`))
 
 const tool: Tool = {
   name: 'hypervisor',
@@ -26,15 +20,11 @@ const tool: Tool = {
   ],
 }
 
-async function program(script: string): Promise<void> {
-  const file = join(folder, tool.name)
-  await writeFile(file, `#!/bin/sh\n${script}\n`)
-  await chmod(file, 0o755)
-}
+const program = (script: string): void => writeProgram(folder, tool.name, script)
 const call = (more: Partial<ToolCall> = {}): ToolCall => ({ args: ['list', '--all'], limitSeconds: 30, ...more })
 
 it('passes input and environment, and returns the output', async () => {
-  await program('echo "$* $SETTING $LC_ALL"; cat')
+  program('echo "$* $SETTING $LC_ALL"; cat')
   expect(await askTool(tool, call({ stdin: 'given', env: { SETTING: 'set' } }))).toBe('list --all set C.UTF-8\ngiven')
 })
 
@@ -45,7 +35,7 @@ it('says how to install a missing program', async () => {
 })
 
 it('finds a program in its usual folders outside PATH, but never a file that is not executable', async () => {
-  await program('exit 0')
+  program('exit 0')
   expect(await findProgram('hypervisor', ['/nowhere', folder], '/usr/bin::')).toBe(join(folder, 'hypervisor'))
   await chmod(join(folder, 'hypervisor'), 0o644)
   expect(await findProgram('hypervisor', [folder], '')).toBeUndefined()
@@ -73,7 +63,7 @@ it('shows unexpected output, with dots for bytes that are not text', () => {
 })
 
 it('kills it after the timeout, and gives advice', async () => {
-  await program('echo "waiting for the service" >&2; exec sleep 60')
+  program('echo "waiting for the service" >&2; exec sleep 60')
   await expect(callTool(tool, call({ limitSeconds: 1 }))).rejects.toMatchObject({
     failure: {
       code: 'tool-silent',
@@ -85,7 +75,7 @@ it('kills it after the timeout, and gives advice', async () => {
 })
 
 it('kills it if the run is interrupted', async () => {
-  await program('exec sleep 60')
+  program('exec sleep 60')
   const interrupt = new AbortController()
   const running = callTool(tool, call({ signal: interrupt.signal }))
   interrupt.abort(new Error('interrupted'))
@@ -93,7 +83,7 @@ it('kills it if the run is interrupted', async () => {
 })
 
 it('explains its errors, on stdout and stderr', async () => {
-  await program('echo "list failed: socket access DENIED" >&2; echo "see the manual" >&2; exit 2')
+  program('echo "list failed: socket access DENIED" >&2; echo "see the manual" >&2; exit 2')
   await expect(askTool(tool, call())).rejects.toMatchObject({
     failure: {
       code: 'tool-failed',
@@ -103,9 +93,9 @@ it('explains its errors, on stdout and stderr', async () => {
       next: 'Join its group.',
     },
   })
-  await program('echo "no space left"; exit 1')
+  program('echo "no space left"; exit 1')
   await expect(askTool(tool, call())).rejects.toMatchObject({ failure: { cause: 'no space left', next: 'Make room.' } })
-  await program('exit 3')
+  program('exit 3')
   await expect(askTool(tool, call())).rejects.toMatchObject({
     failure: { cause: 'it ended with status 3, without any output' },
   })

@@ -1,19 +1,15 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../connection/testing/http.ts'
 import { parseInventory } from '../../inventory/parse.ts'
 import { sha256 } from '../../resources/content.ts'
+import { useSharedFolder } from '../../testing/scratch.ts'
 import { boxOf, checkBox } from './box.ts'
 import { refuseOddMachines } from './needs.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-box-'))
-vi.stubEnv('VAGRANT_HOME', folder)
-afterAll(() => {
-  vi.unstubAllEnvs()
-  rmSync(folder, { recursive: true })
-})
+const folder = useSharedFolder()
+beforeEach(() => void vi.stubEnv('VAGRANT_HOME', folder))
 
 const checksum = sha256('a box').replace('sha256:', '')
 

@@ -1,19 +1,15 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import type { CallTool } from '../tool/call-tool.ts'
 import { VagrantClient } from './client.ts'
 import { troubles } from './provider.ts'
 import { exitsWith, VagrantStandIn } from './testing/stand-in.ts'
 
-let project: string
+const project = useEmptyFolder()
 let there: VagrantStandIn
-beforeEach(async () => {
-  project = await mkdtemp(join(tmpdir(), 'vagrant-'))
+beforeEach(() => {
   there = new VagrantStandIn(project, { cp: { state: 'not_created' }, worker1: { state: 'not_created' } })
 })
-afterEach(() => rm(project, { recursive: true }))
 
 const call: CallTool = async (_, { args, env }) => {
   const elsewhere = env?.VAGRANT_CWD !== project && args[0] === 'status'

@@ -1,11 +1,11 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { writeFiles } from '../../testing/files.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { CallTool } from '../tool/call-tool.ts'
@@ -16,14 +16,9 @@ import { type Box, VagrantStandIn } from './testing/stand-in.ts'
 
 suiteNeeds('root', 'ip')
 
-let folder: string
+const folder = useEmptyFolder()
 let there: VagrantStandIn
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'own-'))
-  mkdirSync(join(folder, 'theirs'))
-  writeFileSync(join(folder, 'theirs/Vagrantfile'), '')
-})
-afterEach(() => rm(folder, { recursive: true }))
+beforeEach(() => writeFiles(folder, { 'theirs/Vagrantfile': '' }))
 
 const call: CallTool = async (_, { args, env }) => {
   expect(env).toMatchObject({ VAGRANT_CWD: join(folder, 'theirs') })

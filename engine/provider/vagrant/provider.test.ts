@@ -1,11 +1,10 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { AndamioError } from '../../errors.ts'
 import { present } from '../../resource/resource.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
+import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labLayout } from '../lab/layout.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
@@ -17,19 +16,14 @@ import { type Box, exitsWith, VagrantStandIn } from './testing/stand-in.ts'
 
 suiteNeeds('root', 'ip')
 
-let home: string
+const home = useEmptyFolder()
 let state: string
 let project: string
 let there: VagrantStandIn
-beforeEach(async () => {
-  home = await mkdtemp(join(tmpdir(), 'vagrant-'))
+beforeEach(() => {
   state = join(home, 'test')
   project = join(state, 'vagrant')
   simulate({})
-})
-afterEach(() => {
-  vi.unstubAllEnvs()
-  return rm(home, { recursive: true })
 })
 
 const simulate = (machines: Record<string, Box>, folder = project) => {

@@ -3,11 +3,12 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { needs } from '../../../engine/testing/needs.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { versions } from '../../versions.ts'
 import { keepGenerated, withoutGenerated } from './generated.ts'
 import { readChart } from './helm.ts'
 import type { ReadObject } from './reading.ts'
-import { configMap, serveFiles, summarize, useEmptyCache, writeFolder } from './testing/folder.ts'
+import { configMap, serveFiles, summarize, useEmptyCache } from './testing/folder.ts'
 
 const chartFile = (name: string) => `apiVersion: v2\nname: ${name}\nversion: 1.2.3\n`
 const writeChart = (template: string, name = 'db') =>
@@ -82,7 +83,7 @@ spec: { group: example.org, names: { kind: Pool }, versions: [{ name: v1 }] }`,
 
   test('reads an archive and a repository, and then takes dependencies from the cache', async () => {
     useEmptyCache()
-    const folder = writeFolder({})
+    const folder = writeFolder()
     execFileSync('helm', ['package', writeChart(configMap('remote')), '--destination', folder])
     execFileSync('helm', ['repo', 'index', folder])
     const { url, close } = await serveFiles(folder)

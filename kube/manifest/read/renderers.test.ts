@@ -3,8 +3,9 @@ import { chmodSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { findRelease, installRelease } from './renderers.ts'
-import { serveFiles, useEmptyCache, writeFolder } from './testing/folder.ts'
+import { serveFiles, useEmptyCache } from './testing/folder.ts'
 
 test('names the archives as the projects publish them', () => {
   expect(findRelease('helm', 'darwin', 'arm64')).toMatchObject({

@@ -1,11 +1,12 @@
 import { symlinkSync, truncateSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { needs } from '../../../engine/testing/needs.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { findSources } from './files.ts'
 import { limits } from './reading.ts'
 import { readManifests } from './sources.ts'
-import { configMap, summarize, writeFolder } from './testing/folder.ts'
+import { configMap, summarize } from './testing/folder.ts'
 
 const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le')
 
@@ -71,7 +72,7 @@ test('collects the mistakes of all files, and skips no damaged manifest', async 
 })
 
 test('an empty or missing folder is a mistake', async () => {
-  const root = writeFolder({})
+  const root = writeFolder()
   expect(summarize(await readManifests([root, join(root, 'k8s')]))).toEqual([
     'No Kubernetes object was found here',
     'k8s does not exist',
@@ -79,8 +80,7 @@ test('an empty or missing folder is a mistake', async () => {
 })
 
 test('refuses a folder with too many entries, also in subfolders', async () => {
-  const limit = vi.spyOn(limits as { folderEntries: number }, 'folderEntries', 'get').mockReturnValue(3)
-  onTestFinished(() => limit.mockRestore())
+  vi.spyOn(limits as { folderEntries: number }, 'folderEntries', 'get').mockReturnValue(3)
   const files = { 'a.yaml': configMap('a'), 'data/1': '' }
   expect(summarize(await readManifests([writeFolder(files)]))).toEqual(['a'])
   expect(summarize(await readManifests([writeFolder({ ...files, 'data/2': '' })]))).toEqual([

@@ -1,16 +1,12 @@
-import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { writeFileAtomically } from '../../../engine/provider/lab/atomic.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { newestBackup, recordBackup } from './history.ts'
 
-let stateFolder: string
-beforeEach(() => {
-  stateFolder = mkdtempSync(join(tmpdir(), 'andamio-history-'))
-})
-afterEach(() => rmSync(stateFolder, { recursive: true }))
+const stateFolder = useEmptyFolder()
 
 const now = Date.parse('2026-03-10T12:00:00Z')
 const newest = () => newestBackup({ stateFolder }, now)
@@ -68,7 +64,6 @@ it('knows none without a record, and replaces a damaged one', async () => {
 
 it("finds a backup of an earlier release by its name, but not another lab's or an unfinished one", async () => {
   vi.stubEnv('XDG_DATA_HOME', stateFolder)
-  onTestFinished(() => void vi.unstubAllEnvs())
   const ca = join(stateFolder, 'pki/ca.crt')
   writeFileAtomically(ca, '')
   utimesSync(ca, 0, new Date('2026-02-01'))

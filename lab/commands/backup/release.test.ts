@@ -1,11 +1,11 @@
 // The fixture was written by `backup` of 3b60f185, from the hosts of test/hosts/backup-hosts.e2e.ts, which restores it.
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tar'
 import { expect, it } from 'vitest'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { controlPlaneSection, readBackup, readSection } from '../../../kube/backup/archive.ts'
 import { readKey } from '../../../kube/backup/key.ts'
 import { keysOf } from '../../../kube/backup/stored-snapshots.ts'
@@ -15,10 +15,9 @@ import { sectionOf } from './parts.ts'
 const fixture = (name: string): string =>
   fileURLToPath(new URL(`../../../playbooks/fixtures/releases/3b60f18/${name}`, import.meta.url))
 
-it('a backup of the release 3b60f18 opens whole', async ({ onTestFinished }) => {
+it('a backup of the release 3b60f18 opens whole', async () => {
   // git does not keep the mode that a key must have.
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-release-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
+  const folder = writeFolder()
   await writeFile(join(folder, 'key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
   const backup = await readBackup(fixture('backup.tar.age'), await readKey(join(folder, 'key')))
   expect(backup).toMatchObject({ lab: 'own', kubernetesVersion: '1.36.3' })

@@ -1,24 +1,22 @@
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, truncate, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { type Contents, writeBackup } from '../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../kube/backup/key.ts'
 import { versions } from '../../../kube/versions.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { ownInventory } from '../../testing/own-inventory.ts'
 
-let folder: string
+const folder = useEmptyFolder()
 let lab: { readonly lab: string; readonly file: string }
 const at = (path: string): string => join(folder, path)
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-restore-'))
   lab = await ownInventory()
   await createKey(at('config/andamio/backup.key'))
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const exported = { host: 'nfs', path: '/mnt/nfs-share', diskBytes: 5e6 }
 

@@ -1,20 +1,17 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import type { Check } from '../../../engine/play/checks.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { confirmDemo, present } from './demo.ts'
 
-let folder: string
-let inventory: string
+const folder = useEmptyFolder()
+const inventory = join(folder, 'lab.yaml')
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'demo-'))
-  inventory = join(folder, 'lab.yaml')
   const hosts = 'hosts:\n  cp: { groups: [control-plane], address: 192.0.2.1 }\n'
   await writeFile(inventory, `lab: shown\nprovider: static\nvars: { file-manager: { variant: advanced2 } }\n${hosts}`)
 })
-afterEach(() => rm(folder, { recursive: true }))
 
 const table = `POD${' '.repeat(60)}ADDRESS        NODE`
 const scenes: readonly Check[] = [

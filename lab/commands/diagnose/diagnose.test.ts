@@ -1,18 +1,14 @@
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { unreachable } from '../../../engine/connection/failures.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { absent, present } from '../../../engine/resource/resource.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { diagnose } from './diagnose.ts'
 
-let folder: string
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-diagnose-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
+const folder = useEmptyFolder()
 
 /** Simulates a lab without a cluster, with hosts in these states. Running hosts answer, except `silent`. */
 function labOf(states: Readonly<Record<string, string>>) {

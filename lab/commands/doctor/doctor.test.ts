@@ -1,12 +1,10 @@
 import { execFileSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { mkdtempSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
@@ -15,6 +13,7 @@ import { openAuthority } from '../../../engine/pki/authority.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { useEmptyFolder, useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { doctor } from './doctor.ts'
@@ -23,7 +22,7 @@ import { listening, udpKnock, waysOf } from './network.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const home = mkdtempSync(join(tmpdir(), 'doctor-home-'))
+const home = useSharedFolder()
 let hosts: readonly Sshd[]
 beforeAll(async () => {
   const keys = { host: [makeKey(home, 'host')], user: makeKey(home, 'user') }
@@ -32,17 +31,10 @@ beforeAll(async () => {
   await mkdir(join(home, '.ssh'))
   await writeFile(join(home, '.ssh/known_hosts'), known.join(''))
 })
-afterAll(async () => {
-  await Promise.all(hosts.map(host => host.close()))
-  await rm(home, { recursive: true })
-})
+afterAll(() => Promise.all(hosts.map(host => host.close())))
 
-let folder: string
+const folder = useEmptyFolder()
 const path = (name: string) => join(folder, name)
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'doctor-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
 
 /** Login settings for a host that is this machine. */
 const login = (host: 0 | 1) => `address: 127.0.0.1, port: ${hosts[host]?.port}, key: ${home}/user, agent: false`

@@ -1,8 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
-import { beforeEach, expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { noHosts } from '../../../engine/play/hosts.ts'
 import { perform } from '../../../engine/play/playbook.ts'
@@ -14,19 +13,12 @@ import { planReporter } from '../../../engine/report/plan.ts'
 import { prettyReporter } from '../../../engine/report/pretty.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
+import { useStateHome } from '../../../engine/testing/scratch.ts'
 import { storeProtection } from '../../steps/protect.ts'
 import { backupsOf } from '../backup/offer.ts'
 import { confirmDown } from './down.ts'
 
-let folder: string
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'andamio-down-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
-  return () => {
-    vi.unstubAllEnvs()
-    rmSync(folder, { recursive: true })
-  }
-})
+const folder = useStateHome()
 
 const names = ['cp1', 'cp2', 'cp3']
 const parts = Array.from({ length: 30 }, (_, i) => ({

@@ -1,14 +1,13 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { readOptions } from '../../../engine/play/read-options.mjs'
+import { useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { relocateFiles } from './kubectl.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-kubectl-'))
+const folder = useSharedFolder()
 mkdirSync(join(folder, 'more'))
 for (const file of ['web.yaml', 'more/db.yaml']) writeFileSync(join(folder, file), '')
-afterAll(() => rmSync(folder, { recursive: true }))
 
 const split = (line: string): string[] => line.split(' ').map(word => word.replace('~', folder))
 

@@ -1,9 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
@@ -12,6 +11,7 @@ import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { freePort, type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 
@@ -19,7 +19,7 @@ suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
 const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
 const program = fileURLToPath(new URL('../../../playbooks/status.mjs', import.meta.url))
-const home = mkdtempSync(join(tmpdir(), 'andamio-status-'))
+const home = useSharedFolder()
 let sshd: Sshd
 let others: readonly Sshd[]
 
@@ -32,10 +32,7 @@ beforeAll(async () => {
   const known = [sshd, ...others].map(({ port }) => knownHostLine(`[127.0.0.1]:${port}`, host.publicKey))
   writeFileSync(join(home, '.ssh', 'known_hosts'), known.join(''))
 })
-afterAll(async () => {
-  await Promise.all([sshd, ...others].map(each => each.close()))
-  rmSync(home, { recursive: true })
-})
+afterAll(() => Promise.all([sshd, ...others].map(each => each.close())))
 
 const env = { HOME: home, XDG_STATE_HOME: join(home, 'state') }
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { needs } from '../../../engine/testing/needs.ts'
 import { parseManifests } from '../../../kube/manifest/read/parse.ts'
@@ -74,7 +74,6 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
 
   test('no value of an env file or of the shell gets into a manifest or the entry', async () => {
     vi.stubEnv('FROM_SHELL', 'hidden-3')
-    onTestFinished(() => void vi.unstubAllEnvs())
     const environment = [
       'PASSWORD=${PW}',
       'URL=pg://${NAME:-me}:${PW}@db',

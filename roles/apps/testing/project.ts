@@ -1,20 +1,15 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { onTestFinished } from 'vitest'
+import { realpathSync } from 'node:fs'
+import { join } from 'node:path'
 import { stringify } from 'yaml'
+import { writeFiles } from '../../../engine/testing/files.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 
 export type Files = Readonly<Record<string, string>>
 
 /** Writes files into a folder called `shop`, which is removed after the test. */
 export function writeProject(files: Files): string {
-  const parent = realpathSync(mkdtempSync(join(tmpdir(), 'andamio-app-')))
-  onTestFinished(() => rmSync(parent, { recursive: true }))
-  const root = join(parent, 'shop')
-  for (const [path, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(root, path)), { recursive: true })
-    writeFileSync(join(root, path), text)
-  }
+  const root = join(realpathSync(writeFolder()), 'shop')
+  writeFiles(root, files)
   return root
 }
 

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert'
 import { execFile, spawn } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
+import { writeFiles } from '../../../engine/testing/files.ts'
 import { withField } from '../../../kube/manifest/normalize.ts'
 import { ownerLabel } from '../../../kube/manifest/ownership.ts'
 import { refuseMistakes } from '../../../kube/manifest/read/reading.ts'
@@ -39,13 +39,6 @@ const chart = {
   'templates/web.yaml': textOf([web, password]),
   'templates/cache.yaml': `{{- if .Values.cache }}\n${textOf([deployment('cache')])}{{- end }}\n`,
   'templates/hooks.yaml': textOf([hook('after', 'post-install'), hook('before', 'pre-install'), hook('test', 'test')]),
-}
-
-function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true })
-    writeFileSync(join(folder, name), text)
-  }
 }
 
 /** Renders the app again, as each run does. */

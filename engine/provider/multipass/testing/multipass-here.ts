@@ -1,8 +1,7 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach } from 'vitest'
+import { beforeEach } from 'vitest'
 import type { Emit } from '../../../report/events.ts'
+import { useEmptyFolder } from '../../../testing/scratch.ts'
 import { labLayout } from '../../lab/layout.ts'
 import { labHere } from '../../testing/lab-here.ts'
 import type { CallTool } from '../../tool/call-tool.ts'
@@ -18,19 +17,13 @@ export const comesUp = () => ({ guest: { later: [{ state: 'Running' }, { ipv4: [
 
 /** Gives each test in a file a Multipass without instances, and an empty lab `test`. */
 export function multipassHere() {
-  let folder: string
-  let state: string
+  const state = join(useEmptyFolder(), 'state')
   let standIn: MultipassStandIn
   const simulate = (instances: Record<string, Guest>, launch?: Remembered['launch']): void => {
     const behind = { boot: async () => '192.0.2.99', remove: async () => undefined }
     standIn = new MultipassStandIn({ version: '1.17.0+mac', instances, ...(launch ? { launch } : {}) }, behind)
   }
-  beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'multipass-'))
-    state = join(folder, 'state')
-    simulate({})
-  })
-  afterEach(() => rm(folder, { recursive: true }))
+  beforeEach(() => simulate({}))
 
   const call: CallTool = async (_, { args, stdin }) => {
     const { code, stdout, stderr } = await standIn.answer(args, stdin)
@@ -52,9 +45,7 @@ export function multipassHere() {
     calls: (words: string) => standIn.calls.filter(call => call.startsWith(words)),
     /** Expected name of one of our instances. */
     ours: (host: string) => recordedName(labLayout(state).host(host)) ?? 'none',
-    get state() {
-      return state
-    },
+    state,
     get standIn() {
       return standIn
     },

@@ -1,27 +1,15 @@
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFile, rmSync, writeFileSync } from 'node:fs'
+import { readFile } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
+import { writeFolder } from '../../../../engine/testing/scratch.ts'
 import type { Reading } from '../reading.ts'
 
-/** A folder with these files, removed after the test. */
-export function writeFolder(files: Readonly<Record<string, string | Buffer>>): string {
-  const root = mkdtempSync(join(tmpdir(), 'andamio-read-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
-  for (const [name, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(root, name)), { recursive: true })
-    writeFileSync(join(root, name), content)
-  }
-  return root
-}
-
 export function useEmptyCache(): string {
-  const cache = writeFolder({})
+  const cache = writeFolder()
   vi.stubEnv('XDG_CACHE_HOME', cache)
-  onTestFinished(() => void vi.unstubAllEnvs())
   return cache
 }
 

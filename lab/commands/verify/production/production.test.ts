@@ -1,9 +1,8 @@
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { parse, parseAllDocuments, stringify } from 'yaml'
 import { parseInventory } from '../../../../engine/inventory/parse.ts'
 import type { CheckFailed } from '../../../../engine/play/checks.ts'
@@ -14,6 +13,7 @@ import { Late } from '../../../../engine/resource/late.ts'
 import type { Reach } from '../../../../engine/resource/probe.ts'
 import { absent, flatResources, present, unknown } from '../../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../../../engine/testing/scratch.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import type { AnyObject, KindRef, ObjectRef } from '../../../../kube/api/objects.ts'
 import { etcdHostsOf } from '../../../../kube/control-plane/etcd.ts'
@@ -41,8 +41,7 @@ import { type Cluster, type ClusterState, readState } from './state.ts'
 // The cluster is what the real kubeadm and the roles render for an inventory, with every pod ready.
 suiteNeeds('root', 'kubeadm')
 
-const folder = await mkdtemp(join(tmpdir(), 'andamio-production-'))
-afterAll(() => rm(folder, { recursive: true }))
+const folder = useSharedFolder()
 const file = join(folder, 'lab.yaml')
 // Its types are those of the package, not of the sources.
 const hardening = hardeningRole as unknown as AnyRole

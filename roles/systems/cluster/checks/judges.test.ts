@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Run } from '../../../../engine/play/run.ts'
 import { present, unknown } from '../../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../../engine/testing/needs.ts'
+import { writeFolder } from '../../../../engine/testing/scratch.ts'
 import type { Event, Node, Pod } from '../../../../kube/api/objects.ts'
 import { parseMembers } from '../../../../kube/control-plane/etcd.ts'
 import { recordedEtcd } from '../../../../kube/control-plane/testing/recorded.ts'
@@ -203,8 +203,7 @@ test("a pod's address is in its node's subnet and in no other", () => {
 })
 
 test("a host's certificates are read without their keys, and judged by signature and date", () => {
-  const root = mkdtempSync(join(tmpdir(), 'certificates-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
+  const root = writeFolder()
   const paths = nodePaths(root)
   function issue(name: string, ca?: string): string {
     const file = join(paths.kubernetes, name)
