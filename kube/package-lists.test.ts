@@ -1,26 +1,15 @@
 import { readFileSync } from 'node:fs'
-import { createServer, type RequestListener, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { RequestListener } from 'node:http'
 import { gzipSync } from 'node:zlib'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { serve } from '../engine/connection/testing/http.ts'
 import { fetchPackages, newestPatch, parsePackages } from './package-lists.ts'
 
 // Fields and versions of pkgs.k8s.io and download.docker.com. The former's list is recorded in the tests of
 // dkoshkin/kubernetes-upgrader (internal/debian): 1.36.2 has the revision -2.1, all others -1.1.
 const list = readFileSync(new URL('./fixtures/Packages', import.meta.url), 'utf8')
 const never = new AbortController().signal
-let server: Server | undefined
-afterEach(() => {
-  server?.closeAllConnections()
-  server?.close()
-})
-
-async function serving(answer: RequestListener): Promise<string> {
-  const started = createServer(answer)
-  server = started
-  await new Promise<void>(done => started.listen(0, '127.0.0.1', done))
-  return `http://127.0.0.1:${(started.address() as AddressInfo).port}/deb`
-}
+const serving = async (answer: RequestListener): Promise<string> => `${await serve(answer)}/deb`
 
 test('selects the newest patch of a minor that all packages have for the architecture', () => {
   const packages = parsePackages(list)
@@ -42,7 +31,6 @@ test('reads a compressed or a plain list, and retries after a server error', asy
     else answer.writeHead(404).end()
   })
   expect(await fetchPackages(compressed, never)).toEqual(parsePackages(list))
-  server?.close()
   const plain = await serving((request, answer) => {
     if (request.url === '/deb/Packages') answer.end(list)
     else answer.writeHead(404).end()

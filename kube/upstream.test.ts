@@ -2,7 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { listen } from '../engine/connection/testing/http.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { absent, present, unknown } from '../engine/resource/resource.ts'
 import { fingerprints } from '../engine/resources/openpgp.ts'
@@ -42,11 +43,7 @@ beforeEach(async () => {
     const { status, body } = answer ?? { status: 200, body: key }
     response.writeHead(status).end(body)
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-})
-afterEach(() => {
-  server.closeAllConnections()
-  server.close()
+  await listen(server)
 })
 
 function origins() {

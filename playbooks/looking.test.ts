@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
-import { createServer, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { stringify } from 'yaml'
+import { bindPort } from '../engine/connection/testing/port.ts'
 import { runHere } from '../engine/provider/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
@@ -15,7 +15,7 @@ import { inProcess } from '../lab/testing/in-process.ts'
 suiteNeeds('gpg')
 
 const folder = useSharedFolder()
-let keys: Server
+let keyUrl: string
 let fingerprint = ''
 beforeAll(async () => {
   const gpg = `gpg --homedir '${folder}/gpg' --batch --quiet --passphrase ''`
@@ -23,18 +23,15 @@ beforeAll(async () => {
 ${gpg} --list-keys --with-colons | sed -n 's/^fpr:*\\([^:]*\\):$/\\1/p' | head -n 1`
   fingerprint = (await runHere('making a key', make)).trim()
   const key = await runHere('showing it', `${gpg} --armor --export; gpgconf --homedir '${folder}/gpg' --kill all`)
-  keys = createServer((_, response) => response.end(key)).listen(0, '127.0.0.1')
-  await new Promise(resolve => keys.once('listening', resolve))
-})
-afterAll(() => {
-  keys.close()
+  const keys = createServer((_, response) => response.end(key))
+  keyUrl = `http://127.0.0.1:${await bindPort(keys)}/key`
+  return () => keys.close()
 })
 
 /** Creates an inventory with two hosts that do not exist, for a provider that creates hosts on this machine. */
 async function inventoryOf(provider: 'local' | 'vagrant' | 'multipass', home: string): Promise<string> {
   const disk = provider === 'multipass' ? { disk: '16G' } : {}
   const size = { memory: '1G', cpus: 1, ...disk }
-  const keyUrl = `http://127.0.0.1:${(keys.address() as AddressInfo).port}/key`
   const document = {
     lab: 'looked-at',
     provider,

@@ -7,7 +7,8 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { knownHostLine } from '../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
-import { freePort, startSshd } from '../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
+import { startSshd } from '../../engine/connection/testing/sshd.ts'
 import { makeCredentials } from '../../images/file-manager/testing/credentials.ts'
 import { Program } from '../../images/file-manager/testing/program.ts'
 import { bundle } from '../../kube/images/bundle.ts'
@@ -53,7 +54,7 @@ export async function startOurs(folder: string, data: string) {
   })
   const places = ['--listen', '127.0.0.1:0', '--config', made.folder]
   // The server has a port as soon as it listens, which does not need a broker.
-  const brokerPort = await freePort()
+  const brokerPort = await findFreePort()
   const server = new Program(
     'server',
     [`127.0.0.1:${brokerPort}`, ...places, '--data', data, '--quota', '64Gi'],

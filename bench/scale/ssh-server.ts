@@ -1,6 +1,5 @@
-import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
 import ssh2 from 'ssh2'
+import { bindPort } from '../../engine/connection/testing/port.ts'
 
 /** Result of a command. */
 export interface CommandResult {
@@ -44,9 +43,7 @@ export async function startSshServer({ hostKey, userKey, answer }: SshServerOpti
     channel.exit(status)
     channel.end()
   }
-  server.listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  return { port: (server.address() as AddressInfo).port, close: () => server.close() }
+  return { port: await bindPort(server), close: () => server.close() }
 }
 
 /** Reads events instead of iterating, because an iterator closes the channel at its end. */

@@ -1,37 +1,29 @@
-import { once } from 'node:events'
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import { afterEach, expect, it, vi } from 'vitest'
+import { createServer, type Socket } from 'node:net'
+import { expect, it, vi } from 'vitest'
 import { sshAnswers, waitForSsh } from './first-answer.ts'
+import { listen } from './testing/http.ts'
+import { findFreePort } from './testing/port.ts'
 
-let server: Server | undefined
-afterEach(() => server?.close())
-
-async function listen(onConnection: (socket: Socket) => void, port = 0): Promise<number> {
-  server = createServer(onConnection).listen(port, '127.0.0.1')
-  await once(server, 'listening')
-  return (server.address() as AddressInfo).port
-}
+const startServer = (onConnection: (socket: Socket) => void, port?: number): Promise<number> =>
+  listen(createServer(onConnection), port)
 
 it('accepts only a banner as an answer', async () => {
-  const ssh = await listen(socket => socket.end('SSH-2.0-OpenSSH_9.2p1\r\n'))
+  const ssh = await startServer(socket => socket.end('SSH-2.0-OpenSSH_9.2p1\r\n'))
   expect(await sshAnswers('127.0.0.1', ssh, 1000)).toBe(true)
-  server?.close()
-  const web = await listen(socket => socket.end('HTTP/1.1 400 Bad Request\r\n'))
+  const web = await startServer(socket => socket.end('HTTP/1.1 400 Bad Request\r\n'))
   expect(await sshAnswers('127.0.0.1', web, 1000)).toBe(false)
-  server?.close()
-  const silent = await listen(() => {})
+  const silent = await startServer(() => {})
   expect(await sshAnswers('127.0.0.1', silent, 50)).toBe(false)
-  const hangsUp = await listen(socket => socket.destroy())
+  const hangsUp = await startServer(socket => socket.destroy())
   expect(await sshAnswers('127.0.0.1', hangsUp, 1000)).toBe(false)
 })
 
 it('waits for a server that is not up yet', async () => {
-  const port = await listen(() => {})
-  server?.close()
+  const port = await findFreePort()
   let tries = 0
   const stillHope = async () => {
     tries += 1
-    if (tries === 2) await listen(socket => socket.end('SSH-2.0-x\r\n'), port)
+    if (tries === 2) await startServer(socket => socket.end('SSH-2.0-x\r\n'), port)
   }
   expect(await waitForSsh({ address: '127.0.0.1', port, limitSeconds: 10, stillHope })).toBe(true)
   expect(tries).toBe(2)
@@ -45,13 +37,12 @@ it('stops waiting at an interrupt, during an attempt and between two', async () 
     return stillHope.mock.calls.length
   }
   const interrupt = new AbortController()
-  expect(await interrupted(await listen(() => interrupt.abort()), interrupt)).toBe(0)
-  server?.close()
-  expect(await interrupted(await listen(socket => socket.destroy()), new AbortController())).toBe(1)
+  expect(await interrupted(await startServer(() => interrupt.abort()), interrupt)).toBe(0)
+  expect(await interrupted(await startServer(socket => socket.destroy()), new AbortController())).toBe(1)
 })
 
 it('gives up after its time limit, or as soon as the host has failed', async () => {
-  const port = await listen(socket => socket.destroy())
+  const port = await startServer(socket => socket.destroy())
   const wait = { address: '127.0.0.1', port, limitSeconds: 0.3 }
   expect(await waitForSsh({ ...wait, stillHope: async () => undefined })).toBe(false)
   const stillHope = () => Promise.reject(new Error('it has ended'))

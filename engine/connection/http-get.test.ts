@@ -1,8 +1,7 @@
-import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { afterAll, expect, test } from 'vitest'
 import { httpGet } from './http-get.ts'
+import { bindPort } from './testing/port.ts'
 
 const server = createServer(({ url }, response) => {
   if (url === '/key') response.end('a key')
@@ -11,11 +10,10 @@ const server = createServer(({ url }, response) => {
   else if (url === '/endless') response.write('a')
   else response.writeHead(404).end()
 })
-await once(server.listen(0, '127.0.0.1'), 'listening')
+const port = await bindPort(server)
 afterAll(() => server.close().closeAllConnections())
 
-const get = (path: string, signal = new AbortController().signal) =>
-  httpGet(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, signal)
+const get = (path: string, signal = new AbortController().signal) => httpGet(`http://127.0.0.1:${port}${path}`, signal)
 
 test('follows redirects, as pkgs.k8s.io sends them, but not for ever', async () => {
   expect(await get('/moved')).toEqual({

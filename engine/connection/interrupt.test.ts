@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
+import { createConnection, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
@@ -12,6 +12,7 @@ import { reconnecting } from './reconnect.ts'
 import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { startFakeHost } from './testing/fake-host.ts'
+import { listen } from './testing/http.ts'
 import { makeKey } from './testing/keys.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
@@ -29,12 +30,10 @@ async function withSilence(work: (port: number, speak: (silent: Socket) => void,
   const host = await startFakeHost({ hostKeys: [hostKey] })
   const server = createServer()
   const silent = once(server, 'connection').then(([socket]) => socket as Socket)
-  await once(server.listen(0, '127.0.0.1'), 'listening')
   try {
     const speak = (socket: Socket) => socket.pipe(createConnection(host.port, '127.0.0.1')).pipe(socket)
-    await work((server.address() as AddressInfo).port, speak, silent)
+    await work(await listen(server), speak, silent)
   } finally {
-    server.close()
     await host.close()
   }
 }

@@ -6,7 +6,8 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { withTimeout } from './failures.ts'
 import { httpGet } from './http-get.ts'
 import { explainRequestError, findProxy, reportProxiesTo } from './proxy.ts'
-import { findFreePort, listen, proxyPassword, serve, startProxy, useProxy } from './testing/http.ts'
+import { listen, proxyPassword, serve, startProxy, useProxy } from './testing/http.ts'
+import { findFreePort } from './testing/port.ts'
 
 suiteNeeds('tinyproxy')
 

@@ -1,8 +1,9 @@
 import { once } from 'node:events'
-import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { expect, it, test, vi } from 'vitest'
 import type { SshEndpoint } from './connection.ts'
 import { dialFailure, inTurnAt, sshSocket } from './ssh-dial.ts'
+import { listen } from './testing/http.ts'
 
 test('at most ten concurrent logins at one sshd; those at others do not wait for them', async () => {
   const begun: string[] = []
@@ -28,9 +29,8 @@ test('at most ten concurrent logins at one sshd; those at others do not wait for
 })
 
 it('sends everything that is written in one tick together, and without delay', async () => {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const socket = sshSocket('127.0.0.1', (server.address() as AddressInfo).port)
+  const server = createServer()
+  const socket = sshSocket('127.0.0.1', await listen(server))
   const [[peer]] = (await Promise.all([once(server, 'connection'), once(socket, 'connect')])) as [[Socket], unknown]
   let came = ''
   peer.on('data', part => {
@@ -47,7 +47,6 @@ it('sends everything that is written in one tick together, and without delay', a
   await once(peer, 'end')
   expect(came).toBe('one.two.')
   peer.end()
-  server.close()
 })
 
 it.each([
@@ -55,7 +54,7 @@ it.each([
   ['darwin', '203.0.113.7', 'sshd listens'],
   ['linux', '192.168.64.2', 'sshd listens'],
 ] as const)('on %s, no route to %s advises: %s', (platform, address, advice) => {
-  const spy = vi.spyOn(process, 'platform', 'get').mockReturnValue(platform)
+  vi.spyOn(process, 'platform', 'get').mockReturnValue(platform)
   const error = dialFailure({ code: 'EHOSTUNREACH' }, 'cp', { user: 'ubuntu', address, port: 22 } as SshEndpoint)
   expect(error).toMatchObject({ failure: { next: expect.stringContaining(advice) } })
 })

@@ -1,10 +1,9 @@
-import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
-import { useSharedFolder } from '../testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../testing/scratch.ts'
 import type { Connection, SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { reconnecting } from './reconnect.ts'
@@ -12,8 +11,9 @@ import { connectSsh, type SshOptions } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, type FakeHostOptions, startFakeHost } from './testing/fake-host.ts'
 import { startFaultyWire } from './testing/faulty-wire.ts'
+import { listen } from './testing/http.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
-import { freePort } from './testing/sshd.ts'
+import { findFreePort } from './testing/port.ts'
 import { upload } from './upload.ts'
 
 suiteNeeds('root', 'sudo', 'ssh-keygen')
@@ -115,7 +115,7 @@ describe('sudo', () => {
 describe('a connection that fails', () => {
   test('connection refused: retried until the time limit, and reported', async () => {
     const onRetry = vi.fn()
-    const run = connectSsh('fake', endpoint(await freePort()), { patienceSeconds: 2, onRetry })
+    const run = connectSsh('fake', endpoint(await findFreePort()), { patienceSeconds: 2, onRetry })
     await expect(run).rejects.toMatchObject({
       exit: 69,
       failure: { code: 'unreachable', cause: 'nothing listens there (ECONNREFUSED)' },
@@ -124,7 +124,7 @@ describe('a connection that fails', () => {
   })
 
   test('a host that comes up while it is tried is reached', async () => {
-    const port = await freePort()
+    const port = await findFreePort()
     const host = await startFakeHost({ hostKeys: [hostKey] })
     let late: ReturnType<typeof startFaultyWire> | undefined
     const onRetry = (): void => {
@@ -151,12 +151,10 @@ describe('a connection that fails', () => {
 
   // The line with which sshd of OpenSSH 9.8 and later drops connections (`drop_connection` in sshd.c).
   test('the text of a sshd that refuses connections is reported', async () => {
-    const server = createServer(socket => socket.end('Not allowed at this time\r\n')).listen(0, '127.0.0.1')
-    await once(server, 'listening')
-    const run = connectSsh('fake', endpoint((server.address() as AddressInfo).port), { patienceSeconds: 0.2 })
+    const server = createServer(socket => socket.end('Not allowed at this time\r\n'))
+    const run = connectSsh('fake', endpoint(await listen(server)), { patienceSeconds: 0.2 })
     const cause = 'it answers "Not allowed at this time" instead of an ssh handshake'
     await expect(run).rejects.toMatchObject({ exit: 69, failure: { code: 'unreachable', cause } })
-    server.close()
   })
 
   test('a peer that accepts the connection but stays silent times out', async () => {
@@ -232,7 +230,7 @@ describe('a connection that fails', () => {
   )('cut $bytes bytes into an upload by $login: the old file or the new, nothing else', async ({ bytes, login }) => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
     const wire = await startFaultyWire(host.port)
-    const target = mkdtempSync(join(folder, 'upload-'))
+    const target = writeFolder()
     const path = join(target, 'file')
     writeFileSync(path, 'old')
     const connection = await connectSsh('fake', endpoint(wire.port, login))

@@ -1,23 +1,19 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
-import { freePort } from '../connection/testing/sshd.ts'
+import { listen } from '../connection/testing/http.ts'
+import { findFreePort } from '../connection/testing/port.ts'
 import { needs, suiteNeeds } from '../testing/needs.ts'
 import { loopback } from './ports.ts'
 import { directPorts, firewalledHost } from './testing/ports.ts'
 
 suiteNeeds('ssh-keygen')
 
-async function startEcho(): Promise<number> {
-  const server = createServer({ allowHalfOpen: true }, socket => socket.on('error', () => undefined).pipe(socket))
-  await once(server.listen(0, loopback), 'listening')
-  onTestFinished(() => void server.close())
-  return (server.address() as AddressInfo).port
-}
+const startEcho = (): Promise<number> => listen(createServer({ allowHalfOpen: true }, socket => socket.pipe(socket)))
 
 const exchange = (stream: Duplex, data: string | Buffer): Promise<Buffer> => buffer(stream.end(data))
 
@@ -47,7 +43,9 @@ describe.runIf(needs('root', '/usr/sbin/sshd'))('a host of which only SSH is rea
   })
 
   test('a closed port is reported with the errors of both routes', async () => {
-    await expect(host.ports().connect('node', await freePort())).rejects.toThrow(/ECONNREFUSED.*through SSH.*refused/)
+    await expect(host.ports().connect('node', await findFreePort())).rejects.toThrow(
+      /ECONNREFUSED.*through SSH.*refused/,
+    )
   })
 
   test('behind published ports, it has its own address, and only those ports are direct', async () => {

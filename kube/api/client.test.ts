@@ -1,6 +1,6 @@
 import type { ServerHttp2Stream } from 'node:http2'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { freePort } from '../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { makeAuthority } from '../../engine/pki/x509.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
@@ -29,7 +29,7 @@ const getNode = 'GET /api/v1/nodes/cp'
 const nodeAnswer = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'cp' } }
 
 test('with failsFast, a request to a closed port is not retried', async () => {
-  const closed = new Wire({ ...server.endpoint(), port: await freePort() })
+  const closed = new Wire({ ...server.endpoint(), port: await findFreePort() })
   const reader = new ClusterReader(new ApiClient(closed, undefined, undefined, { failsFast: true }))
   const send = vi.spyOn(closed, 'send')
   for (const attempts of [1, 2]) {

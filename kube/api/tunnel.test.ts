@@ -10,6 +10,7 @@ import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type FaultyWire, startFaultyWire } from '../../engine/connection/testing/faulty-wire.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
+import { bindPort } from '../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { Run } from '../../engine/play/run.ts'
@@ -53,7 +54,7 @@ beforeEach(async () => {
     stream.respond({ ':status': 200, 'content-type': 'application/json' })
     stream.end(JSON.stringify({ metadata: { name: headers[':path']?.split('/').at(-1) } }))
   })
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+  await bindPort(server)
   run = runBehind([endpoint(wire.port)])
   await run.find()
 })

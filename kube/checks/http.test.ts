@@ -1,8 +1,8 @@
 import { createServer, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -12,7 +12,6 @@ import { ask, untilAllAnswer } from './http.ts'
 suiteNeeds('ssh-keygen')
 
 let server: Server
-afterEach(() => new Promise(resolve => server.close(resolve)))
 
 /** Starts a server that answers with these statuses in turn, and repeats the last one. Returns its URL. */
 async function startServer(...statuses: readonly number[]): Promise<string> {
@@ -20,8 +19,7 @@ async function startServer(...statuses: readonly number[]): Promise<string> {
   server = createServer((_, answer) =>
     answer.writeHead(left.length > 1 ? (left.shift() ?? 0) : (left[0] ?? 0)).end('told'),
   )
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/healthz`
+  return `http://127.0.0.1:${await listen(server)}/healthz`
 }
 
 function runWith(waits: unknown[]): Run {

@@ -1,8 +1,8 @@
 import { type RequestListener, createServer as serveHttp } from 'node:http'
 import { createServer } from 'node:https'
-import type { AddressInfo, Server } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
-import { afterEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { listen, serve } from '../../engine/connection/testing/http.ts'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
@@ -13,14 +13,6 @@ import { describeLoad, expectServed, noneLost, underLoad } from './load.ts'
 suiteNeeds('ssh-keygen')
 
 const run = { signal: new AbortController().signal, ports: directPorts() } as Run
-let server: Server
-afterEach(() => new Promise(resolve => server.close(resolve)))
-
-async function portOf(started: Server): Promise<number> {
-  server = started
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-  return (server.address() as AddressInfo).port
-}
 
 /** Resolves when the server has got this many requests; they are answered by `answer`. */
 function counting(answer: RequestListener) {
@@ -42,7 +34,7 @@ it('reaches a host by its name without name resolution, and trusts the given aut
   const authority = await openAuthority(folder, 'demo')
   const { key, certificate } = await authority.server('web', ['*.lab.test'])
   const { listener, got } = counting(({ headers }, answer) => answer.end(headers.host))
-  const port = await portOf(createServer({ key: key.reveal(), cert: certificate }, listener))
+  const port = await listen(createServer({ key: key.reveal(), cert: certificate }, listener))
   const heard: string[] = []
   const request = { url: `https://shop.lab.test:${port}/`, address: '127.0.0.1', rate: 50 }
   const answered = (text: string) => heard.push(text)
@@ -62,7 +54,7 @@ it('keeps to its concurrency when the server is slower than the rate', async () 
     open--
     answer.end()
   })
-  const url = `http://127.0.0.1:${await portOf(serveHttp(listener))}/`
+  const url = `${await serve(listener)}/`
   const load = await underLoad(run, { url, rate: 200, concurrency: 2 }, () => got(7))
   expect(load.failed).toBe(0)
   expect(most).toBe(2)
@@ -71,7 +63,7 @@ it('keeps to its concurrency when the server is slower than the rate', async () 
 it('counts failures by kind and measures the longest time without a good answer', async () => {
   let broken = false
   const { listener } = counting((_, answer) => answer.writeHead(broken ? 503 : 200).end('version 1'))
-  const port = await portOf(serveHttp(listener))
+  const port = await listen(serveHttp(listener))
   const load = await underLoad(run, { url: `http://127.0.0.1:${port}/`, rate: 50 }, async () => {
     await setTimeout(200)
     broken = true
@@ -86,7 +78,7 @@ it('counts failures by kind and measures the longest time without a good answer'
 
 it('ends with the error of the action, and takes an answer for a failure if its reader throws', async () => {
   const { listener, got } = counting((_, answer) => answer.end('old'))
-  const port = await portOf(serveHttp(listener))
+  const port = await listen(serveHttp(listener))
   const request = { url: `http://127.0.0.1:${port}/`, rate: 50 }
   const answered = (text: string) => {
     throw new Error(`still ${text}`)

@@ -1,9 +1,9 @@
-import { once } from 'node:events'
 import * as http from 'node:http'
 import * as https from 'node:https'
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { firewalledHost } from '../../engine/play/testing/ports.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
@@ -11,12 +11,6 @@ import { resolveAt } from './dns.ts'
 import { ask } from './http.ts'
 
 suiteNeeds('ssh-keygen')
-
-async function listen(server: Server): Promise<number> {
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close())
-  return (server.address() as AddressInfo).port
-}
 
 describe.runIf(needs('root', '/usr/sbin/sshd'))('checks of a host of which only SSH is reachable', () => {
   const host = firewalledHost()

@@ -1,22 +1,21 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { createServer, type RequestListener } from 'node:http'
-import { createServer as createTlsServer } from 'node:https'
-import { type AddressInfo, connect } from 'node:net'
+import type { RequestListener } from 'node:http'
+import { connect } from 'node:net'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { serve } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { writeProgram } from '../../engine/testing/files.ts'
+import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { write } from '../kubeadm/testing/node-root.ts'
 import { asidePath, startScript, stopScript, whileStopped, whyUnhealthy } from './components.ts'
 
 const root = useEmptyFolder()
-const paths = () => nodePaths(root)
-const manifest = () => `${paths().manifests}/etcd.yaml`
+const paths = nodePaths(root)
+const manifest = () => `${paths.manifests}/etcd.yaml`
 const shell = (script: string) =>
   promisify(execFile)('sh', ['-euc', script], { env: { PATH: `${root}/bin:${process.env.PATH}` } })
 
@@ -26,33 +25,31 @@ test('stopping moves the manifest aside and kills the process; starting puts it 
   // The real pidof would find any etcd on this machine.
   writeProgram(root, 'bin/pidof', `kill -0 ${etcd.pid} 2>/dev/null && echo ${etcd.pid}`)
   write(manifest(), 'original')
-  write(`${paths().etcdMember}/wal`)
-  await shell(stopScript('etcd', paths()))
+  write(`${paths.etcdMember}/wal`)
+  await shell(stopScript('etcd', paths))
   expect([await ended, existsSync(manifest())]).toEqual([[null, 'SIGKILL'], false])
-  await shell(startScript('etcd', paths()))
-  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths()))]).toEqual(['original', false])
+  await shell(startScript('etcd', paths))
+  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths))]).toEqual(['original', false])
 })
 
 test('starting keeps a manifest that was written meanwhile, and removes the copy', async () => {
   write(manifest(), 'new')
-  write(asidePath('etcd', paths()), 'old')
-  await shell(startScript('etcd', paths()))
-  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths()))]).toEqual(['new', false])
+  write(asidePath('etcd', paths), 'old')
+  await shell(startScript('etcd', paths))
+  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths))]).toEqual(['new', false])
 })
 
 test('an etcd without data is not started', async () => {
-  write(asidePath('etcd', paths()), 'old')
-  await expect(shell(startScript('etcd', paths()))).rejects.toThrow('may found an empty cluster')
+  write(asidePath('etcd', paths), 'old')
+  await expect(shell(startScript('etcd', paths))).rejects.toThrow('may found an empty cluster')
   expect(existsSync(manifest())).toBe(false)
 })
 
 /** A run whose every host has this server at every port. */
 async function runWith(listener: RequestListener, { tls = false, log = [] as string[] } = {}): Promise<Run> {
   const pair = tls ? await makeServer(await makeAuthority('test', 1), ['other'], 1) : undefined
-  const server = pair ? createTlsServer({ cert: pair.certificate, key: pair.key }, listener) : createServer(listener)
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close().closeAllConnections())
-  const forward = async () => connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const { port } = new URL(await serve(listener, pair))
+  const forward = async () => connect(Number(port), '127.0.0.1')
   const hostWriter = async (host: string) => ({
     async run(_: string, { what }: { what: string }) {
       log.push(`${what} on ${host}`)

@@ -1,8 +1,8 @@
 import { chmod, writeFile } from 'node:fs/promises'
-import { createServer, type Server } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { createServer } from 'node:https'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
@@ -14,7 +14,6 @@ import { outsideRegistry } from './outside.ts'
  * password.
  */
 const folder = useEmptyFolder()
-let server: Server
 let requests: string[]
 let scheme: 'Bearer' | 'Basic'
 let port: number
@@ -26,7 +25,7 @@ beforeEach(async () => {
   const authority = await openAuthority(folder, 'demo')
   const { key, certificate } = await authority.server('registry', ['127.0.0.1'])
   await writeFile(join(folder, 'password'), 'the password\n', { mode: 0o600 })
-  server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
+  const server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
     const url = new URL(request.url ?? '', 'https://registry')
     const { authorization } = request.headers
     requests.push(`${request.method} ${url.pathname} ${authorization?.split(' ')[0] ?? '-'}`)
@@ -44,12 +43,7 @@ beforeEach(async () => {
     const status = { HEAD: 404, POST: 202, PUT: 201 }[request.method ?? ''] ?? 500
     request.resume().on('end', () => answer.writeHead(status, { location: '/v2/somebody/probe/blobs/uploads/1' }).end())
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-  port = (server.address() as AddressInfo).port
-})
-afterEach(() => {
-  server.closeAllConnections()
-  server.close()
+  port = await listen(server)
 })
 
 const named = (over = {}) => ({

@@ -1,5 +1,6 @@
 import { createServer, type Server } from 'node:https'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import { present } from '../../engine/resource/resource.ts'
@@ -27,11 +28,7 @@ beforeEach(async () => {
     const status = { HEAD: 404, POST: 202, PUT: 201 }[request.method ?? ''] ?? 500
     request.resume().on('end', () => answer.writeHead(status, { location: '/v2/probe/blobs/uploads/1' }).end())
   })
-  await new Promise<void>(done => server.listen(labRegistry.pushPort, address, done))
-})
-afterEach(() => {
-  server.closeAllConnections()
-  server.close()
+  await listen(server, labRegistry.pushPort, address)
 })
 
 async function push(mayWrite: () => Promise<void>): Promise<void> {

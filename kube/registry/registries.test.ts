@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { OutgoingHttpHeaders } from 'node:http'
-import { createServer, type Server } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { createServer } from 'node:https'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
@@ -24,7 +24,6 @@ const image: Image = {
 }
 
 const folder = useEmptyFolder()
-let server: Server
 /** Requests in order, without credentials. */
 let requests: string[]
 /** Scopes of the issued tokens. */
@@ -33,10 +32,6 @@ let scopes: string[][]
 beforeEach(() => {
   requests = []
   scopes = []
-})
-afterEach(() => {
-  server.closeAllConnections()
-  server.close()
 })
 
 /** Starts a server with the recorded answers of a registry; unexpected requests get 500. */
@@ -47,9 +42,8 @@ async function start(registry: RecordedRegistry): Promise<RegistryClient> {
   const own = `repository:${registry.repository}:pull,push`
   const place = new URL(registry.location, 'https://registry')
   const upload = `PUT ${place.pathname}${place.search}${place.search ? '&' : '?'}digest=`
-  server = createServer({ key: key.reveal(), cert: certificate }, async (request, answer) => {
+  const server = createServer({ key: key.reveal(), cert: certificate }, async (request, answer) => {
     const url = new URL(request.url ?? '', 'https://registry')
-    const { port } = server.address() as AddressInfo
     if (url.pathname === '/token') {
       scopes.push(url.searchParams.getAll('scope'))
       if (request.headers.authorization !== basic) return answer.writeHead(401).end()
@@ -73,10 +67,10 @@ async function start(registry: RecordedRegistry): Promise<RegistryClient> {
       return answer.writeHead(201).end()
     return answer.writeHead(500).end(`not expected: ${line}`)
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
+  const port: number = await listen(server)
   return new RegistryClient({
     address: '127.0.0.1',
-    port: (server.address() as AddressInfo).port,
+    port,
     name: registry.host,
     ca: await readFile(join(folder, 'pki/ca.crt'), 'utf8'),
     login: { user: registry.user, password: new Secret(password), whenAsked: true },
@@ -101,8 +95,7 @@ async function scripted(
   const authority = await openAuthority(folder, 'demo')
   const { key, certificate } = await authority.server('registry', ['registry.example.org', 'localhost', '127.0.0.1'])
   const left = new Map(Object.entries(answers).map(([line, list]) => [line, [...list]]))
-  server = createServer({ key: key.reveal(), cert: certificate }, async (request, answer) => {
-    const { port } = server.address() as AddressInfo
+  const server = createServer({ key: key.reveal(), cert: certificate }, async (request, answer) => {
     const line = `${request.method} ${request.url}`
     requests.push(`${line} ${request.headers.authorization?.replace(/^Basic.*/, 'Basic') ?? '-'}`)
     await buffer(request)
@@ -113,10 +106,10 @@ async function scripted(
     ])
     answer.writeHead(status, Object.fromEntries(named)).end(body)
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
+  const port: number = await listen(server)
   return new RegistryClient({
     address: '127.0.0.1',
-    port: (server.address() as AddressInfo).port,
+    port,
     name: 'registry.example.org',
     ca: await readFile(join(folder, 'pki/ca.crt'), 'utf8'),
     login: { user: 'me', password: new Secret(password), whenAsked: true },

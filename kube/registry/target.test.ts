@@ -1,6 +1,7 @@
 import { createServer, type Server } from 'node:https'
 import { type AddressInfo, createConnection } from 'node:net'
 import { expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
@@ -54,27 +55,22 @@ test('a tag is absent only after a 404; two concurrent requests are one round tr
   const server = createServer({ key: key.reveal(), cert: certificate }, (_, answer) => {
     answer.writeHead(status, { 'docker-content-digest': 'sha256:1' }).end()
   })
-  await new Promise<void>(done => server.listen(labRegistry.pullPort, address, done))
-  try {
-    expect(await tagOf(reach(present('there\n')))).toEqual(absent)
-    status = 200
-    expect(await tagOf(reach(present('there\n')))).toEqual(present('sha256:1'))
-    for (status of [401, 500]) {
-      expect(await tagOf(reach(present('missing\n')))).toMatchObject({
-        is: 'unknown',
-        why: expect.stringContaining(String(status)),
-      })
-    }
-    status = 200
-    const session = await registry.open(reach(present('there\n')))
-    if (session.is !== 'present') throw new Error('the registry must be present')
-    await Promise.all(['x', 'y'].map(tag => session.state.reader.digestOf('probe', tag)))
-    expect(session.state.roundTrips()).toBe(1)
-    await session.state.close()
-  } finally {
-    server.closeAllConnections()
-    server.close()
+  await listen(server, labRegistry.pullPort, address)
+  expect(await tagOf(reach(present('there\n')))).toEqual(absent)
+  status = 200
+  expect(await tagOf(reach(present('there\n')))).toEqual(present('sha256:1'))
+  for (status of [401, 500]) {
+    expect(await tagOf(reach(present('missing\n')))).toMatchObject({
+      is: 'unknown',
+      why: expect.stringContaining(String(status)),
+    })
   }
+  status = 200
+  const session = await registry.open(reach(present('there\n')))
+  if (session.is !== 'present') throw new Error('the registry must be present')
+  await Promise.all(['x', 'y'].map(tag => session.state.reader.digestOf('probe', tag)))
+  expect(session.state.roundTrips()).toBe(1)
+  await session.state.close()
 })
 
 test('reaches the registry through a jump host, and still verifies its certificate', async () => {
@@ -93,8 +89,8 @@ test('reaches the registry through a jump host, and still verifies its certifica
   })
   const ask = async (pair: { readonly key: string; readonly cert: string }) => {
     server = createServer(pair, (_, answer) => answer.writeHead(200, { 'docker-content-digest': 'sha256:1' }).end())
-    await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-    return tagOf(behind).finally(() => server.close())
+    await listen(server)
+    return tagOf(behind)
   }
   expect(await ask({ key: key.reveal(), cert: certificate })).toEqual(present('sha256:1'))
   expect(await ask({ key: other.key, cert: other.certificate })).toMatchObject({ is: 'unknown' })

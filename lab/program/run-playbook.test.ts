@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
-import { freePort } from '../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { optionsOf } from '../../engine/play/options.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -98,7 +98,7 @@ it('an interrupt ends the attempts to reach a host', async () => {
     { options, patienceSeconds: 30, logged: bare => bare, signal: interrupt.signal },
   )
   const endpoint = sshEndpoint({
-    port: await freePort(),
+    port: await findFreePort(),
     identityFiles: [makeKey(folder, 'key').file],
     knownHostsFile: join(folder, 'known_hosts'),
   })

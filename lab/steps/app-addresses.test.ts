@@ -1,6 +1,6 @@
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { connect, createServer } from 'node:net'
+import { expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { ingress } from '../../kube/manifest/testing/objects.ts'
 import { nginxClass } from '../../roles/systems/ingress/nginx.ts'
 import { listRoutes, tryRoute } from './app-addresses.ts'
@@ -23,12 +23,8 @@ test('each host of our controller gets its shortest path, without the pattern', 
 
 /** A server that gives these replies in turn, and then stays silent. */
 async function serve(replies: string[]) {
-  const server = createServer(socket =>
-    socket.on('error', () => undefined).once('data', () => socket.write(replies.shift() ?? '')),
-  )
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close())
-  return async () => connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const port = await listen(createServer(socket => socket.once('data', () => socket.write(replies.shift() ?? ''))))
+  return async () => connect(port, '127.0.0.1')
 }
 
 const status = (line: string) => `HTTP/1.1 ${line}\r\n\r\n`

@@ -2,13 +2,14 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
-import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { knownHostLine } from '../../engine/connection/known-hosts.ts'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -121,15 +122,13 @@ it.each([
 
 it('stops ssh when it is terminated, also while ssh waits for a silent host', async () => {
   const server = createServer()
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const child = start(argumentsFor(`port: ${(server.address() as AddressInfo).port}`))
+  const child = start(argumentsFor(`port: ${await listen(server)}`))
   const [silent] = (await once(server, 'connection')) as [Socket]
   const left = new Promise(resolve => silent.resume().once('error', resolve).once('close', resolve))
   silent.write('SSH-2.0-silent\r\n') // after this banner, ssh would wait forever
   child.kill('SIGTERM')
   expect(await once(child, 'exit')).toEqual([130, null])
   await left
-  server.close()
 })
 
 it('reports that ssh is not installed', async () => {

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import type { Event } from '../../engine/report/events.ts'
@@ -63,8 +63,7 @@ async function copyOfUpstream(
     if (files[url] === undefined) answer.writeHead(404).end()
     else answer.end(files[url])
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const url = `http://127.0.0.1:${await listen(server)}`
   const [fingerprint = ''] = fingerprints(key)
   const variables = {
     ...{ kubernetesUrl: url, kubernetesKeyUrl: `${url}/core:/stable:/v1.36/deb/Release.key` },
@@ -75,27 +74,22 @@ async function copyOfUpstream(
 }
 
 it('the check names the patches that upstream offers for hosts that do not exist yet', async () => {
-  const { server, variables } = await copyOfUpstream()
-  try {
-    const inventory = join(folder, 'lab.yaml')
-    const groups = '  cluster: { children: [control-plane] }\n'
-    const head = `lab: offered\nprovider: local\nsource: upstream\nvars:\n  upstream: ${JSON.stringify(variables)}\n`
-    await writeFile(
-      inventory,
-      `${head}hosts:\n  cp: { groups: [control-plane, storage, registry], memory: 3G, cpus: 2 }\ngroups:\n${groups}`,
-    )
-    const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-    const { exit, stdout, stderr } = await inProcess('up', ['--inventory', inventory, '--check', '--json'], env)
-    const changes = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? event.changes : []))
-    const after = (attribute: string) => changes.find(change => change.attribute === attribute)?.after
-    expect(exit, stderr).toBe(2)
-    expect(after('kubelet')).toBe('1.36.6')
-    expect(after('registry.k8s.io/kube-apiserver:v1.36.6')).toBe('pulled')
-    expect(after('containerd.io')).toEqual({ late: 'newest 2.3 that is offered' })
-  } finally {
-    server.closeAllConnections()
-    server.close()
-  }
+  const { variables } = await copyOfUpstream()
+  const inventory = join(folder, 'lab.yaml')
+  const groups = '  cluster: { children: [control-plane] }\n'
+  const head = `lab: offered\nprovider: local\nsource: upstream\nvars:\n  upstream: ${JSON.stringify(variables)}\n`
+  await writeFile(
+    inventory,
+    `${head}hosts:\n  cp: { groups: [control-plane, storage, registry], memory: 3G, cpus: 2 }\ngroups:\n${groups}`,
+  )
+  const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
+  const { exit, stdout, stderr } = await inProcess('up', ['--inventory', inventory, '--check', '--json'], env)
+  const changes = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? event.changes : []))
+  const after = (attribute: string) => changes.find(change => change.attribute === attribute)?.after
+  expect(exit, stderr).toBe(2)
+  expect(after('kubelet')).toBe('1.36.6')
+  expect(after('registry.k8s.io/kube-apiserver:v1.36.6')).toBe('pulled')
+  expect(after('containerd.io')).toEqual({ late: 'newest 2.3 that is offered' })
 })
 
 describe.runIf(needs('dpkg-query'))('a built lab', () => {
@@ -128,7 +122,6 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
 
   async function plan({ validity = '1y', damage = ':', vars, playbook = 'up', isStopped, isOffline }: Trial) {
     const { server, key, variables } = await copyOfUpstream(validity)
-    onTestFinished(() => server.close().closeAllConnections())
     const asked = new Set<string>()
     server.on('request', ({ url }) => asked.add(url?.includes('Packages') ? 'lists' : 'keys'))
     if (isOffline) server.close()

@@ -3,6 +3,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { identify } from '../../engine/process/identity.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type Daemon, daemonState, httpStatus, startDaemon, stopDaemon } from './daemon.ts'
@@ -14,7 +15,7 @@ let daemon: Daemon
 let url: string
 
 beforeEach(async () => {
-  const port = await freePort()
+  const port = await findFreePort()
   url = `http://127.0.0.1:${port}`
   await mkdir(join(folder, 'served'))
   await writeFile(join(folder, 'served', 'file'), 'content')
@@ -85,12 +86,3 @@ test('reports why it cannot start', async () => {
   expect(Date.now() - began).toBeLessThan(60_000)
   blocker.close()
 })
-
-function freePort(): Promise<number> {
-  return new Promise(resolve => {
-    const probe = createServer().listen(0, '127.0.0.1', () => {
-      const address = probe.address()
-      probe.close(() => resolve(typeof address === 'object' && address ? address.port : 0))
-    })
-  })
-}

@@ -12,7 +12,8 @@ import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
-import { freePort, startSshd } from '../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
+import { startSshd } from '../../engine/connection/testing/sshd.ts'
 import { hostEnd, noHostEnd } from '../../engine/provider/ec2/expiry.ts'
 import {
   deliveredKey,
@@ -184,7 +185,7 @@ describe('bastion', () => {
     const ssh = join(folder, '.ssh')
     await mkdir(ssh)
     const [host, user] = [makeKey(folder, 'bastion'), makeKey(ssh, 'id_ed25519')]
-    port = await freePort()
+    port = await findFreePort()
     const address = `${internet.gateway}:${port}`
     bastion = await startSshd(folder, { host: [host], user }, [`ListenAddress ${address}`])
     await writeFile(join(ssh, 'known_hosts'), knownHostLine(knownName(internet.gateway, port), host.publicKey))

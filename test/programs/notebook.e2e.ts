@@ -4,11 +4,12 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { chmod, chown, cp, mkdir } from 'node:fs/promises'
 import { Agent, request } from 'node:http'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, expect } from 'vitest'
+import { bindPort } from '../../engine/connection/testing/port.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
@@ -225,9 +226,8 @@ step('a changed password is valid after a restart', async () => {
 })
 
 async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
-  await Promise.all(servers.map(server => once(server, 'listening')))
-  const ports = servers.map(server => (server.address() as AddressInfo).port)
+  const servers = Array.from({ length: count }, () => createServer())
+  const ports = await Promise.all(servers.map(server => bindPort(server)))
   for (const server of servers) server.close()
   return ports
 }

@@ -2,7 +2,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePort } from '../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { versions } from '../../kube/versions.ts'
@@ -55,7 +55,7 @@ export async function startControlPlane(
   const program = await findPrograms()
   const folder = mkdtempSync(join(tmpdir(), 'andamio-api-'))
   const pki = join(folder, 'pki')
-  const [client, peer, port] = await Promise.all([freePort(), freePort(), freePort()])
+  const [client, peer, port] = await Promise.all([findFreePort(), findFreePort(), findFreePort()])
   const config = join(folder, 'kubeadm.yaml')
   const kubeadmConfig = [
     {

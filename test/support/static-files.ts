@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { join, normalize } from 'node:path'
+import { bindPort } from '../../engine/connection/testing/port.ts'
 
 /** Serves a folder through plain HTTP at one address, like the web server of a package repository. */
 export async function serveFolder(folder: string, address: string): Promise<{ url: string; close(): void }> {
@@ -13,15 +14,6 @@ export async function serveFolder(folder: string, address: string): Promise<{ ur
     answer.writeHead(200, { 'content-length': found.size })
     createReadStream(file).pipe(answer)
   })
-  await new Promise<void>((done, fail) => {
-    server.once('error', fail)
-    server.listen(0, address, done)
-  })
-  const bound = server.address()
-  if (bound === null || typeof bound === 'string') throw new Error('the server has no port')
-  const close = () => {
-    server.close()
-    server.closeAllConnections()
-  }
-  return { url: `http://${address}:${bound.port}`, close }
+  const port = await bindPort(server, 0, address)
+  return { url: `http://${address}:${port}`, close: () => server.close().closeAllConnections() }
 }

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import type { AddressInfo } from 'node:net'
 import ssh2 from 'ssh2'
 import type { KeyPair } from './keys.ts'
+import { bindPort } from './port.ts'
 
 export interface FakeHostOptions {
   readonly hostKeys: readonly KeyPair[]
@@ -45,10 +45,8 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
       session.on('exec', (acceptExec, _reject, { command }) => run(command, acceptExec(), options))
     })
   })
-  server.listen(0, '127.0.0.1')
-  await once(server, 'listening')
   return {
-    port: (server.address() as AddressInfo).port,
+    port: await bindPort(server),
     get mostSessions() {
       return state.mostSessions
     },

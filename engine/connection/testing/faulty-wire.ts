@@ -1,5 +1,6 @@
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
+import { bindPort } from './port.ts'
 
 export interface FaultyWire {
   readonly port: number
@@ -46,10 +47,8 @@ export async function startFaultyWire(target: number, port = 0): Promise<FaultyW
     carry(near, far)
     carry(far, near)
   })
-  server.listen(port, '127.0.0.1')
-  await once(server, 'listening')
   return {
-    port: (server.address() as AddressInfo).port,
+    port: await bindPort(server, port),
     get cuts() {
       return cuts
     },

@@ -4,27 +4,21 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
-import { type AddressInfo, connect, type Server, type Socket } from 'node:net'
+import { connect, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { writeFolder } from '../../testing/scratch.ts'
+import { bindPort, findFreePort } from './port.ts'
 
-export async function listen(server: Server): Promise<number> {
+/** Like `bindPort`, until the test ends. */
+export function listen(server: Server, port?: number, address?: string): Promise<number> {
   const sockets: Socket[] = []
   server.on('connection', socket => sockets.push(socket.on('error', () => undefined)))
-  await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => {
     server.close()
     for (const socket of sockets) socket.destroy()
   })
-  return (server.address() as AddressInfo).port
-}
-
-export async function findFreePort(): Promise<number> {
-  const server = createServer()
-  const port = await listen(server)
-  await once(server.close(), 'close')
-  return port
+  return bindPort(server, port, address)
 }
 
 type KeyPair = { readonly certificate: string; readonly key: string }

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { KeyPair } from './keys.ts'
+import { findFreePort } from './port.ts'
 
 export interface Sshd {
   readonly port: number
@@ -19,7 +19,7 @@ export async function startSshd(
   settings: readonly string[] = [],
 ): Promise<Sshd> {
   mkdirSync('/run/sshd', { recursive: true }) // for sshd's privilege separation; usually its unit file creates it
-  const port = await freePort()
+  const port = await findFreePort()
   const authorized = join(folder, 'authorized_keys')
   writeFileSync(authorized, `${keys.user.publicLine}\n`, { mode: 0o600 })
   const config = [
@@ -71,14 +71,5 @@ function ended(server: ChildProcess): Promise<void> {
     if (server.exitCode !== null) return resolve()
     server.once('exit', () => resolve())
     server.kill('SIGTERM')
-  })
-}
-
-export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const probe = createServer().listen(0, '127.0.0.1', () => {
-      const address = probe.address()
-      probe.close(() => (typeof address === 'object' && address ? resolve(address.port) : reject(new Error('no port'))))
-    })
   })
 }

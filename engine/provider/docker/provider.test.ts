@@ -1,7 +1,8 @@
 import { mkdirSync, readFileSync } from 'node:fs'
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { listen } from '../../connection/testing/http.ts'
 import { useEmptyFolder } from '../../testing/scratch.ts'
 import { labLayout } from '../lab/layout.ts'
 import { convergeHere } from '../testing/converge-here.ts'
@@ -14,19 +15,13 @@ import { wayTo } from './network.ts'
 import { dockerProvider, type Needs } from './provider.ts'
 import { DockerStandIn } from './testing/stand-in.ts'
 
-/** Answers as a host's sshd until the provider has seen it. */
-let sshd: Server
 const state = join(useEmptyFolder(), 'test')
 let standIn: DockerStandIn
-beforeAll(async () => {
-  sshd = createServer(socket => socket.on('error', () => undefined).end('SSH-2.0-test\r\n'))
-  await new Promise<void>(resolve => sshd.listen(0, '127.0.0.1', resolve))
-})
-afterAll(() => void sshd.close())
-beforeEach(() => {
+beforeEach(async () => {
   mkdirSync(state)
   standIn = new DockerStandIn()
-  standIn.sshPort = (sshd.address() as AddressInfo).port
+  // Answers as a host's sshd until the provider has seen it.
+  standIn.sshPort = await listen(createServer(socket => socket.end('SSH-2.0-test\r\n')))
 })
 
 const call: CallTool = async (_, { args, stdin }) => {

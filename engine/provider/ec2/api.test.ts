@@ -1,10 +1,10 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { createServer, type RequestListener, type Server } from 'node:http'
-import { createServer as createTlsServer } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { writeFileSync } from 'node:fs'
+import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { serve } from '../../connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../pki/x509.ts'
+import { writeFiles } from '../../testing/files.ts'
 import { useSharedFolder } from '../../testing/scratch.ts'
 import { openApi, ownerOf } from './api.ts'
 import { serviceError } from './service-error.ts'
@@ -23,7 +23,6 @@ mfa_serial = arn:aws:iam::444455556666:mfa/me
 const home = useSharedFolder()
 /** Access key that signed each request. */
 let signed: string[] = []
-let server: Server
 
 /** Answers DescribeSecurityGroups like the example in the API reference. */
 const answer: RequestListener = (request, response) => {
@@ -35,18 +34,9 @@ const answer: RequestListener = (request, response) => {
   )
 }
 
-beforeAll(async () => {
-  mkdirSync(join(home, '.aws'))
-  writeFileSync(join(home, '.aws', 'config'), config)
-  server = createServer(answer)
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-})
-afterAll(() => {
-  server.closeAllConnections()
-  server.close()
-})
+beforeAll(() => writeFiles(home, { '.aws/config': config }))
 
-beforeEach(() => {
+beforeEach(async () => {
   signed = []
   vi.stubEnv('HOME', home)
   // The SDK's own warning, printed once per process.
@@ -54,7 +44,7 @@ beforeEach(() => {
   vi.stubEnv('AWS_CONFIG_FILE', join(home, '.aws', 'config'))
   vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(home, '.aws', 'none'))
   vi.stubEnv('AWS_CA_BUNDLE', undefined)
-  vi.stubEnv('AWS_ENDPOINT_URL_EC2', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  vi.stubEnv('AWS_ENDPOINT_URL_EC2', await serve(answer))
 })
 
 function given(profile: string | undefined, key?: string): void {
@@ -99,23 +89,15 @@ test('a profile with MFA is distinguished from a missing one', async () => {
 test('certificates in AWS_CA_BUNDLE are trusted, as in the AWS CLI', async () => {
   given(undefined, 'AKIAOFSHELL')
   const authority = await makeAuthority('proxy', 1)
-  const { key, certificate } = await makeServer(authority, ['127.0.0.1'], 1)
-  const tls = createTlsServer({ key, cert: certificate }, answer)
-  await new Promise<void>(resolve => tls.listen(0, '127.0.0.1', resolve))
-  vi.stubEnv('AWS_ENDPOINT_URL_EC2', `https://127.0.0.1:${(tls.address() as AddressInfo).port}`)
-  try {
-    const unknown = await ownerOf(openApi('eu-west-1')).catch(error => error)
-    const next = expect.stringContaining('AWS_CA_BUNDLE')
-    expect(serviceError(unknown, 'describeVpcs', 'eu-west-1')).toMatchObject({
-      failure: { code: 'ec2-not-reached', next },
-    })
-    const bundle = join(home, 'proxy.pem')
-    vi.stubEnv('AWS_CA_BUNDLE', bundle)
-    expect(() => openApi('eu-west-1')).toThrow('Cannot read')
-    writeFileSync(bundle, authority.certificate)
-    expect(await ownerOf(openApi('eu-west-1'))).toBe('111122223333')
-  } finally {
-    tls.closeAllConnections()
-    tls.close()
-  }
+  vi.stubEnv('AWS_ENDPOINT_URL_EC2', await serve(answer, await makeServer(authority, ['127.0.0.1'], 1)))
+  const unknown = await ownerOf(openApi('eu-west-1')).catch(error => error)
+  const next = expect.stringContaining('AWS_CA_BUNDLE')
+  expect(serviceError(unknown, 'describeVpcs', 'eu-west-1')).toMatchObject({
+    failure: { code: 'ec2-not-reached', next },
+  })
+  const bundle = join(home, 'proxy.pem')
+  vi.stubEnv('AWS_CA_BUNDLE', bundle)
+  expect(() => openApi('eu-west-1')).toThrow('Cannot read')
+  writeFileSync(bundle, authority.certificate)
+  expect(await ownerOf(openApi('eu-west-1'))).toBe('111122223333')
 })

@@ -1,5 +1,6 @@
 import { createSecureServer, type Http2SecureServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
+import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
 import type { Endpoint } from '../wire.ts'
 
@@ -34,7 +35,7 @@ export class ScriptedServer {
 
   static async start(): Promise<ScriptedServer> {
     const server = new ScriptedServer()
-    await new Promise<void>(resolve => server.#server.listen(0, '127.0.0.1', resolve))
+    await bindPort(server.#server)
     return server
   }
 

@@ -6,6 +6,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
+import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { AndamioError } from '../../../engine/errors.ts'
@@ -176,10 +177,8 @@ describe('connections between hosts', () => {
 })
 
 it('finds a port in use that Kubernetes needs', async () => {
-  const squatter = createServer().listen(10257, '127.0.0.1')
-  await once(squatter, 'listening')
+  await listen(createServer(), 10257)
   const { stdout } = await look(`${one()}groups:\n  cluster: { children: [control-plane] }\n`)
-  squatter.close()
   expect(stdout).toContain('stops up The ports that Kubernetes needs are free\n           in use: 10257 on cp\n')
   const table = '  0: 0100007F:2811 00000000:0000 0A 00000000:00000000\n  1: 0100007F:192B 0100007F:D3F6 01 0:0\n'
   expect([...listening(table)]).toEqual([10257])

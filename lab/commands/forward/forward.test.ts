@@ -1,8 +1,8 @@
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import { freePort } from '../../../engine/connection/testing/sshd.ts'
+import { listen } from '../../../engine/connection/testing/http.ts'
+import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import { inventoryView } from '../../../engine/play/role.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -16,9 +16,7 @@ suiteNeeds('ssh-keygen')
 
 /** A lab whose Service shop/web is a server on this machine. `start` returns the first notice of `forward`. */
 async function openLab() {
-  const server = createServer(socket => socket.on('error', () => undefined).end('hello'))
-  await once(server.listen(0, loopback), 'listening')
-  const { port } = server.address() as AddressInfo
+  const port = await listen(createServer(socket => socket.end('hello')))
   const spec = { clusterIP: loopback, ports: [{ port, nodePort: port, protocol: 'TCP' }] }
   const lab = labOf(['cp'], { 'control-plane': ['cp'] })
   const ports = Object.assign(directPorts(new Map([['cp', loopback]])), { isDirect: async () => true })
@@ -26,7 +24,6 @@ async function openLab() {
   onTestFinished(() => {
     interrupt.abort()
     ports.close()
-    server.close()
   })
   const run = {
     lab,
@@ -48,7 +45,7 @@ async function openLab() {
 }
 
 test.each(['', 'cp:', 'shop/web:'])('forwards LOCAL:%sPORT', async target => {
-  const [{ port, start }, localPort] = [await openLab(), await freePort()]
+  const [{ port, start }, localPort] = [await openLab(), await findFreePort()]
   expect(await start(`${localPort}:${target}${port}`)).toMatchObject({ data: { forwards: [{ localPort, port }] } })
   expect(await text(connect(localPort, loopback))).toBe('hello')
 })

@@ -2,14 +2,16 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
-import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
+import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
-import { freePort, type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../../engine/connection/testing/port.ts'
+import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
@@ -66,7 +68,7 @@ it('waits for all hosts before it ends', async () => {
 })
 
 it('shows an unreachable host together with the others, as text and as data', async () => {
-  const { exit, stdout, stderr } = await status({ cp: sshd.port, worker1: await freePort() }, '--json')
+  const { exit, stdout, stderr } = await status({ cp: sshd.port, worker1: await findFreePort() }, '--json')
   expect(stderr).toMatch(/HOST +STATE +GROUPS\n/)
   expect(stderr).toMatch(/cp +running 127\.0\.0\.1 +control-plane/)
   expect(stderr).toMatch(/worker1 +does not answer +workers/)
@@ -83,7 +85,7 @@ it('shows an unreachable host together with the others, as text and as data', as
 })
 
 it('reports the cluster as unknown if the control plane does not answer', async () => {
-  const { exit, stdout } = await status({ cp: await freePort(), worker1: sshd.port })
+  const { exit, stdout } = await status({ cp: await findFreePort(), worker1: sshd.port })
   expect(stdout).toMatch(/cp +does not answer/)
   expect(stdout).toMatch(/worker1 +running/)
   expect(stdout).toMatch(/cp cannot be reached: nothing listens there/)
@@ -98,22 +100,13 @@ it('contacts all hosts in parallel', async () => {
   const silent = (name: string) =>
     createServer(socket => {
       waiting.set(name, socket)
-      socket
-        .resume()
-        .on('error', () => undefined)
-        .on('close', () => waiting.delete(name))
+      socket.resume().on('close', () => waiting.delete(name))
       most = Math.max(most, waiting.size)
       if (most === 2) for (const each of waiting.values()) each.destroy()
-    }).listen(0, '127.0.0.1')
-  const servers = ['worker1', 'worker2'].map(silent)
-  await Promise.all(servers.map(server => once(server, 'listening')))
-  try {
-    const [one = 0, two = 0] = servers.map(server => (server.address() as AddressInfo).port)
-    const { exit, stdout } = await status({ cp: sshd.port, worker1: one, worker2: two })
-    expect(most).toBe(2)
-    expect(stdout).toMatch(/worker1 +does not answer[\s\S]*worker2 +does not answer/)
-    expect(exit).toBe(69)
-  } finally {
-    for (const server of servers) server.close()
-  }
+    })
+  const [one, two] = [await listen(silent('worker1')), await listen(silent('worker2'))]
+  const { exit, stdout } = await status({ cp: sshd.port, worker1: one, worker2: two })
+  expect(most).toBe(2)
+  expect(stdout).toMatch(/worker1 +does not answer[\s\S]*worker2 +does not answer/)
+  expect(exit).toBe(69)
 })

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
-import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
 import { buffer } from 'node:stream/consumers'
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
+import { listen, serve } from '../../../engine/connection/testing/http.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { directPorts } from '../../../engine/play/testing/ports.ts'
 import { present } from '../../../engine/resource/resource.ts'
@@ -12,17 +12,8 @@ import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
 
 suiteNeeds('ssh-keygen')
 
-const servers: Server[] = []
-afterEach(async () => {
-  await Promise.all(servers.splice(0).map(server => new Promise(resolve => server.close(resolve))))
-})
-
-async function listen(answer: RequestListener, port = 0, address = '127.0.0.1'): Promise<string> {
-  const server = createServer(answer)
-  servers.push(server)
-  await new Promise<void>(resolve => server.listen(port, address, resolve))
-  return `http://${address}:${(server.address() as AddressInfo).port}`
-}
+const serveAt = async (answer: RequestListener, port: number, address: string): Promise<string> =>
+  `http://${address}:${await listen(createServer(answer), port, address)}`
 
 const signal = new AbortController().signal
 const run = { signal, ports: directPorts() } as Run
@@ -61,7 +52,7 @@ async function nodes(
   const addresses = new Map(names.map((name, i) => [name, `127.9.9.${i + 1}`]))
   for (const [name, address] of addresses)
     for (const port of [probe.nodePort, probe.localNodePort])
-      await listen(
+      await serveAt(
         async (question, answer) => {
           connections.add(question.socket)
           const { url = '' } = question
@@ -113,7 +104,7 @@ describe('a transfer', () => {
 })
 
 it('a truncated body fails the check, and is not reported as a bug', async () => {
-  const url = await listen((_, answer) => {
+  const url = await serve((_, answer) => {
     answer.writeHead(200, { 'content-length': 10 })
     answer.write('abc', () => answer.destroy())
   })
@@ -121,7 +112,7 @@ it('a truncated body fails the check, and is not reported as a bug', async () =>
 })
 
 it('reports the reason of a refusal, also if the server does not read the whole body', async () => {
-  const url = await listen((_, answer) => answer.writeHead(507).end('the disk is full'))
+  const url = await serve((_, answer) => answer.writeHead(507).end('the disk is full'))
   await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
   const body = new TestBytes(50_000_000).pieces()
   const answer = await ask('PUT', url, { body, limitMs: 20_000, run })
@@ -130,7 +121,7 @@ it('reports the reason of a refusal, also if the server does not read the whole 
 })
 
 it('reports why there is no answer: connection refused, timeout, or interrupted', async () => {
-  const silent = await listen(() => undefined)
+  const silent = await serve(() => undefined)
   await expect(ask('GET', 'http://127.0.0.1:1/', { limitMs: 20_000, run })).rejects.toThrow(
     'GET http://127.0.0.1:1/: connect ECONNREFUSED',
   )
@@ -139,5 +130,4 @@ it('reports why there is no answer: connection refused, timeout, or interrupted'
   const asking = ask('GET', silent, { limitMs: 20_000, run: { ...run, signal: interrupt.signal } })
   interrupt.abort(new Error('interrupted'))
   await expect(asking).rejects.toThrow(`GET ${silent}: interrupted`)
-  servers.at(-1)?.closeAllConnections()
 })

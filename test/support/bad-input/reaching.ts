@@ -1,11 +1,10 @@
 import { execFile } from 'node:child_process'
-import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { stringify } from 'yaml'
-import { freePort } from '../../../engine/connection/testing/sshd.ts'
+import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
 import type { Event, RunEnd } from '../../../engine/report/events.ts'
 import { type PlaybookResult, project, runPlaybook } from '../run-playbook.ts'
 import { step } from '../step.ts'
@@ -30,14 +29,12 @@ export async function staticInventory(folder: string, host: Readonly<Record<stri
 /** Unreachable hosts. Each one takes the whole timeout, so they are tried in parallel. */
 export function reachingSteps(scratch: string, env: NodeJS.ProcessEnv): void {
   step('hosts that refuse connections, stay silent, or drop all packets are reported after 30 s', async () => {
-    const silent = createServer(socket => socket.on('error', () => undefined)).listen(0, '127.0.0.1')
-    await once(silent, 'listening')
-    const address = silent.address()
-    const silentPort = typeof address === 'object' && address ? address.port : 0
+    const silent = createServer(socket => socket.on('error', () => undefined))
+    const silentPort = await bindPort(silent)
     const key = keyIn(scratch)
     const at = (address: string, port: number) => staticInventory(scratch, { address, port, key })
     const [refusing, mute, hole] = await Promise.all([
-      runPlaybook(prepare, ['--inventory', await at('127.0.0.1', await freePort())], env),
+      runPlaybook(prepare, ['--inventory', await at('127.0.0.1', await findFreePort())], env),
       runPlaybook(prepare, ['--inventory', await at('127.0.0.1', silentPort)], env),
       inBlackHole(['--inventory', await at('192.0.2.10', 22)], env),
     ])

@@ -1,10 +1,9 @@
 import assert from 'node:assert'
-import { once } from 'node:events'
 import { mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import { expect } from 'vitest'
+import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { runHere } from '../../../engine/provider/local/command.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
@@ -56,8 +55,7 @@ export async function makeOperator(folder: string, inventory: object) {
 async function serveKeys() {
   const key = await readFile('/etc/apt/trusted.gpg.d/debian-archive-bookworm-stable.asc')
   const server = createServer((_, response) => response.end(key)).unref()
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/key`
+  const url = `http://127.0.0.1:${await bindPort(server)}/key`
   return { kubernetesKeyUrl: url, dockerKeyUrl: url }
 }
 

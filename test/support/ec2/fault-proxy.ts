@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { type Refusal, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
 import type { Faults } from './faults.ts'
 import { dates } from './images.ts'
@@ -64,8 +65,7 @@ export class FaultProxy {
   /** `at` is an address of this machine. */
   static async start(moto: string, faults: Faults, at = '127.0.0.1'): Promise<FaultProxy> {
     const proxy = new FaultProxy(moto, faults)
-    proxy.#server.listen(0, at)
-    await once(proxy.#server, 'listening')
+    await bindPort(proxy.#server, 0, at)
     return proxy
   }
 

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { freePort } from '../../../engine/connection/testing/sshd.ts'
+import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { pythonEnvironment } from '../../../engine/play/testing/python.ts'
 import { images } from './images.ts'
 
@@ -22,7 +22,7 @@ export interface Moto {
 /** Starts moto, a simulation of EC2, on a port of this machine. Installed once, from PyPI. */
 export async function startMoto(): Promise<Moto> {
   const python = join(await pythonEnvironment({ name: 'moto', packages }), 'bin', 'python3')
-  const port = await freePort()
+  const port = await findFreePort()
   const folder = await mkdtemp(join(tmpdir(), 'andamio-moto-'))
   await writeFile(join(folder, 'images.json'), JSON.stringify(images))
   const env = { ...process.env, MOTO_AMIS_PATH: join(folder, 'images.json') }

@@ -2,11 +2,12 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createPrivateKey, randomUUID, sign, X509Certificate } from 'node:crypto'
 import { openSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { createServer, type Server } from 'node:https'
-import { type AddressInfo, connect } from 'node:net'
+import { createServer } from 'node:https'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { stringify } from 'yaml'
+import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
 import { openAuthority } from '../../../engine/pki/authority.ts'
 
 const host = '127.0.0.1'
@@ -48,8 +49,8 @@ export async function startTokenRegistry(
       JSON.stringify({ token: jwt(pair.certificate, pair.key.reveal(), account, access), expires_in: 300 }),
     )
   })
-  const realm = `https://${host}:${await listening(tokens)}/token`
-  const port = await freePort()
+  const realm = `https://${host}:${await bindPort(tokens)}/token`
+  const port = await findFreePort()
   const store = join(folder, 'store')
   await mkdir(store)
   const settings = {
@@ -85,18 +86,6 @@ function jwt(certificate: string, key: string, subject: string, access: readonly
   const text = `${part({ typ: 'JWT', alg: 'ES256', x5c })}.${part(claims)}`
   const signature = sign('sha256', Buffer.from(text), { key: createPrivateKey(key), dsaEncoding: 'ieee-p1363' })
   return `${text}.${signature.toString('base64url')}`
-}
-
-async function listening(server: Server): Promise<number> {
-  await new Promise<void>(done => server.listen(0, host, done))
-  return (server.address() as AddressInfo).port
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer()
-  const port = await listening(server)
-  await new Promise(done => server.close(done))
-  return port
 }
 
 async function answering(port: number, child: ChildProcess): Promise<void> {

@@ -7,6 +7,7 @@ import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { createServer } from 'node:https'
 import { join, normalize } from 'node:path'
+import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { machineArchives } from '../../../engine/provider/local/seed.ts'
 import { serveDns } from './dns.ts'
 import { forwardedHosts, packageHosts, registryHosts } from './names.ts'
@@ -33,8 +34,5 @@ await serveDns(
   ]),
   { server: beyond, names: [...forwardedHosts, ...(await machineArchives()).map(({ uri }) => new URL(uri).hostname)] },
 )
-await new Promise<void>((done, fail) => {
-  server.once('error', fail)
-  server.listen(443, address, done)
-})
+await bindPort(server, 443, address)
 process.stdout.write('ready\n')

@@ -1,9 +1,8 @@
-import { once } from 'node:events'
 import { readFile } from 'node:fs'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { onTestFinished, vi } from 'vitest'
+import { vi } from 'vitest'
+import { listen } from '../../../../engine/connection/testing/http.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
 import type { Reading } from '../reading.ts'
 
@@ -26,8 +25,5 @@ export async function serveFiles(folder: string): Promise<{ url: string; close()
   const server = createServer(({ url = '' }, response) =>
     readFile(join(folder, url), (error, content) => response.writeHead(error ? 404 : 200).end(content)),
   )
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const close = () => server.close().closeAllConnections()
-  onTestFinished(close)
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, close }
+  return { url: `http://127.0.0.1:${await listen(server)}`, close: () => server.close().closeAllConnections() }
 }
