@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { InventoryError } from './document.ts'
 import { type ParseOptions, parseInventory } from './parse.ts'
+import { catchProblems, describeProblem } from './testing/problems.ts'
 
 const options: ParseOptions = {
   roleVars: { storage: { path: '/srv', uid: 10001 } },
@@ -14,13 +14,8 @@ const options: ParseOptions = {
 
 /** `LINE:COLUMN path: message`. */
 function problemsOf(text: string, more: Partial<ParseOptions> = {}): readonly string[] {
-  try {
-    parseInventory('lab.yaml', text, { ...options, ...more })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ place, path, message }) => `${place.replace('lab.yaml:', '')} ${path}: ${message}`)
-  }
+  const problems = catchProblems(() => parseInventory('lab.yaml', text, { ...options, ...more }))
+  return problems.map(describeProblem)
 }
 
 const bad = `lab: Demo

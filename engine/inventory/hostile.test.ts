@@ -3,22 +3,14 @@ import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { Lexer } from 'yaml'
 import { anyCharacter } from '../shell/testing/any-character.ts'
-import { InventoryError } from './document.ts'
+import type { InventoryError } from './document.ts'
 import { parseInventory } from './parse.ts'
+import { catchInventoryError } from './testing/problems.ts'
 
 const roleVars = { base: { swap: false, servers: ['pool.example'] } }
 const parse = (text: string) => parseInventory('lab.yaml', text, { roleVars })
 
-/** Returns undefined if the text was accepted; rethrows anything except an inventory error. */
-function refusal(text: string): InventoryError | undefined {
-  try {
-    parse(text)
-    return undefined
-  } catch (error) {
-    if (error instanceof InventoryError) return error
-    throw error
-  }
-}
+const refusal = (text: string): InventoryError | undefined => catchInventoryError(() => parse(text))
 
 const bomb = (levels: number) =>
   Array.from(

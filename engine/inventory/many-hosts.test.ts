@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { InventoryError } from './document.ts'
 import { parseInventory } from './parse.ts'
+import { catchProblems } from './testing/problems.ts'
 
 const refused = (provider: string, count: number): readonly string[] => {
   const size = provider === 'local' ? 'memory: 1G, cpus: 1' : ''
@@ -11,13 +11,10 @@ const refused = (provider: string, count: number): readonly string[] => {
 }
 
 function problemsOf(provider: string, hosts: readonly string[]): readonly string[] {
-  try {
-    parseInventory('lab.yaml', `lab: many\nprovider: ${provider}\nhosts:\n${hosts.join('')}`, { roleVars: {} })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ message }) => message)
-  }
+  const problems = catchProblems(() =>
+    parseInventory('lab.yaml', `lab: many\nprovider: ${provider}\nhosts:\n${hosts.join('')}`, { roleVars: {} }),
+  )
+  return problems.map(({ message }) => message)
 }
 
 it('accepts a thousand existing hosts, or a quarter of that to create', () => {

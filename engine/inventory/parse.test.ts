@@ -6,9 +6,10 @@ import { convert } from './ansible/convert.ts'
 import { readAnsible } from './ansible/read.ts'
 import { readSettings } from './ansible/settings.ts'
 import { write } from './ansible/write.ts'
-import { InventoryError, type Problem } from './document.ts'
+import type { InventoryError, Problem } from './document.ts'
 import { addressesOf } from './lab.ts'
 import { parseInventory } from './parse.ts'
+import { catchProblems } from './testing/problems.ts'
 
 const roleVars = {
   base: { swap: false, servers: ['pool.example'], sysctls: { forward: 1 } },
@@ -29,15 +30,7 @@ vars:
 `
 
 const parse = (text: string, options = {}) => parseInventory('lab.yaml', text, { roleVars, ...options })
-function problemsOf(text: string, options = {}): readonly Problem[] {
-  try {
-    parse(text, options)
-  } catch (error) {
-    if (error instanceof InventoryError) return error.problems
-    throw error
-  }
-  return []
-}
+const problemsOf = (text: string, options = {}): readonly Problem[] => catchProblems(() => parse(text, options))
 const reportOf = (text: string, options = {}) =>
   problemsOf(text, options).map(({ place, path, message, hint }) => `${place} ${path}: ${message} (${hint ?? ''})`)
 

@@ -1,22 +1,15 @@
 import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
-import { InventoryError } from './document.ts'
 import { parseInventory } from './parse.ts'
+import { catchProblems, describeProblem } from './testing/problems.ts'
 import { textOfFile } from './text-file.ts'
 
 const knownGroups = ['control-plane', 'workers']
 
 /** `LINE:COLUMN path: message (hint)`. */
 function problemsOf(text: string): readonly string[] {
-  try {
-    parseInventory('lab.yaml', text, { roleVars: {}, knownGroups })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(
-      ({ place, path, message, hint }) => `${place.replace('lab.yaml:', '')} ${path}: ${message} (${hint ?? ''})`,
-    )
-  }
+  const problems = catchProblems(() => parseInventory('lab.yaml', text, { roleVars: {}, knownGroups }))
+  return problems.map(problem => `${describeProblem(problem)} (${problem.hint ?? ''})`)
 }
 
 const top = 'lab: own\nprovider: static\n'

@@ -2,18 +2,17 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Found } from '../provider/provider.ts'
-import type { Event, ResourceEnd } from '../report/events.ts'
+import type { ResourceEnd } from '../report/events.ts'
 import { command } from '../resources/command.ts'
 import { directory } from '../resources/directory.ts'
 import { file } from '../resources/file.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder, useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
-import { perform } from './playbook.ts'
 import { type AnyRole, defineRole, type RoleView } from './role.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { runningHere, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
 
@@ -25,26 +24,13 @@ const role = (name: string, resources: (view: RoleView) => unknown): AnyRole =>
 
 /** Plays roles on a host of this machine. */
 async function run(roles: readonly AnyRole[], { check = false, is = 'running' as Found['is'] } = {}) {
-  const events: Event[] = []
-  const found: Found =
-    is === 'running'
-      ? { is, endpoint: sshEndpoint(), address: '127.0.0.1' }
-      : is === 'unknown'
-        ? { is, why: '' }
-        : { is }
-  const exit = await perform(
-    { name: 'site', steps: [play('Set up', { on: 'all', roles })], exclusive: false },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'site', check, forks: 5, yes: true },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      warnings: [],
-      command: '',
-      facts: ['source'],
-      provider: async () => strictProvider({ a: found }),
-      connect: () => async host => connectLocal(host),
-    },
-  )
+  const found: Found = is === 'running' ? runningHere : is === 'unknown' ? { is, why: '' } : { is }
+  const { exit, events } = await performSteps([play('Set up', { on: 'all', roles })], {
+    options: { playbook: 'site', check, yes: true },
+    facts: ['source'],
+    provider: async () => strictProvider({ a: found }),
+    connect: () => async host => connectLocal(host),
+  })
   const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
   return { exit, ends, seen: ends.map(({ role, kind, outcome }) => `${role}: ${kind} ${outcome}`) }
 }

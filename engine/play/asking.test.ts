@@ -2,22 +2,19 @@ import { readdir } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import { usageError } from '../errors.ts'
 import { useStateHome } from '../testing/scratch.ts'
-import { perform } from './playbook.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 const state = useStateHome()
 
 const run = (steps: readonly Step[], check = false) =>
-  perform(
-    { name: 'test', steps, exclusive: true },
-    {
-      ...{ lab: labOf([]), warnings: [], reporters: [], command: 'the same again' },
-      options: { playbook: 'test', check, forks: 5, yes: true },
-      provider: async () => strictProvider({}),
-      connect: () => () => Promise.reject(new Error('unexpected connection')),
-    },
-  )
+  performSteps(steps, {
+    exclusive: true,
+    lab: labOf([]),
+    options: { playbook: 'test', check, yes: true },
+    provider: async () => strictProvider({}),
+  }).then(({ exit }) => exit)
 
 const step = (perform: Step['perform'], asks?: true): Step => ({
   ...{ title: 'a step', roles: [], groups: [], perform },

@@ -2,17 +2,15 @@ import { expect, test } from 'vitest'
 import { exitCode } from '../errors.ts'
 import type { Event } from '../report/events.ts'
 import { lookAt, skipUnless } from './checks.ts'
-import { Run } from './run.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { createRun } from './testing/runs.ts'
 
 function startRun() {
   const interrupt = new AbortController()
   const events: Event[] = []
-  const run = new Run({
-    options: { playbook: 'doctor', check: true, forks: 5, yes: false },
-    ...{ lab: labOf([]), provider: strictProvider({}), stateFolder: '/nowhere', signal: interrupt.signal },
+  const run = createRun({
+    options: { playbook: 'doctor', check: true },
+    signal: interrupt.signal,
     emit: event => void events.push(event as Event),
-    connect: () => Promise.reject(new Error('unexpected connection')),
   })
   return { run, events, interrupt }
 }

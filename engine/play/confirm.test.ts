@@ -3,9 +3,9 @@ import { expect, it, vi } from 'vitest'
 import { AndamioError } from '../errors.ts'
 import type { Provider } from '../provider/provider.ts'
 import { askToSpend, confirmName } from './confirm.ts'
-import { Run } from './run.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+import { createRun } from './testing/runs.ts'
 
 interface Asked {
   readonly typed?: string
@@ -25,11 +25,10 @@ async function runStep(step: Step, { typed, terminal = true, check = false, yes 
     prompt += chunk
     return true
   })
-  const run = new Run({
-    options: { playbook: 'up', check, forks: 1, yes },
-    ...{ lab: labOf(['a', 'b']), emit: () => undefined, stateFolder: '/nowhere', signal: new AbortController().signal },
+  const run = createRun({
+    options: { check, forks: 1, yes },
+    lab: labOf(['a', 'b']),
     provider: { ...strictProvider({ a: { is: 'stopped' }, b: { is: 'absent' } }), ...provider },
-    connect: () => Promise.reject(new Error('unexpected connection')),
   })
   await run.find()
   const ended = await step.perform(run).then(

@@ -4,8 +4,8 @@ import type { Event } from '../report/events.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { hosts } from './hosts.ts'
-import { perform } from './playbook.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 useStateHome()
 
@@ -33,17 +33,12 @@ async function up(answers: () => Promise<void>, check = false): Promise<readonly
     }),
     stillThere: () => (there.machine ? left : undefined),
   }
-  const events: Event[] = []
-  await perform(
-    { name: 'up', steps: [hosts()], exclusive: true },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'up', check, forks: 5, yes: true },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      ...{ warnings: [], command: 'up', provider: async () => provider },
-      connect: () => () => Promise.reject(new Error('unexpected connection')),
-    },
-  )
+  const { events } = await performSteps([hosts()], {
+    exclusive: true,
+    options: { check, yes: true },
+    command: 'up',
+    provider: async () => provider,
+  })
   return events
 }
 

@@ -1,13 +1,11 @@
 import { afterEach, expect, it } from 'vitest'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import { file } from '../resources/file.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 const root = usePrivateRoot()
 useStateHome()
@@ -24,21 +22,12 @@ const role = defineRole({
 })
 
 function run(check: boolean, on: (event: Event) => void = () => undefined) {
-  const events: Event[] = []
-  const exit = perform(
-    { name: 'up', steps: [play('p', { on: 'all', roles: [role] })], exclusive: true },
-    {
-      ...{ lab: labOf(['a']), warnings: [], command: 'the same again' },
-      options: { playbook: 'up', check, forks: 5, yes: true },
-      reporters: [
-        { on: event => events.push(event), close: () => undefined },
-        { on, close: () => undefined },
-      ],
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async () => root().connection,
-    },
-  )
-  return { exit, events }
+  return performSteps([play('p', { on: 'all', roles: [role] })], {
+    exclusive: true,
+    options: { check, yes: true },
+    reporters: [{ on, close: () => undefined }],
+    connect: () => async () => root().connection,
+  })
 }
 
 const outcomes = (events: readonly Event[]) =>
@@ -46,12 +35,8 @@ const outcomes = (events: readonly Event[]) =>
 
 it("is sent together with the request for the host's facts", async () => {
   const before = root().connection.roundTrips
-  const { exit, events } = run(true)
-  expect([await exit, outcomes(events), root().connection.roundTrips - before]).toEqual([
-    2,
-    [['would-change', undefined]],
-    1,
-  ])
+  const { exit, events } = await run(true)
+  expect([exit, outcomes(events), root().connection.roundTrips - before]).toEqual([2, [['would-change', undefined]], 1])
 })
 
 const atWork = `mkdir -p /run/cloud-init; echo '{"v1": {"stage": "modules-final"}}' >/run/cloud-init/status.json
@@ -60,16 +45,16 @@ const done = `echo '{"v1": {"errors": []}}' >/run/cloud-init/result.json`
 
 it('is repeated once cloud-init has ended, because it may have changed anything', async () => {
   await root().sh(`${atWork}; echo other >/srv/named`)
-  const { exit, events } = run(false, event => {
+  const { exit, events } = await run(false, event => {
     // The last thing that cloud-init creates is exactly the declared state.
     if (event.type === 'wait')
       void root().sh(`. /etc/os-release; echo "$ID" >/srv/named; chmod 644 /srv/named; ${done}`)
   })
-  expect([await exit, outcomes(events)]).toEqual([0, [['ok', undefined]]])
+  expect([exit, outcomes(events)]).toEqual([0, [['ok', undefined]]])
 })
 
 it('has no answer in check mode while cloud-init is at work', async () => {
   await root().sh(atWork)
-  const { exit, events } = run(true)
-  expect([await exit, outcomes(events)]).toEqual([3, [['unknown', 'until cloud-init on a ends']]])
+  const { exit, events } = await run(true)
+  expect([exit, outcomes(events)]).toEqual([3, [['unknown', 'until cloud-init on a ends']]])
 })

@@ -4,9 +4,8 @@ import type { Provider } from '../provider/provider.ts'
 import type { Event } from '../report/events.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { hosts, noHosts } from './hosts.ts'
-import { perform } from './playbook.ts'
-import { Run } from './run.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+import { createRun, performSteps } from './testing/runs.ts'
 
 test('removing a lab can be interrupted anywhere: all hosts stop first, and the disk of the first host goes last', async () => {
   const done: string[] = []
@@ -37,24 +36,10 @@ test('removing a lab can be interrupted anywhere: all hosts stop first, and the 
     operatorAddress: () => undefined,
     pristine: () => undefined,
   }
-  const run = new Run({
-    options: { playbook: 'down', check: false, forks: 5, yes: true },
-    lab: {
-      name: 'test',
-      file: 'test.yaml',
-      provider: 'local',
-      settings: {},
-      source: 'mirror',
-      hosts: names.map(name => ({ name, groups: ['all'], size: {}, vars: {} })),
-      groups: new Map([['all', names]]),
-      selected: names,
-      vars: {},
-    },
+  const run = createRun({
+    options: { playbook: 'down', yes: true },
+    lab: { ...labOf(names), provider: 'local', source: 'mirror' },
     provider,
-    stateFolder: '/nowhere',
-    emit: () => undefined,
-    connect: () => Promise.reject(new Error('unexpected connection')),
-    signal: new AbortController().signal,
   })
   await noHosts().perform(run)
   expect(done.slice(0, 2).sort()).toEqual(['end nfs', 'end worker'])
@@ -64,22 +49,12 @@ test('removing a lab can be interrupted anywhere: all hosts stop first, and the 
 
 test('check mode reports predicted errors of the hosts beside its plan, and what it leaves unchanged', async () => {
   const look = async (more: Partial<Provider>, check = true): Promise<readonly Event[]> => {
-    const events: Event[] = []
     const provider: Provider = {
       ...strictProvider({ a: { is: 'absent' } }),
       create: () => ({ shared: [], hosts: new Map() }),
       ...more,
     }
-    await perform(
-      { name: 'up', steps: [hosts()], exclusive: false },
-      {
-        lab: labOf(['a']),
-        options: { playbook: 'up', check, forks: 5, yes: false },
-        reporters: [{ on: event => events.push(event), close: () => undefined }],
-        ...{ warnings: [], command: 'up', provider: async () => provider },
-        connect: () => () => Promise.reject(new Error('unexpected connection')),
-      },
-    )
+    const { events } = await performSteps([hosts()], { options: { check }, provider: async () => provider })
     return events
   }
   const shown = await look({ leavesAsIs: async () => ['a is too small'] })

@@ -3,17 +3,15 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, vi } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { parallel, play } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
 
@@ -22,21 +20,17 @@ const folder = useStateHome()
 /** Performs one step on the host `a`, which is this machine, and returns the events. */
 function performing(step: Partial<Step> & Pick<Step, 'perform'>, unread?: AbortSignal) {
   const events: Event[] = []
-  const run = perform(
-    { name: 'up', steps: [{ title: 'it', roles: [], groups: [], ...step }], exclusive: true },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'up', check: false, forks: 1, yes: true },
-      reporters: [
-        { on: event => void events.push(event), close: async () => void events.push({ type: 'closed' } as never) },
-        { on: () => undefined, close: () => undefined },
-      ],
-      ...{ warnings: [], command: 'the same again', ...(unread ? { unread } : {}) },
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async host => connectLocal(host),
-    },
-  )
-  return { events, run }
+  const run = performSteps([{ title: 'it', roles: [], groups: [], ...step }], {
+    exclusive: true,
+    options: { forks: 1, yes: true },
+    reporters: [
+      { on: event => void events.push(event), close: async () => void events.push({ type: 'closed' } as never) },
+      { on: () => undefined, close: () => undefined },
+    ],
+    ...(unread ? { unread } : {}),
+    connect: () => async host => connectLocal(host),
+  })
+  return { events, run: run.then(({ exit }) => exit) }
 }
 
 /** Called in place of the end of this process, with the events so far. */

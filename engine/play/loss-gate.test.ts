@@ -7,9 +7,10 @@ import { task } from '../resource/task.ts'
 import { writeFolder } from '../testing/scratch.ts'
 import { type Backups, protectionFile } from './loss-gate.ts'
 import { playList } from './play-roles.ts'
-import { backupsFact, Run } from './run.ts'
+import { backupsFact } from './run.ts'
 import type { RunOptions } from './run-parts.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { labOf } from './testing/lab.ts'
+import { createRun } from './testing/runs.ts'
 import { typeAnswers } from './testing/terminal.ts'
 
 /** A run whose `log` has its warnings, applied resources and error codes in order. */
@@ -17,11 +18,11 @@ function start(options: Partial<RunOptions> = {}, take?: Backups['take']) {
   const stateFolder = writeFolder()
   const log: string[] = []
   const failures: Failure[] = []
-  const run = new Run({
-    options: { playbook: 'up', check: false, forks: 2, yes: false, ...options },
-    ...{ lab: labOf(['a', 'b']), stateFolder, signal: new AbortController().signal, provider: strictProvider({}) },
+  const run = createRun({
+    options: { forks: 2, ...options },
+    lab: labOf(['a', 'b']),
+    stateFolder,
     known: { [backupsFact]: (): Backups => ({ newest: async () => ({ summary: '9 days ago' }), take }) },
-    connect: () => Promise.reject(new Error('unexpected connection')),
     emit(event) {
       if (event.type === 'notice') log.push(event.text)
       if (event.type !== 'resource.end' || !event.failure) return

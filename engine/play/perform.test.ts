@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
 import { connectLocal } from '../connection/local.ts'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { AndamioError } from '../errors.ts'
 import type { Found } from '../provider/provider.ts'
 import type { Event, RunEnd } from '../report/events.ts'
@@ -15,10 +14,10 @@ import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { inOrder, parallel, play } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
 
@@ -72,39 +71,28 @@ async function run(
     onlyRoles,
   }: World = {},
 ) {
-  const events: Event[] = []
   const found = (is: Found['is']): Found =>
-    is === 'running'
-      ? { is, endpoint: sshEndpoint(), address: '127.0.0.1' }
-      : is === 'unknown'
-        ? { is, why: 'no answer' }
-        : { is }
+    is === 'running' ? runningHere : is === 'unknown' ? { is, why: 'no answer' } : { is }
   const foundHosts = Object.fromEntries(Object.entries(hosts).map(([name, is]) => [name, found(is)]))
-  const exit = await perform(
-    { name: 'test', steps, exclusive: true },
-    {
-      lab: labOf(Object.keys(hosts)),
-      options: {
-        playbook: 'test',
-        check,
-        diff,
-        verbose,
-        forks: 5,
-        yes: true,
-        takeOver: [],
-        pruneData: false,
-        ...(onlyRoles && { onlyRoles }),
-      },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      warnings: [],
-      command: 'the same again',
-      provider: async () => strictProvider(foundHosts, () => pristine),
-      connect: () => async host => {
-        if (lost.includes(host)) throw unreachable(host, 'it is silent')
-        return connectLocal(host)
-      },
+  const { exit, events } = await performSteps(steps, {
+    exclusive: true,
+    lab: labOf(Object.keys(hosts)),
+    options: {
+      playbook: 'test',
+      check,
+      diff,
+      verbose,
+      yes: true,
+      takeOver: [],
+      pruneData: false,
+      ...(onlyRoles && { onlyRoles }),
     },
-  )
+    provider: async () => strictProvider(foundHosts, () => pristine),
+    connect: () => async host => {
+      if (lost.includes(host)) throw unreachable(host, 'it is silent')
+      return connectLocal(host)
+    },
+  })
   const end = events.at(-1) as RunEnd
   expect(end).toMatchObject({ type: 'run.end', exit })
   return { exit, end, events, made: (await readdir(folder)).filter(name => name !== 'state').sort() }

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { connectLocal } from '../connection/local.ts'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { AndamioError } from '../errors.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'
@@ -8,29 +7,21 @@ import { Secret } from '../shell/secret.ts'
 import { needs } from '../testing/needs.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { play } from './play.ts'
-import { perform, redactEvent } from './playbook.ts'
+import { redactEvent } from './playbook.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 useStateHome()
 
 /** All events of a run, as a program reads them with `--json`. */
 async function outputOf(step: Step): Promise<string> {
-  const lines: string[] = []
-  await perform(
-    { name: 'test', steps: [step], exclusive: true },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'test', check: false, diff: false, forks: 5, yes: true, takeOver: [], pruneData: false },
-      reporters: [{ on: event => lines.push(JSON.stringify(event)), close: () => undefined }],
-      warnings: [],
-      command: 'the same again',
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async host => connectLocal(host),
-    },
-  )
-  return lines.join('\n')
+  const { events } = await performSteps([step], {
+    exclusive: true,
+    options: { playbook: 'test', diff: false, yes: true, takeOver: [], pruneData: false },
+    connect: () => async host => connectLocal(host),
+  })
+  return events.map(event => JSON.stringify(event)).join('\n')
 }
 
 it.runIf(needs('root'))('masks a secret in the output of a tool', async () => {

@@ -1,15 +1,12 @@
 import { beforeEach, expect, it } from 'vitest'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
-import type { Event } from '../report/events.ts'
 import type { ResourceList } from '../resource/resource.ts'
 import { file } from '../resources/file.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { play, readingAhead } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole, type RoleView } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 const root = usePrivateRoot()
 useStateHome()
@@ -26,18 +23,12 @@ const login = step(async run => void (await (await run.session('a')).facts))
 const awaitReads = step(run => run.ahead.settled)
 
 async function run(steps: readonly Step[], { check = false } = {}) {
-  const events: Event[] = []
   const before = root().connection.roundTrips
-  await perform(
-    { name: 'up', steps: [login, ...steps], exclusive: true },
-    {
-      ...{ lab: labOf(['a']), warnings: [], command: 'the same again' },
-      options: { playbook: 'up', check, forks: 5, yes: true },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async () => root().connection,
-    },
-  )
+  const { events } = await performSteps([login, ...steps], {
+    exclusive: true,
+    options: { check, yes: true },
+    connect: () => async () => root().connection,
+  })
   return {
     outcomes: events.flatMap(event => (event.type === 'resource.end' ? [event.outcome] : [])),
     roundTrips: root().connection.roundTrips - before,

@@ -2,9 +2,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import type { Found } from '../provider/provider.ts'
-import type { Event, RunEnd } from '../report/events.ts'
+import type { RunEnd } from '../report/events.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { type AnyResource, absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
@@ -12,24 +11,21 @@ import { sh } from '../shell/sh.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { lockLab } from './lab-lock.ts'
 import { play } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole } from './role.ts'
-import { Run } from './run.ts'
+import type { Run } from './run.ts'
 import type { RunParts } from './run-parts.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import { createRun, performSteps } from './testing/runs.ts'
 
 const unused = () => {
   throw new Error('not part of this test')
 }
 
 function runWith(connect: RunParts['connect']): Run {
-  return new Run({
-    options: { playbook: 'up', check: false, forks: 1, yes: true },
+  return createRun({
+    options: { forks: 1, yes: true },
     lab: labOf(['cp']),
-    provider: strictProvider({ cp: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-    stateFolder: '/none',
-    emit: () => undefined,
-    signal: new AbortController().signal,
+    provider: strictProvider({ cp: runningHere }),
     connect,
   })
 }
@@ -102,29 +98,20 @@ async function run(resources: readonly AnyResource[], world: World = {}) {
   const { operator = 'one', check = false, is = 'running', on = 'worker', onFirst } = world
   vi.stubEnv('XDG_STATE_HOME', join(folder, operator))
   const names = ['cp', 'worker']
-  const found: Found = { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' }
-  const provider = strictProvider({ worker: found, ...(is === 'absent' ? {} : { cp: found }) })
-  const events: Event[] = []
+  const provider = strictProvider({ worker: runningHere, ...(is === 'absent' ? {} : { cp: runningHere }) })
   const role = defineRole({ name: 'r', summary: '', vars: {}, resources: () => resources })
-  const exit = await perform(
-    { name: 'up', steps: [play('p', { on, roles: [role] })], exclusive: true },
-    {
-      ...{
-        lab: { ...labOf(names), name: 'x' },
-        warnings: [],
-        command: 'the same again',
-        leaseOn: ['cp'],
-      },
-      options: { playbook: 'up', check, forks: 5, yes: true },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      provider: async () => provider,
-      connect: () => async host => {
-        if (host === 'cp') await onFirst?.()
-        if (host === 'cp' && is === 'lost') throw unreachable(host, 'it is silent')
-        return root().connection
-      },
+  const { exit, events } = await performSteps([play('p', { on, roles: [role] })], {
+    exclusive: true,
+    lab: { ...labOf(names), name: 'x' },
+    leaseOn: ['cp'],
+    options: { check, yes: true },
+    provider: async () => provider,
+    connect: () => async host => {
+      if (host === 'cp') await onFirst?.()
+      if (host === 'cp' && is === 'lost') throw unreachable(host, 'it is silent')
+      return root().connection
     },
-  )
+  })
   const end = events.at(-1) as RunEnd
   const failures = events.filter(event => event.type === 'resource.end' && event.outcome === 'failed')
   return { exit, end, events, failures }

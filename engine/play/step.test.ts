@@ -1,12 +1,13 @@
 import { expect, it } from 'vitest'
-import type { Found, Provider } from '../provider/provider.ts'
+import type { Found } from '../provider/provider.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { absent, type Resource } from '../resource/resource.ts'
 import { parallel, play } from './play.ts'
 import { type AnyRole, defineRole } from './role.ts'
-import { Run } from './run.ts'
-import type { RunParts } from './run-parts.ts'
+import type { Run } from './run.ts'
 import { refuseLeftOut, type Step } from './step.ts'
+import { labOf, strictProvider } from './testing/lab.ts'
+import { createRun } from './testing/runs.ts'
 
 const names = ['cp', 'worker1', 'worker2', 'nfs']
 const groups = new Map([
@@ -16,14 +17,12 @@ const groups = new Map([
 ])
 
 function runOn(selected: readonly string[], found: Readonly<Record<string, Found>> = {}, events: unknown[] = []): Run {
-  const hosts = names.map(name => ({ name, groups: ['all'], size: {}, vars: {} }))
-  const run = new Run({
-    options: { playbook: 'up', check: false, forks: 1 },
-    emit: (event: unknown) => events.push(event),
-    lab: { name: 'lab', hosts, groups, selected, vars: {} },
-    provider: { name: 'local' } as Provider,
-    signal: new AbortController().signal,
-  } as unknown as RunParts)
+  const run = createRun({
+    options: { forks: 1 },
+    emit: event => events.push(event),
+    lab: { ...labOf(names), name: 'lab', groups, selected },
+    provider: { ...strictProvider({}), name: 'local' },
+  })
   run.found = new Map(Object.entries(found))
   return run
 }

@@ -1,6 +1,4 @@
 import { expect, test } from 'vitest'
-import { ask } from '../resource/ask.ts'
-import { convergeList } from '../resource/converge.ts'
 import { type AnyResource, absent } from '../resource/resource.ts'
 import { group, user } from './accounts.ts'
 import { assertion } from './assertion.ts'
@@ -8,24 +6,15 @@ import { command } from './command.ts'
 import { directory, symlink } from './directory.ts'
 import { file } from './file.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
+import { failureOf } from './testing/run-list.ts'
 import { systemdUnit } from './unit.ts'
 
 const root = usePrivateRoot()
 
 /** Returns how a run of the list ends, and how check mode reports it. */
 async function endsAs(check: boolean, list: readonly AnyResource[]): Promise<string> {
-  const target = {
-    check,
-    ask: (resources: readonly AnyResource[]) =>
-      ask(resources, { host: root().connection, session: () => Promise.reject(new Error('no API here')) }),
-    writerFor: async () => root().writer,
-    changed: new Set<string>(),
-  }
-  const converging = convergeList(list, target, { starts: () => undefined, ends: () => undefined })
-  return converging.then(
-    () => 'done',
-    error => `${error.failure?.code}: ${error.failure?.message}`,
-  )
+  const failure = await failureOf(root(), list, check)
+  return failure ? `${failure.code}: ${failure.message}` : 'done'
 }
 
 const site = directory({ path: '/srv/site/pages' })

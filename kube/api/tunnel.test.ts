@@ -13,8 +13,9 @@ import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
-import { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -71,11 +72,11 @@ const endpoint = (port: number, jump: readonly SshEndpoint[] = []): SshEndpoint 
 function runBehind(jump: readonly SshEndpoint[]): Run {
   const found = { is: 'running', endpoint: endpoint(controlPlane.port, jump), address: unreachable } as const
   const lab = labOf(['cp'], { 'control-plane': ['cp'] })
-  return new Run({
-    ...{ options: { playbook: 'test', check: false, forks: 1, yes: true }, lab, stateFolder: folder },
+  return createRun({
+    options: { playbook: 'test', forks: 1, yes: true },
+    lab,
+    stateFolder: folder,
     provider: strictProvider({ cp: found }),
-    emit: () => undefined,
-    signal: new AbortController().signal,
     connect: host => reconnecting(() => connectSsh(host, found.endpoint)),
   })
 }

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import type { SizeOf } from '../../engine/inventory/provider-fields.ts'
+import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { ec2Needs } from '../../engine/provider/ec2/needs.ts'
 import { networkNeeds } from './lab-needs.ts'
 import { portNeeds } from './lab-ports.ts'
@@ -179,14 +180,8 @@ test('2,000 malformed networks, ports, types and counts are each refused with a 
 })
 
 /** Returns the messages with which the inventory is refused. */
-const refusals = (otherwise: Readonly<Record<string, string>>): readonly string[] => {
-  try {
-    parse(written(otherwise))
-    return []
-  } catch (error) {
-    return (error as InventoryError).problems.map(({ message }) => message)
-  }
-}
+const refusals = (otherwise: Readonly<Record<string, string>>): readonly string[] =>
+  catchProblems(() => parse(written(otherwise))).map(({ message }) => message)
 
 test('suggests how to write a bare address as a network', () => {
   expect(refusals({ operators: '203.0.113.7' })).toEqual([

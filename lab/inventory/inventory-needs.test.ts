@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { InventoryError } from '../../engine/inventory/document.ts'
 import { loadInventory } from '../../engine/inventory/load.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
+import { catchProblems, describeProblem } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
 import { inventoryNeeds } from './lab-needs.ts'
 import * as roles from './roles.ts'
@@ -24,13 +24,8 @@ const build = [play('Build', { on: 'all', roles: [roles.kubernetes, roles.nfsSer
 
 function problemsOf(hosts: string, steps = build): readonly string[] {
   const text = `lab: own\nprovider: static\nstatic: { sshConfig: none }\nhosts:\n  ${hosts}\ngroups: { cluster: {} }\n`
-  try {
-    parseInventory('lab.yaml', text, { roleVars, needs: inventoryNeeds(steps) })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ place, path, message }) => `${place.replace('lab.yaml:', '')} ${path}: ${message}`)
-  }
+  const problems = catchProblems(() => parseInventory('lab.yaml', text, { roleVars, needs: inventoryNeeds(steps) }))
+  return problems.map(describeProblem)
 }
 
 it('refuses nodes without an IPv4 address if a cluster is built, and only then', () => {

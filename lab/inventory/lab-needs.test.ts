@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { parse as parseYaml, stringify } from 'yaml'
-import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
+import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
 import { labNeeds } from './lab-needs.ts'
 import { systems } from './lab-systems.ts'
@@ -16,13 +16,10 @@ const knownGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry
 const roleVars = Object.fromEntries([...Object.values(roles), ...systems].map(role => [role.name, role.vars]))
 
 function problemsOf(inventory: string, steps = up): string[] {
-  try {
-    parseInventory('lab.yaml', inventory, { roleVars, knownGroups, needs: labNeeds(steps) })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ place, path, message, hint }) => `${place} ${path}: ${message} (${hint})`)
-  }
+  const problems = catchProblems(() =>
+    parseInventory('lab.yaml', inventory, { roleVars, knownGroups, needs: labNeeds(steps) }),
+  )
+  return problems.map(({ place, path, message, hint }) => `${place} ${path}: ${message} (${hint})`)
 }
 
 /** An inventory with a single host, as end-to-end tests use it. */

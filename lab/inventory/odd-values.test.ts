@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { stringify } from 'yaml'
-import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { type ProviderName, providerFields, providerNames } from '../../engine/inventory/provider-fields.ts'
+import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
 import { inventoryNeeds } from './lab-needs.ts'
 import * as roles from './roles.ts'
@@ -31,13 +31,10 @@ const size: Readonly<Record<ProviderName, object>> = {
 function problemPaths(provider: ProviderName, own: object, host: object): string[] {
   const cp = { groups: ['control-plane', 'cluster'], ...size[provider], ...host }
   const given = provider in own ? own : { [provider]: { ...settings[provider], ...own } }
-  try {
-    parseInventory('lab.yaml', stringify({ lab: 'odd', provider, ...given, hosts: { cp } }), { roleVars, needs })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ path }) => path)
-  }
+  const problems = catchProblems(() =>
+    parseInventory('lab.yaml', stringify({ lab: 'odd', provider, ...given, hosts: { cp } }), { roleVars, needs }),
+  )
+  return problems.map(({ path }) => path)
 }
 
 const odd = [null, true, -1, '', [], [7], { a: 'b' }]

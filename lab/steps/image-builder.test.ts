@@ -1,7 +1,8 @@
 import { beforeEach, expect, it, vi } from 'vitest'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { onlyPrograms } from '../../kube/images/testing/only-programs.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
@@ -20,12 +21,10 @@ function runOf(
 ): Run {
   const lab = labOf(['nfs'], { [labRegistry.group]: ['nfs'] })
   const found: Record<string, Found> = { nfs: changed.found ?? { is: 'absent' } }
-  const run = new Run({
-    options: { playbook: 'up', check: changed.check ?? false, forks: 5, yes: false },
+  const run = createRun({
+    options: { check: changed.check ?? false },
     lab: { ...lab, provider: changed.provider ?? 'static', source: changed.source ?? 'mirror' },
-    ...{ provider: strictProvider(found), stateFolder: '/nowhere' },
-    ...{ emit: () => undefined, signal: new AbortController().signal },
-    connect: () => Promise.reject(new Error('no host is connected to')),
+    provider: strictProvider(found),
   })
   run.found = new Map(Object.entries(found))
   return run

@@ -1,8 +1,8 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { Run } from '../../engine/play/run.ts'
-import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
@@ -28,14 +28,10 @@ users:
 `
 
 function startRun(check = false) {
-  const run = new Run({
-    options: { playbook: 'up', check, forks: 1, yes: true },
+  const run = createRun({
+    options: { check, forks: 1, yes: true },
     lab: labOf(['cp'], { 'control-plane': ['cp'] }),
-    provider: strictProvider({}),
     stateFolder: folder,
-    emit: () => undefined,
-    connect: () => Promise.reject(new Error('unexpected connection')),
-    signal: new AbortController().signal,
   })
   const reach = { ...run.reach(), readOn: async () => present(adminConf) }
   vi.spyOn(run, 'reach').mockReturnValue({ ...reach, addressOf: () => '198.51.100.8' })

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
-import { perform } from '../../engine/play/playbook.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { performSteps } from '../../engine/play/testing/runs.ts'
 import { staticProvider } from '../../engine/provider/static/static.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
@@ -28,32 +29,20 @@ async function eventsOf(
   steps: readonly Step[],
   { check, retired = [] }: { readonly check: boolean; readonly retired?: readonly string[] },
 ): Promise<readonly Event[]> {
-  const events: Event[] = []
-  const names = ['cp']
-  await perform(
-    { name: 'up', steps, exclusive: false },
-    {
-      lab: {
-        ...{ name: 'own', file: 'own.yaml', provider: 'static', settings: {}, source: 'upstream', vars: {} },
-        hosts: [{ name: 'cp', groups: ['all', 'cluster'], size: { address: '192.0.2.1' }, vars: {} }],
-        selected: names,
-        groups: new Map([
-          ['all', names],
-          ['cluster', names],
-        ]),
-      },
-      options: { playbook: 'up', check, forks: 5, yes: false },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      warnings: [],
-      command: 'up',
-      provider: async context => {
-        const provider = staticProvider(context)
-        const hosts = new Map(retired.map(name => [name, []]))
-        return { ...provider, destroy: () => ({ ...provider.destroy(), hosts }) }
-      },
-      connect: () => () => Promise.reject(new Error('unexpected connection')),
+  const { events } = await performSteps(steps, {
+    lab: {
+      ...labOf(['cp'], { cluster: ['cp'] }),
+      name: 'own',
+      file: 'own.yaml',
+      hosts: [{ name: 'cp', groups: ['all', 'cluster'], size: { address: '192.0.2.1' }, vars: {} }],
     },
-  )
+    options: { check },
+    provider: async context => {
+      const provider = staticProvider(context)
+      const hosts = new Map(retired.map(name => [name, []]))
+      return { ...provider, destroy: () => ({ ...provider.destroy(), hosts }) }
+    },
+  })
   return events
 }
 

@@ -4,8 +4,8 @@ import { createServer, type Server } from 'node:http'
 import { join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
-import { Run } from '../../engine/play/run.ts'
-import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present, unknown } from '../../engine/resource/resource.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
@@ -133,18 +133,15 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     }
     runOn('worker', damage)
     const events: Event[] = []
-    const run = new Run({
+    const run = createRun({
       options: { playbook, check: true, forks: 1, yes: true },
       lab: {
         ...labOf(cluster, { cluster, 'control-plane': ['cp'] }),
         source: 'upstream',
         vars: { upstream: { ...variables, ...vars } },
       },
-      provider: strictProvider({}),
       stateFolder: folder,
       emit: event => events.push(event as Event),
-      connect: () => Promise.reject(new Error('unexpected connection')),
-      signal: new AbortController().signal,
     })
     const reach = run.reach()
     vi.spyOn(run, 'reach').mockReturnValue({

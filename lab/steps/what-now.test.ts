@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { systemsFact } from '../../roles/systems/system.ts'
 import { systems } from '../inventory/lab-systems.ts'
@@ -12,15 +12,12 @@ const cp = { is: 'running', address: '10.0.0.10', endpoint: { ...endpoint, known
 async function noticesOf(variant: string, changed: number, check = false): Promise<readonly string[]> {
   const events: Parameters<Emit>[0][] = []
   const lab = labOf(['cp'], { 'control-plane': ['cp'] })
-  const run = new Run({
+  const run = createRun({
     lab: { ...lab, vars: { 'file-manager': { variant } }, asked: { inventory: 'my lab.yaml' } },
     provider: strictProvider({ cp }),
-    options: { playbook: 'up', check, forks: 1, yes: true },
-    stateFolder: '/nowhere',
+    options: { check, forks: 1, yes: true },
     known: { [systemsFact]: systems },
     emit: event => events.push(event),
-    signal: new AbortController().signal,
-    connect: () => Promise.reject(new Error('unexpected connection')),
   })
   await run.find()
   for (let i = 0; i < changed; i++) run.count('cp', 'changed')

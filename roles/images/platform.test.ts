@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { findPlatform } from './platform.ts'
 import { platformOf } from './role.ts'
 
@@ -13,14 +13,10 @@ async function find(
 ) {
   const names = Object.keys(architectures)
   const warnings: string[] = []
-  const run = new Run({
-    options: { playbook: 'up', check: false, forks: 5, yes: false },
+  const run = createRun({
     lab: { ...labOf(names, { cluster: ['cp', 'worker'], 'control-plane': ['cp'] }), provider: 'ec2', vars },
     provider: { ...strictProvider({}), architecture: async host => architectures[host] },
-    stateFolder: '/nowhere',
     emit: event => event.type === 'notice' && warnings.push(event.text),
-    signal: new AbortController().signal,
-    connect: () => Promise.reject(new Error('no host runs')),
   })
   run.found = new Map(names.map(name => [name, { is }]))
   await findPlatform(run)

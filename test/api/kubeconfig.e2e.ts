@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Run } from '../../engine/play/run.ts'
-import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { noClients } from '../../lab/steps/credentials.ts'
@@ -18,14 +18,10 @@ test("they work until down, which leaves the user's other contexts", async () =>
   vi.stubEnv('HOME', folder).stubEnv('KUBECONFIG', undefined)
   const call = async (file: string, args: string) => (await promisify(execFile)(file, args.split(' '))).stdout
   const kubectl = (args: string) => call(program('kubectl'), args)
-  const run = new Run({
-    options: { playbook: 'kubeconfig', check: false, forks: 1, yes: true },
+  const run = createRun({
+    options: { playbook: 'kubeconfig', forks: 1, yes: true },
     lab: labOf(['cp'], { 'control-plane': ['cp'] }),
-    provider: strictProvider({}),
     stateFolder: `${folder}/state`,
-    emit: () => undefined,
-    connect: () => Promise.reject(new Error('unexpected connection')),
-    signal: new AbortController().signal,
   })
   const reach = { ...run.reach(), readOn: async () => present(adminConf), addressOf: () => '127.0.0.1' }
   vi.spyOn(run, 'reach').mockReturnValue(reach)

@@ -6,10 +6,11 @@ import { connectLocal } from '../../engine/connection/local.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { playList } from '../../engine/play/play-roles.ts'
-import { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run.ts'
 import type { RunOptions } from '../../engine/play/run-parts.ts'
 import { failureOf, RunStopped } from '../../engine/play/stop.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { present } from '../../engine/resource/resource.ts'
@@ -62,15 +63,16 @@ async function perform(
 ): Promise<readonly string[]> {
   const log: string[] = []
   const hosts = { cp: running('127.0.0.1'), nfs: running('127.0.0.2') }
-  const run = new Run({
-    options: { playbook: 'up', check: false, forks: 1, yes: false, ...options },
+  const run = createRun({
+    options: { forks: 1, ...options },
     lab: { ...labOf(['cp', 'nfs'], { 'control-plane': ['cp'], storage: ['nfs'] }), name: 'demo', ...lab },
     provider: {
       ...strictProvider({}),
       find: async also => new Map(Object.entries({ ...hosts, ...(also && retired) })),
       destroy: () => ({ shared: [], hosts: new Map(Object.keys({ ...hosts, ...retired }).map(host => [host, []])) }),
     },
-    ...{ stateFolder: folder, signal: new AbortController().signal, known: { [systemsFact]: systems } },
+    stateFolder: folder,
+    known: { [systemsFact]: systems },
     connect: async host => connectLocal(host),
     emit(event) {
       if (event.type === 'notice') log.push(event.text)

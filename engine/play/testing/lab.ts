@@ -1,3 +1,4 @@
+import { sshEndpoint } from '../../connection/testing/endpoint.ts'
 import type { LabHosts } from '../../inventory/lab.ts'
 import type { Found, Provider } from '../../provider/provider.ts'
 
@@ -17,6 +18,8 @@ export function labOf(names: readonly string[], groups: Readonly<Record<string, 
     groups: new Map(all),
   }
 }
+
+export const runningHere: Found = { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' }
 
 const refuse = () => {
   throw new Error('unexpected call of the provider')

@@ -20,15 +20,15 @@ import type { CallResult } from '../../provider/testing/stand-in.ts'
 import type { CallTool } from '../../provider/tool/call-tool.ts'
 import { vagrantProvider } from '../../provider/vagrant/provider.ts'
 import { VagrantStandIn } from '../../provider/vagrant/testing/stand-in.ts'
-import type { Event } from '../../report/events.ts'
 import type { AnyResource } from '../../resource/resource.ts'
 import { writeFolder } from '../../testing/scratch.ts'
 import { forgetLab } from '../forget-lab.ts'
 import { hosts, noHosts } from '../hosts.ts'
-import { type PlaybookContext, perform } from '../playbook.ts'
+import type { PlaybookContext } from '../playbook.ts'
 import type { Run } from '../run.ts'
 import type { RunOptions } from '../run-parts.ts'
 import type { Step } from '../step.ts'
+import { performSteps } from './runs.ts'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
   ...{ title: 'Test', roles: [], groups: [] },
@@ -86,21 +86,19 @@ export class TestMachine {
 
   async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
     const { check = false, yes = true, pruneData = false, onEvent, ...context } = more
-    const events: Event[] = []
     let folder = ''
     const noteFolder = stepOf(run => {
       folder = run.stateFolder
     })
-    const exit = await perform(
-      { name, steps: [noteFolder, ...steps], exclusive: true },
-      {
-        ...{ lab, options: { playbook: name, check, yes, pruneData, forks: 5 }, warnings: [], command: name },
-        reporters: [{ on: event => events.push(event) && onEvent?.(), close: async () => undefined }],
-        provider: context => this.#provider(context),
-        connect: () => () => Promise.reject(new Error('unexpected connection to a host')),
-        ...context,
-      },
-    )
+    const { exit, events } = await performSteps([noteFolder, ...steps], {
+      exclusive: true,
+      lab,
+      options: { playbook: name, check, yes, pruneData },
+      command: name,
+      reporters: [{ on: () => onEvent?.(), close: async () => undefined }],
+      provider: context => this.#provider(context),
+      ...context,
+    })
     const changes = events.flatMap(one =>
       one.type === 'resource.end' && one.changes.length > 0 ? `${one.kind} ${one.id}` : [],
     )

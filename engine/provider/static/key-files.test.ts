@@ -1,8 +1,8 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
-import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { catchInventoryError } from '../../inventory/testing/problems.ts'
 import { useSharedFolder } from '../../testing/scratch.ts'
 import { refuseMissingKeys } from './static.ts'
 
@@ -16,14 +16,10 @@ beforeAll(async () => {
 
 function messages(text: string): readonly string[] {
   const file = join(folder, 'lab.yaml')
-  try {
-    parseInventory(file, text, { roleVars: {}, needs: refuseMissingKeys })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    expect(error.exit).toBe(64)
-    return error.problems.map(({ place, path, message }) => `${place.replace(`${file}:`, '')} ${path}: ${message}`)
-  }
+  const error = catchInventoryError(() => parseInventory(file, text, { roleVars: {}, needs: refuseMissingKeys }))
+  if (!error) return []
+  expect(error.exit).toBe(64)
+  return error.problems.map(({ place, path, message }) => `${place.replace(`${file}:`, '')} ${path}: ${message}`)
 }
 
 const lab = (settings: string, key: string) =>

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -13,10 +13,10 @@ import { convert } from '../../inventory/ansible/convert.ts'
 import { readAnsible } from '../../inventory/ansible/read.ts'
 import { readSettings } from '../../inventory/ansible/settings.ts'
 import { write } from '../../inventory/ansible/write.ts'
-import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { catchProblems } from '../../inventory/testing/problems.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
-import { useSharedFolder } from '../../testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../../testing/scratch.ts'
 import { configOf, loginOf, refuseUnplaced, staticProvider } from './static.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
@@ -110,7 +110,7 @@ it("logs in with the agent's key that IdentityFile names, whatever other keys th
 })
 
 it('logs in to a jump host and the host behind it with different keys', async () => {
-  const own = makeKey(mkdtempSync(join(home, 'gate-')), 'own')
+  const own = makeKey(writeFolder(), 'own')
   const gate = await startSshd(dirname(own.file), { host: keys.host, user: own }, ['MaxAuthTries 1'])
   try {
     writeFileSync(join(home, 'known'), [gate, ...hosts].map(knownLine).join(''))
@@ -194,13 +194,8 @@ it('gives hosts an address for each other, even if the inventory has a name', as
 
 function messages(config: string, rest: string): readonly string[] {
   writeFileSync(join(home, '.ssh', 'config'), config)
-  try {
-    parse(rest)
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ place, path, message }) => `${place.replace(/^.*lab.yaml:/, '')} ${path}: ${message}`)
-  }
+  const problems = catchProblems(() => parse(rest))
+  return problems.map(({ place, path, message }) => `${place.replace(/^.*lab.yaml:/, '')} ${path}: ${message}`)
 }
 
 it.each([

@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { InventoryError } from '../../inventory/document.ts'
 import { parseInventory } from '../../inventory/parse.ts'
+import { catchProblems } from '../../inventory/testing/problems.ts'
 import { writeFiles } from '../../testing/files.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
 import { useEmptyFolder } from '../../testing/scratch.ts'
@@ -115,13 +115,10 @@ it('names the provider that supports a machine behind a ProxyCommand', async () 
 
 function messages(text: string): readonly string[] {
   const file = join(folder, 'lab.yaml')
-  try {
-    parseInventory(file, `lab: own\nprovider: vagrant\n${text}`, { roleVars: {}, needs: refuseOddMachines })
-    return []
-  } catch (error) {
-    if (!(error instanceof InventoryError)) throw error
-    return error.problems.map(({ place, path, message }) => `${place.replace(`${file}:`, '')} ${path}: ${message}`)
-  }
+  const problems = catchProblems(() =>
+    parseInventory(file, `lab: own\nprovider: vagrant\n${text}`, { roleVars: {}, needs: refuseOddMachines }),
+  )
+  return problems.map(({ place, path, message }) => `${place.replace(`${file}:`, '')} ${path}: ${message}`)
 }
 
 it('refuses settings that would have no effect, and machines whose names are too similar', () => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
-import { perform } from '../../../engine/play/playbook.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
-import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { strictProvider } from '../../../engine/play/testing/lab.ts'
+import { performSteps } from '../../../engine/play/testing/runs.ts'
 import type { BilledDisk, BilledHost, Provider } from '../../../engine/provider/provider.ts'
 import type { Event } from '../../../engine/report/events.ts'
 import { billByLab, cost, estimate, expired, isExpired } from './bill.ts'
@@ -52,18 +52,11 @@ test('sums up the hosts of a lab, and separates labs with the same name', () => 
 })
 
 const eventsOf = async (step: ReturnType<typeof cost>, bill?: Provider['bill'], more?: Partial<Provider>) => {
-  const events: Event[] = []
-  await perform(
-    { name: 'cost', steps: [step], exclusive: false },
-    {
-      lab: labOf(['a']),
-      options: { playbook: 'cost', check: false, forks: 5, yes: false },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      ...{ warnings: [], command: 'cost' },
-      provider: async () => ({ ...strictProvider({}), ...(bill ? { bill } : {}), ...more }),
-      connect: () => () => Promise.reject(new RunStopped(70)),
-    },
-  )
+  const { events } = await performSteps([step], {
+    options: { playbook: 'cost' },
+    provider: async () => ({ ...strictProvider({}), ...(bill ? { bill } : {}), ...more }),
+    connect: () => () => Promise.reject(new RunStopped(70)),
+  })
   return events
 }
 

@@ -1,16 +1,12 @@
 import { expect, it } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
-import { Run } from '../../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Provider } from '../../../engine/provider/provider.ts'
 import { machineChecks } from './machine.ts'
 
 function look(id: string, lab: LabHosts, provider: Provider): Promise<string> {
-  const run = new Run({
-    options: { playbook: 'doctor', check: true, forks: 5, yes: false },
-    ...{ lab, provider, stateFolder: '/nowhere', emit: () => undefined, signal: new AbortController().signal },
-    connect: () => Promise.reject(new Error('no host is connected to')),
-  })
+  const run = createRun({ options: { playbook: 'doctor', check: true }, lab, provider })
   return machineChecks.find(check => check.id === id)?.look(run) ?? Promise.reject(new Error(`no check ${id}`))
 }
 

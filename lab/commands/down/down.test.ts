@@ -4,10 +4,10 @@ import { PassThrough } from 'node:stream'
 import { expect, it } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { noHosts } from '../../../engine/play/hosts.ts'
-import { perform } from '../../../engine/play/playbook.ts'
 import { backupsFact } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { performSteps } from '../../../engine/play/testing/runs.ts'
 import { htmlReporter } from '../../../engine/report/html/html.ts'
 import { planReporter } from '../../../engine/report/plan.ts'
 import { prettyReporter } from '../../../engine/report/pretty.ts'
@@ -34,24 +34,21 @@ async function run(steps: readonly Step[], lab: Partial<LabHosts> = {}, { check 
   const removed: string[] = []
   const stream = new PassThrough()
   const removal = (id: string) => task({ kind: 'host', id }, operator, parts, async () => removed.push(id))
-  const exit = await perform(
-    { name: 'down', steps, exclusive: false },
-    {
-      lab: { ...labOf(names, { 'control-plane': names }), ...lab },
-      options: { playbook: 'down', check, forks: 1, yes: true },
-      reporters: [
-        prettyReporter({ stream, tty: false, verbose: false, diff: false }),
-        htmlReporter({ file: join(folder, 'report.html') }),
-        planReporter(join(folder, 'plan.json'), {}, { say: () => undefined, stderr: stream }),
-      ],
-      ...{ warnings: [], command: 'down', known: { [backupsFact]: backupsOf } },
-      provider: async () => ({
-        ...strictProvider(Object.fromEntries(names.map(name => [name, { is: name === gone ? 'absent' : 'stopped' }]))),
-        destroy: () => ({ shared: [], hosts: new Map(names.map(name => [name, [removal(name)]])) }),
-      }),
-      connect: () => () => Promise.reject(new Error('unexpected connection')),
-    },
-  )
+  const { exit } = await performSteps(steps, {
+    lab: { ...labOf(names, { 'control-plane': names }), ...lab },
+    options: { playbook: 'down', check, forks: 1, yes: true },
+    reporters: [
+      prettyReporter({ stream, tty: false, verbose: false, diff: false }),
+      htmlReporter({ file: join(folder, 'report.html') }),
+      planReporter(join(folder, 'plan.json'), {}, { say: () => undefined, stderr: stream }),
+    ],
+    command: 'down',
+    known: { [backupsFact]: backupsOf },
+    provider: async () => ({
+      ...strictProvider(Object.fromEntries(names.map(name => [name, { is: name === gone ? 'absent' : 'stopped' }]))),
+      destroy: () => ({ shared: [], hosts: new Map(names.map(name => [name, [removal(name)]])) }),
+    }),
+  })
   return { exit, removed, output: String(stream.read()) }
 }
 

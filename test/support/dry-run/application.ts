@@ -2,8 +2,8 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
-import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { defineRole } from '../../../engine/play/role.ts'
+import { labOf } from '../../../engine/play/testing/lab.ts'
 import { staticProvider } from '../../../engine/provider/static/static.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { resources as r } from '../../../engine/resources/catalogue.ts'
@@ -167,17 +167,7 @@ async function play({ folder, sshConfig }: NativeHosts, inputs: Inputs, how: 'ch
       Object.values(controlFlow),
     ],
   })
-  const lab: LabHosts = {
-    name: 'application',
-    file: join(folder, 'lab.yaml'),
-    provider: 'static',
-    settings: { sshConfig },
-    source: 'upstream',
-    hosts: [{ name: 'app', groups: ['all'], size: {}, vars: {} }],
-    groups: new Map([['all', ['app']]]),
-    selected: ['app'],
-    vars: {},
-  }
+  const lab = { ...labOf(['app']), name: 'application', file: join(folder, 'lab.yaml'), settings: { sshConfig } }
   const provider = staticProvider({ lab, stateFolder: folder, cacheFolder: folder, emit: () => {} })
   const plays = [{ app: [role] }]
   return accountOf(

@@ -7,9 +7,9 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { parseInventory } from '../../../engine/inventory/parse.ts'
 import { hosts, noHosts, stopHosts } from '../../../engine/play/hosts.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
-import { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { RunStopped, stopIfFailed } from '../../../engine/play/stop.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { OpenPort } from '../../../engine/provider/ec2/lab.ts'
 import { ec2Provider } from '../../../engine/provider/ec2/provider.ts'
 import type { Words } from '../../../engine/provider/provider.ts'
@@ -161,10 +161,13 @@ export class Rig {
         return true
       },
     })
-    const run = new Run({
-      options: { playbook: 'rig', check, forks: 5, yes: true },
-      ...{ lab, provider, emit, stateFolder: this.#stateFolder, signal: killed.signal },
-      connect: () => Promise.reject(new Error('unexpected connection to a host')),
+    const run = createRun({
+      options: { playbook: 'rig', check, yes: true },
+      lab,
+      provider,
+      emit,
+      stateFolder: this.#stateFolder,
+      signal: killed.signal,
     })
     let error: unknown
     try {

@@ -5,7 +5,8 @@ import { KeyRing } from '../../../engine/connection/ssh-keys.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { playRoles } from '../../../engine/play/play-roles.ts'
 import type { AnyRole } from '../../../engine/play/role.ts'
-import { Run } from '../../../engine/play/run.ts'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Provider } from '../../../engine/provider/provider.ts'
 import type { Event } from '../../../engine/report/events.ts'
 
@@ -22,24 +23,11 @@ export interface RoleRun {
 
 /** Two hosts with the groups for the roles of storage and of a node. */
 export const twoHosts = (name: string): LabHosts => ({
+  ...labOf(['nfs', 'worker1'], { storage: ['nfs'], registry: ['nfs'], cluster: ['worker1'], workers: ['worker1'] }),
   name,
   file: 'none',
   provider: 'local',
-  settings: {},
   source: 'mirror',
-  hosts: [
-    { name: 'nfs', groups: ['all', 'storage', 'registry'], size: {}, vars: {} },
-    { name: 'worker1', groups: ['all', 'cluster', 'workers'], size: {}, vars: {} },
-  ],
-  groups: new Map([
-    ['all', ['nfs', 'worker1']],
-    ['storage', ['nfs']],
-    ['registry', ['nfs']],
-    ['cluster', ['worker1']],
-    ['workers', ['worker1']],
-  ]),
-  selected: ['nfs', 'worker1'],
-  vars: {},
 })
 
 /**
@@ -57,8 +45,8 @@ const connectTo = (host: string, endpoint: SshEndpoint): Promise<Connection> =>
 /** Plays roles in this process, with the connections of a playbook. Returns all events. */
 export async function runRoles({ lab, provider, stateFolder, check, facts, plays }: RoleRun) {
   const events: Event[] = []
-  const run = new Run({
-    options: { playbook: 'roles', check, forks: 5, yes: true },
+  const run = createRun({
+    options: { playbook: 'roles', check, yes: true },
     lab,
     provider,
     stateFolder,
@@ -66,7 +54,6 @@ export async function runRoles({ lab, provider, stateFolder, check, facts, plays
       const whole = { ...event, at: '' } as Event
       events.push(whole)
     },
-    signal: new AbortController().signal,
     connect: async (host, { endpoint }) => {
       const connection = await reconnecting(() => connectTo(host, endpoint))
       // The same write protection in check mode as in playbooks.

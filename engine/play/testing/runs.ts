@@ -1,0 +1,51 @@
+/** Runs for tests. A test names what matters to it; by default nothing is confirmed and no host can be reached. */
+import type { ExitCode } from '../../errors.ts'
+import type { Event } from '../../report/events.ts'
+import { type PlaybookContext, perform } from '../playbook.ts'
+import { Run } from '../run.ts'
+import type { RunOptions, RunParts } from '../run-parts.ts'
+import type { Step } from '../step.ts'
+import { labOf, runningHere, strictProvider } from './lab.ts'
+
+type Overrides<Parts> = Partial<Omit<Parts, 'options'>> & { readonly options?: Partial<RunOptions> }
+
+const defaultOptions: RunOptions = { playbook: 'up', check: false, forks: 5, yes: false }
+const refuseConnection = (): Promise<never> => Promise.reject(new Error('unexpected connection'))
+
+/** A run to pass to a single step. By default its lab has no hosts. */
+export function createRun({ options, ...parts }: Overrides<RunParts>): Run {
+  return new Run({
+    options: { ...defaultOptions, ...options },
+    lab: labOf([]),
+    provider: strictProvider({}),
+    stateFolder: '/nowhere',
+    emit: () => undefined,
+    signal: new AbortController().signal,
+    connect: refuseConnection,
+    ...parts,
+  })
+}
+
+/** Performs a whole playbook, by default on the running host `a`. With `exclusive`, it takes the lab's lock. */
+export async function performSteps(
+  steps: readonly Step[],
+  overrides: Overrides<PlaybookContext> & { readonly exclusive?: boolean },
+): Promise<{ readonly exit: ExitCode; readonly events: readonly Event[] }> {
+  const { exclusive = false, reporters = [], ...context } = overrides
+  const options = { ...defaultOptions, ...overrides.options }
+  const events: Event[] = []
+  const exit = await perform(
+    { name: options.playbook, steps, exclusive },
+    {
+      lab: labOf(['a']),
+      warnings: [],
+      command: 'the same again',
+      provider: async () => strictProvider({ a: runningHere }),
+      connect: () => refuseConnection,
+      ...context,
+      options,
+      reporters: [{ on: event => events.push(event), close: () => undefined }, ...reporters],
+    },
+  )
+  return { exit, events }
+}
