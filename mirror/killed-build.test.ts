@@ -2,9 +2,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { buildStep } from './build-step.ts'
@@ -39,32 +38,17 @@ test('after kill -9, the next run waits for remaining processes, then builds', a
   const build = spawn(process.execPath, ['--import=tsx', '--input-type=module', '--eval', program], {
     stdio: 'inherit',
   })
-  await appears(join(cache, 'begun'))
+  await vi.waitUntil(() => readFile(join(cache, 'begun'), 'utf8').catch(() => ''), 60_000)
   build.kill('SIGKILL')
   await once(build, 'close')
 
   const options = buildOptions(cache)
   const step = sample(cache)
   const resumed = buildStep(step, options).then(folder => readFile(join(folder, 'made'), 'utf8'))
-  await until(() => options.events.some(({ detail }) => detail?.includes('another process')), 'the wait to be told')
+  await vi.waitUntil(() => options.events.some(({ detail }) => detail?.includes('another process')), 60_000)
   await expect(readFile(join(await folderOf(cache, step), 'made'))).rejects.toThrow('ENOENT')
   await writeFile(join(cache, 'let-go'), '')
   expect(await resumed).toBe('whole')
   // The compiler of the killed build, then that of the second one.
   expect(await readFile(join(cache, 'order'), 'utf8')).toBe('compiler\ncompiler\n')
 })
-
-const appears = (file: string) =>
-  until(
-    () =>
-      readFile(file).then(
-        content => content.length > 0,
-        () => false,
-      ),
-    file,
-  )
-
-async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  for (const end = Date.now() + 60_000; !(await holds()); await pause(20))
-    if (Date.now() > end) throw new Error(`waited 60 s for ${what}`)
-}

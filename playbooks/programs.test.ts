@@ -1,8 +1,8 @@
-import { execFile } from 'node:child_process'
 import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, it } from 'vitest'
+import { runForText, type TextResult } from '../engine/process/testing/children.ts'
 import type { RunEnd, RunStart } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
@@ -31,17 +31,11 @@ const noLoader = {
   )}`,
 }
 
-interface Ended {
-  readonly exit: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
 /** Runs a playbook on a bare machine: no root, no programs in the PATH, no cache, no state. */
 const bare = (playbook: string, ...args: readonly string[]) =>
   node({}, zx, join(project, 'playbooks', `${playbook}.mjs`), ...args)
 
-function node(more: Record<string, string>, ...args: readonly string[]): Promise<Ended> {
+function node(more: Record<string, string>, ...args: readonly string[]): Promise<TextResult> {
   const env = {
     ...more,
     PATH: dirname(process.execPath),
@@ -52,12 +46,8 @@ function node(more: Record<string, string>, ...args: readonly string[]): Promise
     XDG_CACHE_HOME: join(home, 'cache'),
     XDG_STATE_HOME: join(home, 'state'),
   }
-  return new Promise(resolve => {
-    const [program = '', ...rest] = [...asNobody, process.execPath, ...args]
-    execFile(program, rest, { env, cwd: project, maxBuffer: 1e8 }, (error, stdout, stderr) => {
-      resolve({ exit: error ? Number(error.code ?? -1) : 0, stdout, stderr })
-    })
-  })
+  const [program = '', ...rest] = [...asNobody, process.execPath, ...args]
+  return runForText(program, rest, { env, cwd: project })
 }
 
 describe('the first run on a bare machine', () => {

@@ -1,8 +1,7 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pythonEnvironment } from '../../engine/play/testing/python.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
 
 /** ansible-core has neither sysctl nor mount, so this collection is taken from the package with all of them. */
 const collections = { requirement: 'ansible==12.3.0', only: 'ansible_collections/ansible/posix/' }
@@ -57,12 +56,7 @@ os.remove(wheel)
 `
 
 async function run(program: string, args: readonly string[]): Promise<string> {
-  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], timeout: 10 * 60_000 })
-  let output = ''
-  child.stdout.on('data', chunk => {
-    output += chunk
-  })
-  const [status] = await once(child, 'close')
-  if (status !== 0) throw new Error(`${program} ${args.join(' ')} ended with ${status}: ${output}`)
-  return output
+  const { exit, stdout, stderr } = await runForText(program, args, { timeoutSeconds: 600 })
+  if (exit !== 0) throw new Error(`${program} ${args.join(' ')} ended with ${exit}: ${stdout}${stderr}`)
+  return stdout
 }

@@ -1,10 +1,10 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { runForText } from '../../engine/process/testing/children.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
-import { outputOf } from '../../test/support/child-output.ts'
 import { say } from '../../test/support/log.ts'
 import { runOn } from '../../test/support/system-ssh.ts'
 import type { BenchHost } from './bench-host.ts'
@@ -119,16 +119,8 @@ export class Stage {
     const options = [`UserKnownHostsFile=${knownHostsFile}`, `HostKeyAlias=${hostKeyAlias ?? address}`].flatMap(
       each => ['-o', each],
     )
-    const child = spawn('ssh', [
-      '-F',
-      'none',
-      '-i',
-      identityFiles[0] ?? '',
-      ...options,
-      `${user}@${address}`,
-      'sudo -n sh -s',
-    ])
-    return outputOf(child, script)
+    const args = ['-F', 'none', '-i', identityFiles[0] ?? '', ...options, `${user}@${address}`, 'sudo -n sh -s']
+    return runForText('ssh', args, { stdin: script })
   }
 
   /** Changes the content of one file on each host. */

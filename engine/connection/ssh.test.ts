@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { stopChild } from '../process/testing/children.ts'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
@@ -114,8 +115,7 @@ describe('a real sshd', () => {
     const connection = await connectSsh('real', endpoint({ agent: true, identityFiles: [] }))
     expect((await connection.exec('true', { timeoutSeconds: 5 })).code).toBe(0)
     await connection.close()
-    agent.kill()
-    await once(agent, 'exit')
+    await stopChild(agent, 'SIGTERM')
   })
 
   test('uses the key file if the agent is gone', async () => {

@@ -1,9 +1,9 @@
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
+import { runForText, type TextResult } from '../../engine/process/testing/children.ts'
 import type { ResourceEnd, RunEnd } from '../../engine/report/events.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { eventsOf } from '../testing/events-of.ts'
@@ -16,20 +16,11 @@ beforeAll(async () => {
   await symlink(fileURLToPath(new URL('../..', import.meta.url)), join(project, 'node_modules/andamio'))
 })
 
-interface Ended {
-  readonly exit: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
 /** Runs a command of the guide on a machine without labs. */
-const run = (command: string): Promise<Ended> =>
-  new Promise(resolve => {
-    const env = { ...process.env, XDG_STATE_HOME: join(project, 'state'), XDG_CONFIG_HOME: join(project, 'config') }
-    execFile('sh', ['-c', command], { cwd: project, env, maxBuffer: 1e8 }, (error, stdout, stderr) =>
-      resolve({ exit: error ? Number(error.code ?? -1) : 0, stdout, stderr }),
-    )
-  })
+function run(command: string): Promise<TextResult> {
+  const env = { ...process.env, XDG_STATE_HOME: join(project, 'state'), XDG_CONFIG_HOME: join(project, 'config') }
+  return runForText('sh', ['-c', command], { cwd: project, env })
+}
 
 it('its playbook and role plan the resources that it describes', async () => {
   const [check = '', up = ''] = commands

@@ -2,9 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { httpStatus } from './daemon.ts'
 
@@ -22,8 +21,7 @@ beforeAll(async () => {
   await writeFile(join(folder, 'secret'), 'secret')
   await symlink('../secret', join(root, 'link'))
   server = spawn(process.execPath, [program, root, address, String(port)], { stdio: 'inherit' })
-  for (const end = Date.now() + 10_000; (await httpStatus(`http://${address}:${port}/`)) === 0; await pause(20))
-    if (Date.now() > end) throw new Error('waited 10 s for the server')
+  await vi.waitUntil(async () => (await httpStatus(`http://${address}:${port}/`)) !== 0, 10_000)
 })
 afterAll(() => {
   server.kill()

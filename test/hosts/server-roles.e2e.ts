@@ -5,14 +5,13 @@
  */
 
 import assert from 'node:assert'
-import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { installRoles, servicesWork } from '../../bench/roles/install.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
 import type { Event } from '../../engine/report/events.ts'
-import { outputOf } from '../support/child-output.ts'
 import { accountOf, Score } from '../support/dry-run/score.ts'
 import { figure, say } from '../support/log.ts'
 import { servedPort, startNativeHosts } from '../support/native-host.ts'
@@ -29,11 +28,8 @@ async function up(inventory: string, exits: readonly number[], ...args: readonly
     XDG_STATE_HOME: join(native.folder, 'state'),
     XDG_CACHE_HOME: join(native.folder, 'cache'),
   }
-  const child = spawn('node_modules/.bin/andamio', ['up', '--json', '--inventory', inventory, ...args], {
-    cwd: project,
-    env,
-  })
-  const { stdout, stderr } = await outputOf(child, '')
+  const words = ['up', '--json', '--inventory', inventory, ...args]
+  const { stdout, stderr } = await runForText('node_modules/.bin/andamio', words, { cwd: project, env })
   const events = stdout.split('\n').flatMap((line): Event[] => (line ? [JSON.parse(line)] : []))
   const end = events.find(event => event.type === 'run.end')
   assert(end !== undefined && exits.includes(end.exit), `up ends with ${exits.join(' or ')}:\n${stderr.slice(-3000)}`)

@@ -4,6 +4,7 @@ import { mkdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import { waitForOutput } from '../../engine/process/testing/children.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
@@ -90,13 +91,13 @@ step('the images are small, share their first layer, and have the right commands
 
 step('both run on a read-only root, and connect to each other', async () => {
   const broker = await start('broker', of('broker').config.Cmd ?? [], ['--listen', '127.77.14.1:32002'])
-  await saying(broker, /listening on .*32002/)
+  await waitForOutput(broker, /listening on .*32002/, 30)
   const server = await start('server', of('server').config.Entrypoint ?? [], [
     '127.77.14.1',
     '--listen',
     '127.77.14.1:32001',
   ])
-  await saying(server, /registered at the broker/)
+  await waitForOutput(server, /registered at the broker/, 30)
   const files = await stat(join(folder, 'server/app/FileManagerDir'))
   expect([files.uid, files.gid], "owner of the server's folder").toEqual([10001, 10001])
 })
@@ -152,23 +153,6 @@ async function start(name: string, command: readonly string[], args: readonly st
   })
   running.push(child)
   return child
-}
-
-/** Waits for a line in its log. */
-async function saying(child: ChildProcess, line: RegExp): Promise<void> {
-  let output = ''
-  await new Promise<void>((resolve, reject) => {
-    const limit = setTimeout(() => reject(new Error(`no ${line} within 30 s: ${output}`)), 30_000)
-    const read = (text: unknown) => {
-      output += String(text)
-      if (!line.test(output)) return
-      clearTimeout(limit)
-      resolve()
-    }
-    child.stdout?.on('data', read)
-    child.stderr?.on('data', read)
-    child.once('exit', code => reject(new Error(`it ended with ${code}: ${output}`)))
-  })
 }
 
 afterAll(() => {

@@ -5,10 +5,10 @@
  */
 
 import assert from 'node:assert'
-import { execFile } from 'node:child_process'
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
+import { runForText, type TextResult } from '../../engine/process/testing/children.ts'
 import type { Change, Event, ResourceEnd } from '../../engine/report/events.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
@@ -23,19 +23,9 @@ const homes = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(sc
 const env = { ...process.env, ...homes, XDG_CACHE_HOME: join(scratch, 'cache'), AWS_EC2_METADATA_DISABLED: 'true' }
 const checkout = join(project, 'playbooks/lib/cli.mjs')
 
-interface Ended {
-  readonly exit: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
-function run(cwd: string, words: readonly string[], more: NodeJS.ProcessEnv = {}): Promise<Ended> {
+function run(cwd: string, words: readonly string[], more: NodeJS.ProcessEnv = {}): Promise<TextResult> {
   const [program = '', ...args] = words
-  return new Promise(resolve => {
-    execFile(program, args, { cwd, env: { ...env, ...more }, maxBuffer: 1e9 }, (error, stdout, stderr) =>
-      resolve({ exit: error ? Number(error.code ?? -1) : 0, stdout, stderr }),
-    )
-  })
+  return runForText(program, args, { cwd, env: { ...env, ...more } })
 }
 
 async function succeeds(cwd: string, words: readonly string[], more: NodeJS.ProcessEnv = {}): Promise<string> {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import { stopChild } from '../../engine/process/testing/children.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { versions } from '../../kube/versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
@@ -142,23 +143,16 @@ export async function startControlPlane(
         ]),
       )
     },
-    stopApi: () => end(api),
+    stopApi: () => stopChild(api),
     restartApi: async () => {
-      await end(api)
+      await stopChild(api)
       api = startApi()
     },
     stop: async () => {
-      await Promise.all(controllers.map(end))
-      await end(api)
-      await end(etcd)
+      await Promise.all(controllers.map(child => stopChild(child)))
+      await stopChild(api)
+      await stopChild(etcd)
       rmSync(folder, { recursive: true })
     },
   }
-}
-
-async function end(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return
-  const gone = new Promise(resolve => child.once('exit', resolve))
-  child.kill('SIGKILL')
-  await gone
 }

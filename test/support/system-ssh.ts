@@ -1,7 +1,6 @@
-import { spawn } from 'node:child_process'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
 import type { Found } from '../../engine/provider/provider.ts'
-import { outputOf } from './child-output.ts'
 
 /**
  * Runs a script on a host through the system's own ssh, as a user would, and returns its stdout. Throws if the exit
@@ -21,11 +20,9 @@ export async function runOn(found: Found | undefined, script: string, limitSecon
   }
   const words = Object.entries(options).flatMap(([name, value]) => ['-o', `${name}=${value}`])
   const keys = identityFiles.flatMap(file => ['-i', file])
-  const child = spawn('ssh', ['-F', 'none', ...keys, ...words, '-p', String(port), `${user}@${address}`, 'sh -eu -s'], {
-    timeout: limitSeconds * 1000,
-  })
-  const { code, stdout, stderr } = await outputOf(child, script)
-  if (code !== 0) throw new Error(`on ${address}, status ${code}: ${script}\n${stderr}`)
+  const args = ['-F', 'none', ...keys, ...words, '-p', String(port), `${user}@${address}`, 'sh -eu -s']
+  const { exit, stdout, stderr } = await runForText('ssh', args, { stdin: script, timeoutSeconds: limitSeconds })
+  if (exit !== 0) throw new Error(`on ${address}, status ${exit}: ${script}\n${stderr}`)
   return stdout
 }
 

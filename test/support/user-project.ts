@@ -1,9 +1,9 @@
 /** A user's project outside the checkout, with andamio installed from its archive. */
 import assert from 'node:assert'
-import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { runForText } from '../../engine/process/testing/children.ts'
 import { project } from './run-playbook.ts'
 
 export async function createUserProject() {
@@ -17,11 +17,8 @@ export async function createUserProject() {
   }
   /** Runs a command line in the project, which must end with `exit` and print each of `expected`. Returns its output. */
   const run = async (line: string, exit = 0, ...expected: readonly string[]): Promise<string> => {
-    const [code, output] = await new Promise<[unknown, string]>(resolve => {
-      execFile('sh', ['-c', line], { cwd: folder, env, maxBuffer: 1e8 }, (error, stdout, stderr) =>
-        resolve([error ? error.code : 0, stderr + stdout]),
-      )
-    })
+    const { exit: code, stdout, stderr } = await runForText('sh', ['-c', line], { cwd: folder, env })
+    const output = stderr + stdout
     if (process.argv.includes('--verbose')) process.stdout.write(`$ ${line}\n${output}`)
     assert(code === exit, `${line} exits with ${exit}, not ${code}:\n${output}`)
     for (const text of expected)

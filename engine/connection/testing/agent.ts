@@ -1,5 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { stopChild } from '../../process/testing/children.ts'
 
 export interface SshAgent {
   readonly socket: string
@@ -19,8 +20,7 @@ export async function startAgent(socket: string): Promise<SshAgent> {
         execFileSync('ssh-add', ['-q', file], { env: { ...process.env, SSH_AUTH_SOCK: socket } })
     },
     close: async () => {
-      agent.kill()
-      await once(agent, 'exit')
+      await stopChild(agent, 'SIGTERM')
     },
   }
 }

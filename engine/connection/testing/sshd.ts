@@ -1,6 +1,7 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { stopChild, waitForOutput } from '../../process/testing/children.ts'
 import type { KeyPair } from './keys.ts'
 import { findFreePort } from './port.ts'
 
@@ -43,33 +44,13 @@ export async function startSshd(
   server.stderr.on('data', chunk => {
     log += String(chunk)
   })
-  await listening(server)
+  await waitForOutput(server, /Server listening/)
   return {
     port,
     pid: server.pid ?? 0,
     get log() {
       return log
     },
-    close: () => ended(server),
+    close: () => stopChild(server, 'SIGTERM'),
   }
-}
-
-function listening(server: ChildProcess): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let output = ''
-    server.stderr?.on('data', chunk => {
-      output += String(chunk)
-      if (output.includes('Server listening')) resolve()
-    })
-    server.once('error', reject)
-    server.once('exit', code => reject(new Error(`sshd ended with status ${code}: ${output}`)))
-  })
-}
-
-function ended(server: ChildProcess): Promise<void> {
-  return new Promise(resolve => {
-    if (server.exitCode !== null) return resolve()
-    server.once('exit', () => resolve())
-    server.kill('SIGTERM')
-  })
 }

@@ -1,7 +1,7 @@
-import { execFile } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
+import { runProgram } from '../../process/run.ts'
 import { writeProgram } from '../../testing/files.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
 import { useEmptyFolder } from '../../testing/scratch.ts'
@@ -28,12 +28,9 @@ async function removedWith(...statuses: readonly number[]) {
 exit $status`,
   )
   const env = { PATH: `${folder}:${process.env.PATH}` }
-  const ended = await new Promise<{ code: number; stderr: string }>(resolve => {
-    const script = removeNetwork(labNames('never-made'))
-    execFile('sh', ['-euc', script], { env }, (error, _, stderr) => resolve({ code: Number(error?.code ?? 0), stderr }))
-  })
+  const { code, stderr } = await runProgram('sh', ['-euc', removeNetwork(labNames('never-made'))], { env })
   const calls = (await readFile(join(folder, 'calls'), 'utf8')).trimEnd().split('\n')
-  return { ...ended, calls: calls.map(call => call.replace(/ am-.*/, '')) }
+  return { code, stderr, calls: calls.map(call => call.replace(/ am-.*/, '')) }
 }
 
 const [incoming, outgoing] = ['-w 10 -D FORWARD -i', '-w 10 -D FORWARD -o']

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll } from 'vitest'
 import type { Connection } from '../../connection/connection.ts'
 import { connectLocal } from '../../connection/local.ts'
+import { waitForOutput } from '../../process/testing/children.ts'
 import { factsScript, readFacts } from '../../resource/facts.ts'
 import type { HostWriter } from '../../resource/host.ts'
 import { askHost } from '../../resource/questions.ts'
@@ -42,14 +43,7 @@ class PrivateRoot {
     const scratch = mkdtempSync(join(tmpdir(), 'andamio-root-'))
     const apart = ['--mount', '--uts', '--net', '--propagation', 'private']
     const keeper = spawn('unshare', [...apart, 'sh', '-c', setup, 'sh', scratch])
-    await new Promise<void>((resolve, reject) => {
-      let output = ''
-      keeper.stdout.on('data', () => resolve())
-      keeper.stderr.on('data', chunk => {
-        output += String(chunk)
-      })
-      keeper.once('exit', code => reject(new Error(`no private root (status ${code}): ${output}`)))
-    })
+    await waitForOutput(keeper, /^ready$/m)
     const enter = ['nsenter', '--target', String(keeper.pid), '--mount', '--uts', '--net']
     const connection = connectLocal('private', { wrapper: enter })
     const waits: string[] = []

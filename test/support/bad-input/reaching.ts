@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { stringify } from 'yaml'
 import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
+import { runForText } from '../../../engine/process/testing/children.ts'
 import type { Event, RunEnd } from '../../../engine/report/events.ts'
 import { type PlaybookResult, project, runPlaybook } from '../run-playbook.ts'
 import { step } from '../step.ts'
@@ -55,16 +56,12 @@ ip neighbour add 192.0.2.10 lladdr 02:00:00:00:00:01 dev hole
 exec "$@"`
 
 /** Runs the playbook in a network namespace whose only link drops all packets. */
-function inBlackHole(args: readonly string[], env: NodeJS.ProcessEnv): Promise<PlaybookResult> {
+async function inBlackHole(args: readonly string[], env: NodeJS.ProcessEnv): Promise<PlaybookResult> {
   const words = ['--net', 'sh', '-ec', hole, 'sh', 'npx', 'zx', prepare, '--json', ...args]
-  const options = { cwd: project, env: { ...process.env, ...env }, maxBuffer: 1e8, timeout: 120_000 }
+  const options = { cwd: project, env: { ...process.env, ...env }, timeoutSeconds: 120 }
   const began = performance.now()
-  return new Promise(resolve =>
-    execFile('unshare', words, options, (error, stdout, stderr) => {
-      const events = stdout.split('\n').flatMap(line => (line.startsWith('{') ? [JSON.parse(line) as Event] : []))
-      const end = events.findLast((event): event is RunEnd => event.type === 'run.end')
-      const exit = error ? Number(error.code ?? -1) : 0
-      resolve({ exit, seconds: (performance.now() - began) / 1000, events, end, stderr })
-    }),
-  )
+  const { exit, stdout, stderr } = await runForText('unshare', words, options)
+  const events = stdout.split('\n').flatMap(line => (line.startsWith('{') ? [JSON.parse(line) as Event] : []))
+  const end = events.findLast((event): event is RunEnd => event.type === 'run.end')
+  return { exit, seconds: (performance.now() - began) / 1000, events, end, stderr }
 }

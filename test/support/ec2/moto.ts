@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { pythonEnvironment } from '../../../engine/play/testing/python.ts'
+import { stopChild } from '../../../engine/process/testing/children.ts'
+import { until } from '../until.ts'
 import { images } from './images.ts'
 
 /** Only the dependencies that moto needs for EC2. */
@@ -32,7 +32,7 @@ export async function startMoto(): Promise<Moto> {
   const server = spawn('setpriv', words, { env, stdio: [...stdio] })
   const url = `http://127.0.0.1:${port}`
   const stop = async () => {
-    await end(server)
+    await stopChild(server)
     await rm(folder, { recursive: true, force: true })
   }
   try {
@@ -51,22 +51,10 @@ export async function startMoto(): Promise<Moto> {
   }
 }
 
-async function untilItAnswers(url: string, server: ChildProcess): Promise<void> {
-  for (const began = performance.now(); performance.now() - began < startLimitSeconds * 1000; ) {
+function untilItAnswers(url: string, server: ChildProcess): Promise<void> {
+  return until('moto answers', startLimitSeconds, async () => {
     if (server.exitCode !== null) throw new Error(`moto ended with status ${server.exitCode}`)
-    const answered = await fetch(`${url}/moto-api/`).then(
-      answer => answer.ok,
-      () => false,
-    )
-    if (answered) return
-    await pause(100)
-  }
-  throw new Error(`moto has not answered within ${startLimitSeconds} s`)
-}
-
-async function end(server: ChildProcess): Promise<void> {
-  if (server.exitCode !== null || server.signalCode !== null) return
-  const ended = once(server, 'exit')
-  server.kill('SIGKILL')
-  await ended
+    const response = await fetch(`${url}/moto-api/`).catch(() => undefined)
+    return response?.ok ?? false
+  })
 }

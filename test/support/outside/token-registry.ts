@@ -5,10 +5,10 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:https'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
 import { openAuthority } from '../../../engine/pki/authority.ts'
+import { until } from '../until.ts'
 
 const host = '127.0.0.1'
 const names = { service: 'the registry', issuer: 'starting the token server' }
@@ -89,14 +89,11 @@ function jwt(certificate: string, key: string, subject: string, access: readonly
 }
 
 async function answering(port: number, child: ChildProcess): Promise<void> {
-  const limit = Date.now() + 20_000
-  while (Date.now() < limit && child.exitCode === null) {
-    const open = await new Promise<boolean>(done => {
+  await until('the registry listens', 20, () => {
+    if (child.exitCode !== null) throw new Error(`the registry ended with status ${child.exitCode}`)
+    return new Promise<boolean>(done => {
       const socket = connect(port, host, () => done(true)).once('error', () => done(false))
       socket.once('connect', () => socket.destroy())
     })
-    if (open) return
-    await pause(100)
-  }
-  throw new Error('the registry did not listen within 20 s')
+  })
 }
