@@ -1,10 +1,10 @@
 // From the files of a host to the refusal of `up`. kube/control-plane/decision.test.ts has all combinations.
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
+import { write } from '../../engine/testing/files.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { recordOf } from '../../kube/kubeadm/render.ts'
-import { write } from '../../kube/kubeadm/testing/node-root.ts'
 import { FakeLab } from '../testing/fake-lab.ts'
 import { surveyControlPlane } from './survey.ts'
 

@@ -7,11 +7,12 @@
 
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import type { AnyRole } from '../../engine/play/role.ts'
 import { type AnyResource, absent, flatResources, present } from '../../engine/resource/resource.ts'
+import { write } from '../../engine/testing/files.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
@@ -61,10 +62,8 @@ function writeFilesOfRole(exemptNamespaces: readonly string[]): void {
     role.resources({ exemptNamespaces }, viewOf({ host: 'cp' })),
     role.name,
   )
-  for (const { id, texts } of resources.filter(({ kind }) => kind === 'file')) {
-    mkdirSync(dirname(join(root, id)), { recursive: true })
-    writeFileSync(join(root, id), String(texts?.(absent)[0]?.after))
-  }
+  for (const { id, texts } of resources.filter(({ kind }) => kind === 'file'))
+    write(join(root, id), String(texts?.(absent)[0]?.after))
 }
 
 let values: unknown

@@ -5,10 +5,11 @@
 
 import assert from 'node:assert'
 import { existsSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
+import { write } from '../../engine/testing/files.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
 import { changedIds, project, runPlaybook } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
@@ -71,8 +72,7 @@ step("the lab's packages are installed beside the owner's", async () => {
   await nfs.sh(`mkdir -p /mnt/nfs-share /etc/exports.d; echo precious >/mnt/nfs-share/file
 echo precious >/var/lib/docker-registry/file
 echo '/mnt/nfs-share ${cp.address}(rw)' >/etc/exports.d/mnt-nfs-share.exports`)
-  await mkdir(join(stateFile, '..'), { recursive: true })
-  await writeFile(stateFile, '{}')
+  write(stateFile, '{}')
 })
 
 step('a node of another cluster stops it before any change', async () => {

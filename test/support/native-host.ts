@@ -23,6 +23,7 @@ import { sourcesFor } from '../../engine/provider/local/apt-sources.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { machineArchives } from '../../engine/provider/local/seed.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { write } from '../../engine/testing/files.ts'
 import { say } from './log.ts'
 
 export interface NativeHost {
@@ -118,10 +119,7 @@ async function startHost(name: string, number: number, site: Site, options: Nati
     'etc/apt/apt.conf.d/10proxy': `Acquire::http::Proxy "http://${network.gateway}:${proxyPort}";
 Acquire::http::Proxy::${network.gateway} "DIRECT";`,
   }
-  for (const [path, text] of Object.entries(files)) {
-    await mkdir(dirname(join(folder, 'upper', path)), { recursive: true })
-    await writeFile(join(folder, 'upper', path), `${text}\n`)
-  }
+  for (const [path, text] of Object.entries(files)) write(join(folder, 'upper', path), `${text}\n`)
   const knownHostsFile = join(site.folder, 'known_hosts')
   const hostKey = makeKey(join(folder, 'upper/etc/ssh'), 'ssh_host_ed25519_key')
   await appendFile(knownHostsFile, `${address} ${hostKey.publicLine}\n`)

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { protectionFile } from '../../../engine/play/loss-gate.ts'
-import { write } from '../../../kube/kubeadm/testing/node-root.ts'
+import { write } from '../../../engine/testing/files.ts'
 import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { defineSystem } from '../../../roles/systems/system.ts'
 import { findPodData } from '../../steps/pod-data.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
-import { write } from '../../../kube/kubeadm/testing/node-root.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
 import { recordBackup } from '../backup/history.ts'
 import { status } from './status.ts'
