@@ -1,9 +1,10 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { runForText } from '../../engine/process/testing/children.ts'
 import type { Found } from '../../engine/provider/provider.ts'
-import { outputOf } from '../../test/support/child-output.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { say } from '../../test/support/log.ts'
 import { runOn } from '../../test/support/system-ssh.ts'
 import type { BenchHost } from './bench-host.ts'
@@ -13,7 +14,6 @@ import { fingerprintScript } from './fingerprint.ts'
 import { bootNative, bootUserModeLinux, type Machines } from './machines.ts'
 import { renderAndamio } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
-import { writeFiles } from './render/files.ts'
 import { renderLimit } from './render/limit.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
 import { spoiled, type Work } from './work.ts'
@@ -83,7 +83,7 @@ export class Stage {
       ...renderPyinfra(work, hosts, { key, folder }),
       ...renderLimit(work, hosts, { key, folder }),
     }
-    await writeFiles(folder, files)
+    writeFiles(folder, files)
   }
 
   #endpoint(host: BenchHost | undefined) {
@@ -119,16 +119,8 @@ export class Stage {
     const options = [`UserKnownHostsFile=${knownHostsFile}`, `HostKeyAlias=${hostKeyAlias ?? address}`].flatMap(
       each => ['-o', each],
     )
-    const child = spawn('ssh', [
-      '-F',
-      'none',
-      '-i',
-      identityFiles[0] ?? '',
-      ...options,
-      `${user}@${address}`,
-      'sudo -n sh -s',
-    ])
-    return outputOf(child, script)
+    const args = ['-F', 'none', '-i', identityFiles[0] ?? '', ...options, `${user}@${address}`, 'sudo -n sh -s']
+    return runForText('ssh', args, { stdin: script })
   }
 
   /** Changes the content of one file on each host. */

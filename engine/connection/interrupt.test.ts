@@ -1,10 +1,10 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
+import { createConnection, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
+import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { knownHostLine } from './known-hosts.ts'
@@ -12,12 +12,12 @@ import { reconnecting } from './reconnect.ts'
 import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { startFakeHost } from './testing/fake-host.ts'
+import { listen } from './testing/http.ts'
 import { makeKey } from './testing/keys.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-interrupt-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = useSharedFolder()
 
 const hostKey = makeKey(folder, 'host')
 const knownHostsFile = join(folder, 'known_hosts')
@@ -30,12 +30,10 @@ async function withSilence(work: (port: number, speak: (silent: Socket) => void,
   const host = await startFakeHost({ hostKeys: [hostKey] })
   const server = createServer()
   const silent = once(server, 'connection').then(([socket]) => socket as Socket)
-  await once(server.listen(0, '127.0.0.1'), 'listening')
   try {
     const speak = (socket: Socket) => socket.pipe(createConnection(host.port, '127.0.0.1')).pipe(socket)
-    await work((server.address() as AddressInfo).port, speak, silent)
+    await work(await listen(server), speak, silent)
   } finally {
-    server.close()
     await host.close()
   }
 }

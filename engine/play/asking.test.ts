@@ -1,32 +1,20 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { readdir } from 'node:fs/promises'
+import { expect, it } from 'vitest'
 import { usageError } from '../errors.ts'
-import { perform } from './playbook.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import type { Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
-let state: string
-beforeEach(async () => {
-  state = await mkdtemp(join(tmpdir(), 'andamio-asking-'))
-  process.env.XDG_STATE_HOME = state
-})
-afterEach(async () => {
-  delete process.env.XDG_STATE_HOME
-  await rm(state, { recursive: true })
-})
+const state = useStateHome()
 
 const run = (steps: readonly Step[], check = false) =>
-  perform(
-    { name: 'test', steps, exclusive: true },
-    {
-      ...{ lab: labOf([]), warnings: [], reporters: [], command: 'the same again' },
-      options: { playbook: 'test', check, forks: 5, yes: true },
-      provider: async () => strictProvider({}),
-      connect: () => () => Promise.reject(new Error('unexpected connection')),
-    },
-  )
+  performSteps(steps, {
+    exclusive: true,
+    lab: labOf([]),
+    options: { playbook: 'test', check, yes: true },
+    provider: async () => strictProvider({}),
+  }).then(({ exit }) => exit)
 
 const step = (perform: Step['perform'], asks?: true): Step => ({
   ...{ title: 'a step', roles: [], groups: [], perform },

@@ -1,29 +1,18 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { sshEndpoint } from '../connection/testing/endpoint.ts'
-import type { Event } from '../report/events.ts'
+import { beforeEach, expect, it } from 'vitest'
 import type { ResourceList } from '../resource/resource.ts'
 import { file } from '../resources/file.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
+import { useStateHome } from '../testing/scratch.ts'
 import { play, readingAhead } from './play.ts'
-import { perform } from './playbook.ts'
 import { defineRole, type RoleView } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, strictProvider } from './testing/lab.ts'
+import { performSteps } from './testing/runs.ts'
 
 const root = usePrivateRoot()
-let folder: string
+useStateHome()
 const reset = () => root().sh('rm -rf /srv/*; umask 022; printf old >/srv/a; printf old >/srv/b')
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-read-ahead-'))
-  vi.stubEnv('XDG_STATE_HOME', folder)
   await reset()
-})
-afterEach(async () => {
-  vi.unstubAllEnvs()
-  await rm(folder, { recursive: true })
 })
 
 const step = (perform: Step['perform']): Step => ({ title: 'step', roles: [], groups: [], perform })
@@ -34,18 +23,12 @@ const login = step(async run => void (await (await run.session('a')).facts))
 const awaitReads = step(run => run.ahead.settled)
 
 async function run(steps: readonly Step[], { check = false } = {}) {
-  const events: Event[] = []
   const before = root().connection.roundTrips
-  await perform(
-    { name: 'up', steps: [login, ...steps], exclusive: true },
-    {
-      ...{ lab: labOf(['a']), warnings: [], command: 'the same again' },
-      options: { playbook: 'up', check, forks: 5, yes: true },
-      reporters: [{ on: event => events.push(event), close: () => undefined }],
-      provider: async () => strictProvider({ a: { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' } }),
-      connect: () => async () => root().connection,
-    },
-  )
+  const { events } = await performSteps([login, ...steps], {
+    exclusive: true,
+    options: { check, yes: true },
+    connect: () => async () => root().connection,
+  })
   return {
     outcomes: events.flatMap(event => (event.type === 'resource.end' ? [event.outcome] : [])),
     roundTrips: root().connection.roundTrips - before,

@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createSecureServer, type Http2SecureServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
@@ -11,18 +10,21 @@ import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type FaultyWire, startFaultyWire } from '../../engine/connection/testing/faulty-wire.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
+import { bindPort } from '../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
-import { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { cluster } from './cluster.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const folder = mkdtempSync(join(tmpdir(), 'andamio-tunnel-'))
+const folder = useSharedFolder()
 /** An address of this machine where nothing listens: a request that bypasses the tunnel is refused. */
 const unreachable = '127.9.9.9'
 const authority = await makeAuthority('cluster', 1)
@@ -43,10 +45,7 @@ beforeAll(async () => {
   wire = await startFaultyWire(bastion.port)
   writeFileSync(join(folder, 'known_hosts'), knownHostLine('here', host.publicKey))
 })
-afterAll(async () => {
-  await Promise.all([wire.close(), bastion.close(), controlPlane.close()])
-  rmSync(folder, { recursive: true })
-})
+afterAll(() => Promise.all([wire.close(), bastion.close(), controlPlane.close()]))
 
 beforeEach(async () => {
   requests = []
@@ -56,7 +55,7 @@ beforeEach(async () => {
     stream.respond({ ':status': 200, 'content-type': 'application/json' })
     stream.end(JSON.stringify({ metadata: { name: headers[':path']?.split('/').at(-1) } }))
   })
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+  await bindPort(server)
   run = runBehind([endpoint(wire.port)])
   await run.find()
 })
@@ -73,11 +72,11 @@ const endpoint = (port: number, jump: readonly SshEndpoint[] = []): SshEndpoint 
 function runBehind(jump: readonly SshEndpoint[]): Run {
   const found = { is: 'running', endpoint: endpoint(controlPlane.port, jump), address: unreachable } as const
   const lab = labOf(['cp'], { 'control-plane': ['cp'] })
-  return new Run({
-    ...{ options: { playbook: 'test', check: false, forks: 1, yes: true }, lab, stateFolder: folder },
+  return createRun({
+    options: { playbook: 'test', forks: 1, yes: true },
+    lab,
+    stateFolder: folder,
     provider: strictProvider({ cp: found }),
-    emit: () => undefined,
-    signal: new AbortController().signal,
     connect: host => reconnecting(() => connectSsh(host, found.endpoint)),
   })
 }

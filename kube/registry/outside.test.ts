@@ -1,11 +1,11 @@
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createServer, type Server } from 'node:https'
-import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
+import { chmod, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:https'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { image, imagePlace, imageReference } from '../images/image.ts'
 import { outsideRegistry } from './outside.ts'
 
@@ -13,21 +13,19 @@ import { outsideRegistry } from './outside.ts'
  * A registry like Docker Hub: it accepts only tokens, each for one repository. A token server issues them for a
  * password.
  */
-let folder: string
-let server: Server
+const folder = useEmptyFolder()
 let requests: string[]
 let scheme: 'Bearer' | 'Basic'
 let port: number
 const basic = `Basic ${btoa('somebody:the password')}`
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-outside-'))
   requests = []
   scheme = 'Bearer'
   const authority = await openAuthority(folder, 'demo')
   const { key, certificate } = await authority.server('registry', ['127.0.0.1'])
   await writeFile(join(folder, 'password'), 'the password\n', { mode: 0o600 })
-  server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
+  const server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
     const url = new URL(request.url ?? '', 'https://registry')
     const { authorization } = request.headers
     requests.push(`${request.method} ${url.pathname} ${authorization?.split(' ')[0] ?? '-'}`)
@@ -45,13 +43,7 @@ beforeEach(async () => {
     const status = { HEAD: 404, POST: 202, PUT: 201 }[request.method ?? ''] ?? 500
     request.resume().on('end', () => answer.writeHead(status, { location: '/v2/somebody/probe/blobs/uploads/1' }).end())
   })
-  await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-  port = (server.address() as AddressInfo).port
-})
-afterEach(async () => {
-  server.closeAllConnections()
-  server.close()
-  await rm(folder, { recursive: true })
+  port = await listen(server)
 })
 
 const named = (over = {}) => ({

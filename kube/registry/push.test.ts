@@ -1,12 +1,11 @@
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:https'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
+import { listen } from '../../engine/connection/testing/http.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { push as pushed } from '../images/image.ts'
 import { labRegistry, openRegistryIdentity } from './identity.ts'
 import type { Image } from './oci-layout.ts'
@@ -17,12 +16,11 @@ const image: Image = {
   manifest: { mediaType: 'application/vnd.oci.image.manifest.v1+json', content: Buffer.from('{}'), digest: 'sha256:0' },
   blobs: [{ digest: 'sha256:1', bytes: 1, content: Buffer.from('x') }],
 }
-let folder: string
+const folder = useEmptyFolder()
 let server: Server
 let requests: string[]
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'andamio-push-'))
   requests = []
   const { key, certificate } = await openRegistryIdentity(folder, 'demo', address)
   server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
@@ -30,12 +28,7 @@ beforeEach(async () => {
     const status = { HEAD: 404, POST: 202, PUT: 201 }[request.method ?? ''] ?? 500
     request.resume().on('end', () => answer.writeHead(status, { location: '/v2/probe/blobs/uploads/1' }).end())
   })
-  await new Promise<void>(done => server.listen(labRegistry.pushPort, address, done))
-})
-afterEach(async () => {
-  server.closeAllConnections()
-  server.close()
-  await rm(folder, { recursive: true })
+  await listen(server, labRegistry.pushPort, address)
 })
 
 async function push(mayWrite: () => Promise<void>): Promise<void> {

@@ -1,16 +1,16 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { Run } from '../../engine/play/run.ts'
-import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { expect, test, vi } from 'vitest'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { present } from '../../engine/resource/resource.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
-import { scratchFolder } from '../../mirror/testing/fixtures.ts'
 import { noClients } from './credentials.ts'
 import { mergedContexts, updateKubeconfig } from './kubeconfig.ts'
 
-const folder = scratchFolder()
+const folder = useEmptyFolder()
 const adminConf = `clusters:
 - cluster:
     certificate-authority-data: Y2E=
@@ -28,14 +28,10 @@ users:
 `
 
 function startRun(check = false) {
-  const run = new Run({
-    options: { playbook: 'up', check, forks: 1, yes: true },
+  const run = createRun({
+    options: { check, forks: 1, yes: true },
     lab: labOf(['cp'], { 'control-plane': ['cp'] }),
-    provider: strictProvider({}),
-    stateFolder: folder.path,
-    emit: () => undefined,
-    connect: () => Promise.reject(new Error('unexpected connection')),
-    signal: new AbortController().signal,
+    stateFolder: folder,
   })
   const reach = { ...run.reach(), readOn: async () => present(adminConf) }
   vi.spyOn(run, 'reach').mockReturnValue({ ...reach, addressOf: () => '198.51.100.8' })
@@ -48,18 +44,17 @@ test.each([
   ['is not written if none was fetched', undefined, undefined],
 ])('the kubeconfig %s', async (_, fetchedAt, server) => {
   const { run, reach } = startRun()
-  const path = join(folder.path, 'kubeconfig')
+  const path = join(folder, 'kubeconfig')
   if (fetchedAt) await writeKubeconfig({ ...reach, addressOf: () => fetchedAt }, path, '')
   await updateKubeconfig().perform(run)
   expect(await readServer(path, 'test')).toBe(server)
 })
 
 test('up keeps a merged context current and down removes it, both as --check predicts', async () => {
-  const file = join(folder.path, 'config')
+  const file = join(folder, 'config')
   vi.stubEnv('KUBECONFIG', file)
-  onTestFinished(() => void vi.unstubAllEnvs())
-  await writeKubeconfig({ ...startRun().reach, addressOf: () => '198.51.100.7' }, join(folder.path, 'kubeconfig'), '')
-  await new MergedContext('test', folder.path).add()
+  await writeKubeconfig({ ...startRun().reach, addressOf: () => '198.51.100.7' }, join(folder, 'kubeconfig'), '')
+  await new MergedContext('test', folder).add()
   const countChanges = async (step: ReturnType<typeof noClients>) => {
     const runs = [true, false, false].map(check => startRun(check).run)
     for (const run of runs) await step.perform(run)

@@ -1,13 +1,14 @@
 import assert from 'node:assert'
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import { waitForOutput } from '../../engine/process/testing/children.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { buildsFor } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace } from '../../kube/images/image.ts'
@@ -33,11 +34,10 @@ const signal = new AbortController().signal
 const contexts = ['broker', 'server'].map(name => imageContext(`file-manager/${name}`, 'linux/amd64'))
 const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit: () => undefined, signal })
 const running: ChildProcess[] = []
-let folder = ''
 let registry: TokenRegistry
 const stored = new Map<string, StoredImage>()
 
-folder = await mkdtemp(join(tmpdir(), 'andamio-file-manager-'))
+const folder = useSharedFolder()
 const passwordFile = join(folder, 'password')
 
 step('a registry outside the lab is running', async () => {
@@ -91,13 +91,13 @@ step('the images are small, share their first layer, and have the right commands
 
 step('both run on a read-only root, and connect to each other', async () => {
   const broker = await start('broker', of('broker').config.Cmd ?? [], ['--listen', '127.77.14.1:32002'])
-  await saying(broker, /listening on .*32002/)
+  await waitForOutput(broker, /listening on .*32002/, 30)
   const server = await start('server', of('server').config.Entrypoint ?? [], [
     '127.77.14.1',
     '--listen',
     '127.77.14.1:32001',
   ])
-  await saying(server, /registered at the broker/)
+  await waitForOutput(server, /registered at the broker/, 30)
   const files = await stat(join(folder, 'server/app/FileManagerDir'))
   expect([files.uid, files.gid], "owner of the server's folder").toEqual([10001, 10001])
 })
@@ -155,25 +155,7 @@ async function start(name: string, command: readonly string[], args: readonly st
   return child
 }
 
-/** Waits for a line in its log. */
-async function saying(child: ChildProcess, line: RegExp): Promise<void> {
-  let output = ''
-  await new Promise<void>((resolve, reject) => {
-    const limit = setTimeout(() => reject(new Error(`no ${line} within 30 s: ${output}`)), 30_000)
-    const read = (text: unknown) => {
-      output += String(text)
-      if (!line.test(output)) return
-      clearTimeout(limit)
-      resolve()
-    }
-    child.stdout?.on('data', read)
-    child.stderr?.on('data', read)
-    child.once('exit', code => reject(new Error(`it ended with ${code}: ${output}`)))
-  })
-}
-
-afterAll(async () => {
+afterAll(() => {
   for (const child of running) child.kill()
   registry?.stop()
-  await rm(folder, { recursive: true, force: true })
 })

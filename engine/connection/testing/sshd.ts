@@ -1,8 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { stopChild, waitForOutput } from '../../process/testing/children.ts'
 import type { KeyPair } from './keys.ts'
+import { findFreePort } from './port.ts'
 
 export interface Sshd {
   readonly port: number
@@ -19,7 +20,7 @@ export async function startSshd(
   settings: readonly string[] = [],
 ): Promise<Sshd> {
   mkdirSync('/run/sshd', { recursive: true }) // for sshd's privilege separation; usually its unit file creates it
-  const port = await freePort()
+  const port = await findFreePort()
   const authorized = join(folder, 'authorized_keys')
   writeFileSync(authorized, `${keys.user.publicLine}\n`, { mode: 0o600 })
   const config = [
@@ -43,42 +44,13 @@ export async function startSshd(
   server.stderr.on('data', chunk => {
     log += String(chunk)
   })
-  await listening(server)
+  await waitForOutput(server, /Server listening/)
   return {
     port,
     pid: server.pid ?? 0,
     get log() {
       return log
     },
-    close: () => ended(server),
+    close: () => stopChild(server, 'SIGTERM'),
   }
-}
-
-function listening(server: ChildProcess): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let output = ''
-    server.stderr?.on('data', chunk => {
-      output += String(chunk)
-      if (output.includes('Server listening')) resolve()
-    })
-    server.once('error', reject)
-    server.once('exit', code => reject(new Error(`sshd ended with status ${code}: ${output}`)))
-  })
-}
-
-function ended(server: ChildProcess): Promise<void> {
-  return new Promise(resolve => {
-    if (server.exitCode !== null) return resolve()
-    server.once('exit', () => resolve())
-    server.kill('SIGTERM')
-  })
-}
-
-export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const probe = createServer().listen(0, '127.0.0.1', () => {
-      const address = probe.address()
-      probe.close(() => (typeof address === 'object' && address ? resolve(address.port) : reject(new Error('no port'))))
-    })
-  })
 }

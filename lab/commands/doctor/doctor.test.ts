@@ -1,13 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { mkdtempSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
+import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { AndamioError } from '../../../engine/errors.ts'
@@ -15,6 +14,7 @@ import { openAuthority } from '../../../engine/pki/authority.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { useEmptyFolder, useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { doctor } from './doctor.ts'
@@ -23,7 +23,7 @@ import { listening, udpKnock, waysOf } from './network.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const home = mkdtempSync(join(tmpdir(), 'doctor-home-'))
+const home = useSharedFolder()
 let hosts: readonly Sshd[]
 beforeAll(async () => {
   const keys = { host: [makeKey(home, 'host')], user: makeKey(home, 'user') }
@@ -32,17 +32,10 @@ beforeAll(async () => {
   await mkdir(join(home, '.ssh'))
   await writeFile(join(home, '.ssh/known_hosts'), known.join(''))
 })
-afterAll(async () => {
-  await Promise.all(hosts.map(host => host.close()))
-  await rm(home, { recursive: true })
-})
+afterAll(() => Promise.all(hosts.map(host => host.close())))
 
-let folder: string
+const folder = useEmptyFolder()
 const path = (name: string) => join(folder, name)
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'doctor-'))
-})
-afterEach(() => rm(folder, { recursive: true }))
 
 /** Login settings for a host that is this machine. */
 const login = (host: 0 | 1) => `address: 127.0.0.1, port: ${hosts[host]?.port}, key: ${home}/user, agent: false`
@@ -184,10 +177,8 @@ describe('connections between hosts', () => {
 })
 
 it('finds a port in use that Kubernetes needs', async () => {
-  const squatter = createServer().listen(10257, '127.0.0.1')
-  await once(squatter, 'listening')
+  await listen(createServer(), 10257)
   const { stdout } = await look(`${one()}groups:\n  cluster: { children: [control-plane] }\n`)
-  squatter.close()
   expect(stdout).toContain('stops up The ports that Kubernetes needs are free\n           in use: 10257 on cp\n')
   const table = '  0: 0100007F:2811 00000000:0000 0A 00000000:00000000\n  1: 0100007F:192B 0100007F:D3F6 01 0:0\n'
   expect([...listening(table)]).toEqual([10257])

@@ -2,12 +2,13 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createPrivateKey, randomUUID, sign, X509Certificate } from 'node:crypto'
 import { openSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { createServer, type Server } from 'node:https'
-import { type AddressInfo, connect } from 'node:net'
+import { createServer } from 'node:https'
+import { connect } from 'node:net'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { stringify } from 'yaml'
+import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
 import { openAuthority } from '../../../engine/pki/authority.ts'
+import { until } from '../until.ts'
 
 const host = '127.0.0.1'
 const names = { service: 'the registry', issuer: 'starting the token server' }
@@ -48,8 +49,8 @@ export async function startTokenRegistry(
       JSON.stringify({ token: jwt(pair.certificate, pair.key.reveal(), account, access), expires_in: 300 }),
     )
   })
-  const realm = `https://${host}:${await listening(tokens)}/token`
-  const port = await freePort()
+  const realm = `https://${host}:${await bindPort(tokens)}/token`
+  const port = await findFreePort()
   const store = join(folder, 'store')
   await mkdir(store)
   const settings = {
@@ -87,27 +88,12 @@ function jwt(certificate: string, key: string, subject: string, access: readonly
   return `${text}.${signature.toString('base64url')}`
 }
 
-async function listening(server: Server): Promise<number> {
-  await new Promise<void>(done => server.listen(0, host, done))
-  return (server.address() as AddressInfo).port
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer()
-  const port = await listening(server)
-  await new Promise(done => server.close(done))
-  return port
-}
-
 async function answering(port: number, child: ChildProcess): Promise<void> {
-  const limit = Date.now() + 20_000
-  while (Date.now() < limit && child.exitCode === null) {
-    const open = await new Promise<boolean>(done => {
+  await until('the registry listens', 20, () => {
+    if (child.exitCode !== null) throw new Error(`the registry ended with status ${child.exitCode}`)
+    return new Promise<boolean>(done => {
       const socket = connect(port, host, () => done(true)).once('error', () => done(false))
       socket.once('connect', () => socket.destroy())
     })
-    if (open) return
-    await pause(100)
-  }
-  throw new Error('the registry did not listen within 20 s')
+  })
 }
