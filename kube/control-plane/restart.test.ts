@@ -26,6 +26,7 @@ sync() { :; }
 kill() { cat proc/net/tcp6 >killed; rm watches; }
 pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
 sleep() (
+  if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for file in /etc/kubernetes/manifests/*; do
     name=$(basename "$file" .yaml); cp "$file" "running/$name"
@@ -93,6 +94,13 @@ test('an API server that waits for its watches is killed, but only after it has 
   write(`${root}/proc/net/tcp6`, `0: ${'0'.repeat(32)}:192B ${'0'.repeat(32)}:0000 0A\n`.repeat(3))
   await restart({ 'kube-apiserver': '--new' })
   expect([flagsInEffect(), readFileSync(`${root}/killed`, 'utf8')]).toEqual(['--old --new --old --old', ''])
+})
+
+test('an API server that stalls without its etcd does not hold up the new one', async () => {
+  for (const file of ['watches', 'stalls']) write(`${root}/${file}`, '')
+  write(`${root}/proc/net/tcp6`, `0: ${'0'.repeat(32)}:192B ${'0'.repeat(32)}:0000 0A\n`)
+  await restart({ etcd: '--new', 'kube-apiserver': '--new' })
+  expect(flagsInEffect()).toBe('--new --new --old --old')
 })
 
 test.each(components)('if %s keeps crashing, all components get their previous manifests back', async name => {

@@ -176,17 +176,24 @@ if [ -n "$replaced" ]; then
 fi`
 
 /**
- * Defines the shell function `end_watches PID`. An API server that shuts down closes its port, and then waits for its
- * watches, which never end, until the kubelet kills it after 30 s. Other requests get 3 s here.
+ * Defines the shell function `end_old_api_server`, for one whose manifest was replaced. It closes its port, and then waits
+ * for its watches, which never end, until the kubelet kills it after 30 s. Other requests get 3 s here.
+ *
+ * Once its etcd has ended, it can complete no request. The kubelet would wait 34 s for one before it starts the new etcd.
  */
-const endWatchesScript = `end_watches() {
-  if grep -qsE ':${apiPort.toString(16).toUpperCase()} 0+:0000 0A' /proc/net/tcp6 /proc/net/tcp; then return; fi
-  sleep 3
-  if [ "$(pidof -s kube-apiserver)" = "$1" ]; then kill -9 "$1" || :; fi
+const endOldApiServerScript = `is_old() { [ -s "$work/$1.pid" ] && [ "$(pidof -s "$1")" = "$(cat "$work/$1.pid")" ]; }
+end_old_api_server() {
+  is_old kube-apiserver || return 0
+  if [ ! -s "$work/etcd.pid" ] || is_old etcd; then
+    if grep -qsE ':${apiPort.toString(16).toUpperCase()} 0+:0000 0A' /proc/net/tcp6 /proc/net/tcp; then return; fi
+    sleep 3
+  fi
+  if is_old kube-apiserver; then kill -9 "$(cat "$work/kube-apiserver.pid")" || :; fi
 }`
 
 /**
- * etcd goes first and the API server second, because the next ones exit without them. Each manifest is replaced by a rename, from
+ * etcd and the API server go first, because the others exit without them. They go together, unless the host is down: its
+ * etcd may then wait for a quorum for longer than an API server does. Each manifest is replaced by a rename, from
  * outside the folder that the kubelet reads. The script goes on if the operator's machine disconnects.
  */
 function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
@@ -199,7 +206,7 @@ manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio
 ${raw(getScript)}
 ${raw(probeScript)}
 ${raw(reclaimScript)}
-${raw(endWatchesScript)}
+${raw(endOldApiServerScript)}
 say() { echo "$*" >&2 || :; }
 # The logs of a component, without those of the pods that it had before the change.
 logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
@@ -220,14 +227,14 @@ await() {
     if [ "$refusals" -ge 3 ]; then refused="It runs, but refuses the kubelet's anonymous probe: $answer"; return 1; fi
     if [ -e "$work/$1.pid" ] && [ -n "$(logs "$1" '[3-9].log')" ]; then return 1; fi
     [ "$(date +%s)" -lt "$end" ] || return 1
-    if [ "$1" = kube-apiserver ] && [ -n "$old" ] && [ "$pid" = "$old" ]; then end_watches "$old"; fi
+    end_old_api_server
     sleep 2
   done
 }
 # Installs the manifests of one folder, and sets $failed to a component that does not become healthy.
 roll() {
   failed=
-  for group in etcd kube-apiserver 'kube-controller-manager kube-scheduler'; do
+  for group in ${isDown ? ['etcd', 'kube-apiserver'] : 'etcd kube-apiserver'} 'kube-controller-manager kube-scheduler'; do
     for name in $group; do
       rm -f "$work/$name.pid"; : >"$work/$name.pods"
       if [ -e "$work/$1/$name.yaml" ] && ! cmp -s "$work/$1/$name.yaml" "$manifests/$name.yaml"; then
@@ -237,9 +244,11 @@ roll() {
       fi
     done
     ${raw(isDown ? forgetOldPods : '')}
-    for name in $group; do await "$name" "$1" || { failed=$name; return; }; done
-    # An API server that cannot write may not start.
-    if [ "$group" = etcd ] && runs_here etcd && ! get http://127.0.0.1:2381 /health; then reclaim >/dev/null 2>&1 || :; fi
+    for name in $group; do
+      await "$name" "$1" || { failed=$name; return; }
+      # An API server that cannot write may not start.
+      if [ "$name" = etcd ] && runs_here etcd && ! get http://127.0.0.1:2381 /health; then reclaim >/dev/null 2>&1 || :; fi
+    done
   done
 }
 rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"
