@@ -41,6 +41,7 @@ export {
   encryptSecrets,
   joinControlPlanes,
   overlapIfNew,
+  overlapIfNewAndSingle,
   prepareEtcdHosts,
   removeApiProxy,
   removeControlPlanes,

@@ -27,21 +27,26 @@ export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => b
   },
 })
 
-/**
- * Performs `prepare`, then the other steps. In a new cluster, they overlap: `kubeadm init` waits only for its own host.
- * Otherwise a change of the control plane may need the workers' API proxy, or the hosts of etcd.
- */
-export function overlapIfNew(prepare: Step, ...steps: readonly Step[]): Step {
-  const ordered = inOrder(prepare, ...steps)
-  return {
-    ...ordered,
-    perform(run: Run): Promise<void> {
-      const { isNew, etcd, resets } = surveyOf(run.view(sharedTarget))
-      const overlaps = isNew && !etcd && !resets && !run.options.check
-      return (overlaps ? parallel(prepare, inOrder(...steps)) : ordered).perform(run)
-    },
+/** Performs `first`, then the other steps; in a new cluster for which `isSafe` holds, they overlap. */
+const overlapIf =
+  (isSafe: (run: Run) => boolean) =>
+  (first: Step, ...steps: readonly Step[]): Step => {
+    const ordered = inOrder(first, ...steps)
+    return {
+      ...ordered,
+      perform(run: Run): Promise<void> {
+        const { isNew, etcd, resets } = surveyOf(run.view(sharedTarget))
+        const overlaps = isNew && !etcd && !resets && !run.options.check && isSafe(run)
+        return (overlaps ? parallel(first, inOrder(...steps)) : ordered).perform(run)
+      },
+    }
   }
-}
+
+/** `kubeadm init` needs only its own host. A later change may need the workers' API proxy, or the hosts of etcd. */
+export const overlapIfNew = overlapIf(() => true)
+
+/** With a single control plane: one that joins interrupts the API. */
+export const overlapIfNewAndSingle = overlapIf(run => !isHighlyAvailable(run.view(sharedTarget).lab))
 
 /** Before any setting changes: without leader election, only one control plane may be left. */
 export const removeControlPlanes = (): Step =>

@@ -1999,11 +1999,10 @@ declare const needRunningHosts: () => Step;
 declare const buildAhead: () => Step;
 /** Prints where the apps answer and what, with the NodePorts that the cluster has given them. */
 declare const appAddresses: () => Step;
-/**
- * Performs `prepare`, then the other steps. In a new cluster, they overlap: `kubeadm init` waits only for its own host.
- * Otherwise a change of the control plane may need the workers' API proxy, or the hosts of etcd.
- */
-declare function overlapIfNew(prepare: Step, ...steps: readonly Step[]): Step;
+/** `kubeadm init` needs only its own host. A later change may need the workers' API proxy, or the hosts of etcd. */
+declare const overlapIfNew: (first: Step, ...steps: readonly Step[]) => Step;
+/** With a single control plane: one that joins interrupts the API. */
+declare const overlapIfNewAndSingle: (first: Step, ...steps: readonly Step[]) => Step;
 /** Before any setting changes: without leader election, only one control plane may be left. */
 declare const removeControlPlanes: () => Step;
 /** Before a restore there is no survey, and the inventory alone says where etcd runs. */
@@ -2099,7 +2098,7 @@ declare function needUpstream(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, checkControlPlane, cluster, confirmDemo, confirmDisturbing, confirmDown, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needExportedData, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, overlapIfNew, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, readingAhead, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, storeProtection, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, checkControlPlane, cluster, confirmDemo, confirmDisturbing, confirmDown, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needExportedData, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, overlapIfNew, overlapIfNewAndSingle, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, readingAhead, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, storeProtection, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
 }
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;

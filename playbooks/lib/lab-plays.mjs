@@ -70,10 +70,12 @@ export function clusterPlays(words, restore) {
           restore
             ? inOrder(...startControlPlane, restore.afterControlPlane)
             : words.overlapIfNew(prepareNodes, ...startControlPlane),
-          play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
-          words.upgradeControlPlanes(),
-          words.joinControlPlanes(),
-          play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
+          words.overlapIfNewAndSingle(
+            play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
+            words.upgradeControlPlanes(),
+            words.joinControlPlanes(),
+            play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
+          ),
           words.upgradeNodes(),
           words.removeApiProxy(),
           words.encryptSecrets(),

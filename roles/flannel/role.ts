@@ -24,7 +24,7 @@ export const flannel = defineRole({
     const api = apiEndpointOf(lab)
     const data = { images, podSubnet, apiAddress: api.address, apiPort: api.port }
     return [
-      // Waits for the control plane only: the other nodes join after this.
+      // Waits for the control plane only: the other nodes wait when they join.
       ...applied(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
       ...controlPlanes.map(node => podsReady({ what: `flannel on ${node}`, ...flannelPods, node })),
       nodesReady(controlPlanes),
