@@ -12,6 +12,12 @@ import { images } from './images.ts'
 const packages = ['moto[ec2]==5.2.1', 'flask==3.1.3', 'flask-cors==6.0.5']
 const startLimitSeconds = 90
 
+/** One request at a time: moto's own server has threads, and its state has no locks. */
+const serve = `import sys
+from moto.server import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import run_simple
+run_simple('127.0.0.1', int(sys.argv[1]), DomainDispatcherApplication(create_backend_app))`
+
 export interface Moto {
   readonly url: string
   /** Empties the account. */
@@ -28,7 +34,7 @@ export async function startMoto(): Promise<Moto> {
   const env = { ...process.env, MOTO_AMIS_PATH: join(folder, 'images.json') }
   const stdio = ['ignore', 'ignore', 'ignore'] as const
   // The server is killed with this process, however that ends.
-  const words = ['--pdeathsig', 'KILL', '--', python, '-m', 'moto.server', '-H', '127.0.0.1', '-p', String(port)]
+  const words = ['--pdeathsig', 'KILL', '--', python, '-c', serve, String(port)]
   const server = spawn('setpriv', words, { env, stdio: [...stdio] })
   const url = `http://127.0.0.1:${port}`
   const stop = async () => {
