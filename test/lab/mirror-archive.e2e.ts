@@ -5,12 +5,11 @@
  */
 
 import assert from 'node:assert'
-import { spawn } from 'node:child_process'
 import { mkdir, mkdtemp, readdir, rm, stat, symlink, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
-import { outputOf } from '../support/child-output.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
@@ -34,9 +33,8 @@ async function linkPrograms(): Promise<void> {
 }
 
 async function mirror(exit: number, env: NodeJS.ProcessEnv, ...args: readonly string[]): Promise<string> {
-  const child = spawn(process.execPath, [cli, 'mirror', ...args], { env: { ...process.env, ...env } })
-  child.stdout.pipe(process.stdout, { end: false })
-  const { code, stdout, stderr } = await outputOf(child, '')
+  const options = { env: { ...process.env, ...env }, onOutput: (chunk: Buffer) => process.stdout.write(chunk) }
+  const { exit: code, stdout, stderr } = await runForText(process.execPath, [cli, 'mirror', ...args], options)
   expect(code, `exit status of mirror ${args[0]}: ${stderr}`).toEqual(exit)
   return stdout + stderr
 }

@@ -1,11 +1,10 @@
-import { spawn } from 'node:child_process'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { runForText } from '../../engine/process/testing/children.ts'
 import { runHere } from '../../engine/provider/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import manifest from '../../package.json' with { type: 'json' }
-import { outputOf } from './child-output.ts'
 import { type PlaybookResult, project, type RunningPlaybook, startCommand } from './run-playbook.ts'
 
 export interface LaptopOptions {
@@ -94,8 +93,8 @@ chmod +x ${folder}/bin/andamio ${folder}/bin/clienteFileManager`
 
   /** Runs a program and returns its stdout. Throws if it fails. */
   async exec(...command: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await outputOf(spawn(this.enter, command, { timeout: 300_000 }), '')
-    if (code !== 0) throw new Error(`${command.join(' ')} ended with status ${code}: ${stdout}${stderr}`)
+    const { exit, stdout, stderr } = await runForText(this.enter, command, { timeoutSeconds: 300 })
+    if (exit !== 0) throw new Error(`${command.join(' ')} ended with status ${exit}: ${stdout}${stderr}`)
     return stdout
   }
 
