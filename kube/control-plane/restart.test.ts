@@ -30,9 +30,12 @@ sleep() (
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for file in /etc/kubernetes/manifests/*; do
     name=$(basename "$file" .yaml); cp "$file" "running/$name"
+    logs=/var/log/pods/kube-system_$name-cp_$(cksum <"$file" | tr -d ' ')/$name
     if grep -qe --bad "$file"; then
-      logs=/var/log/pods/kube-system_$name-cp_new/$name; rm "running/$name"; mkdir -p "$logs"
-      echo '2026Z stderr F Error: unknown flag: --bad' >"$logs/3.log"
+      rm "running/$name"; mkdir -p "$logs"
+      echo '2026Z stderr F Error: unknown flag: --bad' >"$logs/$(ls "$logs" | wc -l).log"
+    elif grep -qe --late "$file" && [ ! -e "$logs" ]; then
+      rm "running/$name"; mkdir -p "$logs"; : >"$logs/3.log"
     fi
   done
 )
@@ -113,6 +116,16 @@ test.each(components)('if %s keeps crashing, all components get their previous m
     },
   })
   expect(flagsInEffect()).toBe('--old --old --old --old')
+})
+
+test('restarts while etcd was away do not count against the API server', async () => {
+  await restart({ etcd: '--new', 'kube-apiserver': '--late' })
+  expect(flagsInEffect()).toBe('--new --late --old --old')
+})
+
+test('a rollback that fails is not reported as done', async () => {
+  for (const file of filesOf('etcd')) write(file, manifestOf('etcd', '--bad'))
+  await expect(restart({ etcd: '--bad-too' })).rejects.toMatchObject({ failure: { code: 'control-plane-down' } })
 })
 
 test("an API server that refuses the kubelet's probe is rolled back", async () => {

@@ -210,6 +210,7 @@ ${raw(endOldApiServerScript)}
 say() { echo "$*" >&2 || :; }
 # The logs of a component, without those of the pods that it had before the change.
 logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
+restarts() { { echo 0; logs "$1" '*.log' | sed 's,.*/,,; s,.log,,'; } | sort -n | tail -n 1; }
 # A new manifest must also pass its own probe. Counts the refusals, which waiting does not end.
 ready() {
   healthy "$1" || return 1
@@ -223,9 +224,11 @@ await() {
   runs_here "$1" || return 0
   say "[control-plane] waiting for $1"
   refusals=0 old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
+  # An API server has exited for as long as its etcd was away.
+  most=3; if [ "$1" = kube-apiserver ]; then most=$(($(restarts "$1") + 3)); fi
   until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && ready "$1" "$2"; do
     if [ "$refusals" -ge 3 ]; then refused="It runs, but refuses the kubelet's anonymous probe: $answer"; return 1; fi
-    if [ -e "$work/$1.pid" ] && [ -n "$(logs "$1" '[3-9].log')" ]; then return 1; fi
+    if [ -e "$work/$1.pid" ] && [ "$(restarts "$1")" -ge "$most" ]; then return 1; fi
     [ "$(date +%s)" -lt "$end" ] || return 1
     end_old_api_server
     sleep 2
@@ -266,7 +269,10 @@ log=$(logs "$broken" '*.log' | xargs -r grep -hE ' F ([Ee]rror|[EF][0-9]{4}|flag
 # An etcd that has started in a new version may have converted its data.
 image() { grep -s ' image: ' "$1/etcd.yaml" || :; }
 if [ "$broken" != etcd ] && [ "$(image "$work/old")" != "$(image "$manifests")" ]; then rm -f "$work/old/etcd.yaml"; fi
-if [ -e "$work/old/$broken.yaml" ]; then roll old; say ${rolledBack}; fi
+if [ -e "$work/old/$broken.yaml" ]; then
+  roll old
+  if [ -z "$failed" ]; then say ${rolledBack}; else broken=$failed; fi
+fi
 say "\${refused:-$log}"; say "$broken does not start"
 exit 1`
 }
