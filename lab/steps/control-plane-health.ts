@@ -4,6 +4,8 @@ import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { Node, Pod } from '../../kube/api/objects.ts'
+import type { ClusterReader } from '../../kube/api/reader.ts'
+import { podReadiness } from '../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../kube/checks/spread.ts'
 import { alarmFailures, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
@@ -47,11 +49,16 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
       api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
       api.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
     ])
-    const troubles = await podTroubles(api, pods.filter(isComponent))
-    const reporting = pods.filter(isComponent).map(({ spec }) => spec.nodeName)
-    const silent = hosts.filter(host => !reporting.includes(host))
+    const mirrors = pods.filter(isComponent)
+    const silent = hosts.filter(host => !mirrors.some(({ spec }) => spec.nodeName === host))
     if (silent.length > 0) return `the kubelet of ${silent.join(', ')} reports none`
+    const unready = mirrors.filter(pod => !podReadiness(pod).ready)
+    const troubles = await podTroubles(api, await askKubelets(api, unready))
     if (troubles.length > 0) return troubles.join('; ')
+    if (unready.length > 0)
+      run.remind(
+        'The control plane is ready, but status and kubectl may list its pods as not ready for another minute.',
+      )
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
       const lab = { asked: { inventory: run.lab.asked?.inventory } }
@@ -61,4 +68,15 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     }
     return true
   })
+}
+
+/**
+ * The static pods behind these mirror pods, where their kubelets answer. After an outage of the API, a kubelet updates no
+ * mirror pod until its watch has reconnected, which takes up to a minute.
+ */
+async function askKubelets(api: ClusterReader, mirrors: readonly Pod[]): Promise<readonly Pod[]> {
+  const hosts = new Set(mirrors.flatMap(({ spec }) => spec.nodeName ?? []))
+  const pods = (await Promise.all([...hosts].map(host => api.listKubeletPods(host).catch(() => [])))).flat()
+  const keyOf = ({ metadata }: Pod): string => `${metadata.namespace}/${metadata.name}`
+  return mirrors.map(mirror => pods.find(pod => keyOf(pod) === keyOf(mirror)) ?? mirror)
 }
