@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
 import { inventoryView } from '../../engine/play/role.ts'
+import { present } from '../../engine/resource/resource.ts'
 import { cluster } from '../../kube/api/cluster.ts'
+import { ApiUnreachable } from '../../kube/api/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { expectPresent } from '../../kube/nodes/target.ts'
@@ -47,6 +49,19 @@ test('the kubelet decides about a pod whose mirror pod is not ready', async () =
   expect(await check(lab, ['cp'], [ready])).toEqual([expect.stringContaining('for another minute')])
   await expect(check(lab, ['cp'], [readPod()])).rejects.toThrow('pod kube-dns-1')
   await expect(check(lab, ['cp'], [])).rejects.toThrow('pod kube-dns-1')
+})
+
+test.each([
+  [35, [expect.stringMatching(/cp:6443 does not answer, so the plan is incomplete.*status/)]],
+  [0, []],
+])('a plan with %i unknown objects asks whether the API is down only if it has any', async (unknown, reminders) => {
+  const run = new FakeLab().run({ check: true })
+  const reader = { readiness: () => Promise.reject(new ApiUnreachable('cp:6443', 'ECONNREFUSED')) }
+  const counts = new Map([[cluster.name, { unknown }]])
+  await checkControlPlane().perform(
+    Object.assign(run, { counts, hostsIn: () => ['cp'], api: async () => present({ reader }) }),
+  )
+  expect(run.reminders).toEqual(reminders)
 })
 
 test('a run waits for a control plane whose kubelet reports no pod', async () => {

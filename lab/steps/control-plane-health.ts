@@ -3,6 +3,7 @@ import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { ApiUnreachable } from '../../kube/api/errors.ts'
 import type { Node, Pod } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
@@ -28,10 +29,25 @@ export const checkControlPlane = (): Step =>
       const hosts = run.options.onlyRoles ? [] : run.hostsIn(controlPlaneGroup)
       if (hosts.length === 0) return
       await withPlay(run, title, [cluster.name], async () => {
-        if (!run.options.check) await Promise.all([requireNoAlarm(run), awaitPods(run, hosts)])
+        await (run.options.check ? remindOfOutage(run) : Promise.all([requireNoAlarm(run), awaitPods(run, hosts)]))
       })
     },
   })
+
+/** Otherwise such a plan ends with a count of unknowns, far below their cause. */
+async function remindOfOutage(run: Run): Promise<void> {
+  const { ok = 0, unknown = 0 } = run.counts.get(cluster.name) ?? {}
+  if (unknown === 0 || ok > 0) return
+  const api = await run.api(cluster)
+  if (api.is !== 'present') return
+  await api.state.reader.readiness().catch((error: unknown) => {
+    if (!(error instanceof ApiUnreachable)) return
+    run.remind(`${error.message}, so the plan is incomplete. For the cause and its repair: ${commandOf(run, 'status')}`)
+  })
+}
+
+const commandOf = ({ lab }: Run, name: string, ...args: readonly string[]): string =>
+  commandFor({ asked: { inventory: lab.asked?.inventory } }, name, ...args)
 
 async function requireNoAlarm(run: Run): Promise<void> {
   const members = run.hostsIn(surveyOf(run.view(cluster.name)).etcd ? etcdGroup : controlPlaneGroup)
@@ -61,9 +77,8 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
       )
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
-      const lab = { asked: { inventory: run.lab.asked?.inventory } }
       run.remind(
-        `${describeCrowding(crowded)}. To move it: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', name)}`,
+        `${describeCrowding(crowded)}. To move it: ${commandOf(run, 'kubectl', '-n', namespace, 'delete', 'pod', name)}`,
       )
     }
     return true
