@@ -80,6 +80,7 @@ step('predictions match what happened', async () => {
   figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
   figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
   figure('other faults', score.faults.length, { atMost: 0 }, '')
+  assert(score.states > 0 || ofHosts + ofCluster === 0, 'the steps before have scored states')
   assert(score.changes >= score.states, 'the states differ from the complete one')
 })
 

@@ -43,6 +43,9 @@ const ends = new Set<number | null>([0, 2, 3, 70])
  * checksums, so have all objects of the cluster, and every command on a host was one that only reads.
  */
 export async function onlyLooks(lab: TestLab): Promise<void> {
+  // The cluster removes this signature by itself, a minute after `kubeadm init`.
+  const readInfo = () => lab.kubectl('-n kube-public get configmap cluster-info -o yaml')
+  await expect.poll(readInfo, { timeout: 180_000, interval: 3000 }).not.toContain('jws-kubeconfig')
   const before = await lab.on('cp', objects)
   assert(before.split('\n').length > 100, 'there are objects to compare')
   for (const host of hosts) await lab.on(host, noteNode)
