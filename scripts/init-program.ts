@@ -44,7 +44,11 @@ export function initProgram(args: readonly string[]): Promise<number> {
       "Writes an inventory that runs a project: it finds the project's manifests and Dockerfiles, or converts its Compose file.",
     )
     .argument('[folder]', 'the project', '.')
-    .addOption(new Option('--from <inventory>', 'take the hosts of this inventory').choices(shipped).default(usual))
+    .addOption(
+      new Option('--from <inventory>', 'take the hosts of this inventory')
+        .choices(shipped)
+        .default(usual, 'local as root on x86-64 Linux, else docker'),
+    )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
   return asProgram(program, about, args, async () => {

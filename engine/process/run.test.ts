@@ -18,7 +18,7 @@ test('returns the exit status and both streams, and reports every line', async (
 })
 
 test('reports a program that cannot be started', async () => {
-  expect(await runProgram('no-such-program', [])).toMatchObject({ code: null, startError: { code: 'ENOENT' } })
+  expect(await runProgram('/no-such-program', [])).toMatchObject({ code: null, startError: { code: 'ENOENT' } })
 })
 
 test('a timeout ends the whole group', async () => {

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
-import { TestRunner } from 'vitest'
+import { TestRunner, test } from 'vitest'
 
 /** `root`, `linux`, or a program: its absolute path, or its name on the PATH. */
 export type Need = 'root' | 'linux' | (string & {})
@@ -21,6 +21,11 @@ export function suiteNeeds(...all: readonly Need[]): void {
   const { name, suite, file } = TestRunner.getCurrentSuite()
   const skipped = name && suite ? suite : file
   skipped.mode = 'skip'
+  if (skipped !== file) return
+  // The rest of the file may use the program while it loads. runner.ts catches this.
+  const reason = `this file needs ${all.join(' and ')}`
+  test.skipIf(true)(reason, () => undefined)
+  throw Object.assign(new Error(reason), { code: 'unmet-need' })
 }
 
 function isMet(need: Need): boolean {
