@@ -1,11 +1,19 @@
 /** Lists the end-to-end tests, or gives each selected file to vitest, in the namespaces that its level needs. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { didYouMean } from '../engine/suggest.ts'
-import { levels, type Result, recordResult, summarize, type TestFile, testFiles } from './support/catalog.ts'
+import {
+  describeCommit,
+  levels,
+  type Result,
+  recordResult,
+  summarize,
+  type TestFile,
+  testFiles,
+} from './support/catalog.ts'
 import { project } from './support/run-playbook.ts'
 
 const list = levels.flatMap(level => [
@@ -46,6 +54,7 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const vitest = ['node_modules/.bin/vitest', 'run', '-c', 'vitest.e2e.config.ts', `--outputFile.junit=${report}`]
   const words = [...(await prepare(file)), ...vitest, ...filter, file.path]
   const env = { ...process.env, ANDAMIO_E2E_ARGS: JSON.stringify(args), ANDAMIO_E2E_FOLDER: sharedFolder }
+  const commit = record ? describeCommit() : ''
   const began = performance.now()
   const { status } = spawnSync('env', words, { cwd: project, env, stdio: 'inherit' })
   const junit = existsSync(report) ? readFileSync(report, 'utf8') : ''
@@ -54,10 +63,21 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const passed = count('tests') - failed - skipped
   // For vitest, a run in which every test is skipped is a success.
   const isSuccess = status === 0 && passed > 0 && (skipped === 0 || title !== undefined)
-  return { args: [...args, ...filter], isSuccess, passed, failed, skipped, seconds: (performance.now() - began) / 1000 }
+  return {
+    commit,
+    args: [...args, ...filter],
+    isSuccess,
+    passed,
+    failed,
+    skipped,
+    seconds: (performance.now() - began) / 1000,
+  }
 }
 
 const files = names.split(',').flatMap(select)
+for (const { name, path } of args.length > 0 ? files : [])
+  if (!/process\.argv|parseArgs|support\/(corpus|user-project)\.ts/.test(readFileSync(path, 'utf8')))
+    command.error(`${name} takes no argument such as ${args[0]}. Separate tests with commas.`, { exitCode: 64 })
 const sharedFolder = mkdtempSync(join(tmpdir(), 'andamio-e2e-'))
 const summary: string[] = []
 for (const file of files) {
@@ -66,5 +86,8 @@ for (const file of files) {
   if (!result.isSuccess) process.exitCode = 1
   summary.push(`${file.name}: ${result.passed} passed, ${result.failed} failed, ${result.skipped} skipped`)
 }
-rmSync(sharedFolder, { recursive: true })
+const labs = join(sharedFolder, 'small/state/andamio')
+if (existsSync(labs) && readdirSync(labs).some(lab => existsSync(join(labs, lab, 'hosts'))))
+  summary.push(`The shared lab was not removed; its inventory and state are in ${sharedFolder}/small`)
+else rmSync(sharedFolder, { recursive: true })
 console.log(summary.join('\n'))

@@ -255,9 +255,11 @@ async function shrink(): Promise<void> {
   await lab.succeed('verify')
 }
 
-step('earlier: the release c265968 builds a lab, which gets data', buildEarlier, firstUp)
-step('earlier: the lab keeps its manual changes until the user agrees', takeOver)
-step('earlier: one variable encrypts its Secrets', encryption)
+describe('earlier', () => {
+  step('the release c265968 builds a lab, which gets data', buildEarlier, firstUp)
+  step('the lab keeps its manual changes until the user agrees', takeOver)
+  step('one variable encrypts its Secrets', encryption)
+})
 
 describe('one', () => {
   beforeAll(() => prepare(1), firstUp)

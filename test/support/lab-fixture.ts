@@ -16,6 +16,7 @@ export const firstUp = minutes(90)
 /** A lab that does not exist yet, for tests that build it themselves. */
 export function useNewLab(options: LabOptions): TestLab {
   const lab = new TestLab({ ...options, folder: KEEP_LAB && resolve(KEEP_LAB, options.name) })
+  afterEach(({ task }) => task.result?.state === 'fail' && lab.killRuns())
   afterAll(() => lab.end())
   return lab
 }

@@ -191,13 +191,13 @@ export class TestLab {
 
   /** Removes the lab, and fails if anything is left. */
   async down(): Promise<void> {
-    await this.#killRuns()
+    await this.killRuns()
     await this.succeed('down', '--yes')
     expect(await this.listLeftovers(), 'leftovers').toEqual([])
   }
 
   async end(): Promise<void> {
-    await this.#killRuns()
+    await this.killRuns()
     const variables = Object.entries(this.env).map(pair => pair.join('='))
     if (this.#isKept) return say(`kept: ${variables.join(' ')} npx andamio status --inventory ${this.inventory}`)
     await this.down()
@@ -205,7 +205,7 @@ export class TestLab {
   }
 
   /** After a failure or a timeout, a run may still hold the lab's lock. */
-  async #killRuns(): Promise<void> {
+  async killRuns(): Promise<void> {
     for (const { kill, done } of this.#running) {
       kill('SIGKILL')
       await done
