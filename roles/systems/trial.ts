@@ -55,7 +55,9 @@ export class Trial {
   }
 
   async begin(): Promise<void> {
-    await this.writer.create({ ...itself, metadata: { name: this.namespace } })
+    // Kubernetes' own default, which a hardened cluster has changed.
+    const labels = { 'pod-security.kubernetes.io/enforce': 'privileged' }
+    await this.writer.create({ ...itself, metadata: { name: this.namespace, labels } })
     const account = this.ref({ apiVersion: 'v1', kind: 'ServiceAccount' }, 'default')
     // Pods are refused until then.
     await this.until(`the service account of ${this.namespace}`, async () =>
