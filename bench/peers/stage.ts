@@ -18,7 +18,7 @@ import { renderLimit } from './render/limit.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
 import { spoiled, type Work } from './work.ts'
 
-export interface StageWish {
+export interface StageSpec {
   readonly work: Work
   readonly hosts: number
   /** Added to every round trip by the kernel of each host (netem). */
@@ -50,7 +50,7 @@ export class Stage {
     this.hosts = [...machines.found].map(([name, host]) => benchHost(name, host))
   }
 
-  static async open(wish: StageWish, peers: PeersEnvironment): Promise<Stage> {
+  static async open(wish: StageSpec, peers: PeersEnvironment): Promise<Stage> {
     const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
     const names = Array.from({ length: wish.hosts }, (_, index) => `h${index + 1}`)
     let machines: Machines | undefined

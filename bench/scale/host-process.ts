@@ -5,7 +5,7 @@
 import { type Answer, answerTo } from './answers.ts'
 import { startSshServer } from './ssh-server.ts'
 
-export interface HostsWish {
+export interface HostsSpec {
   readonly hostKey: string
   readonly userKey: string
   readonly count: number
@@ -13,7 +13,7 @@ export interface HostsWish {
 }
 
 process.once('disconnect', () => process.exit())
-process.once('message', async (wish: HostsWish) => {
+process.once('message', async (wish: HostsSpec) => {
   const ports: number[] = []
   for (let host = 0; host < wish.count; host++) {
     const { port } = await startSshServer({

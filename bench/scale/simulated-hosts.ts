@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
 import type { Answer } from './answers.ts'
-import type { HostsWish } from './host-process.ts'
+import type { HostsSpec } from './host-process.ts'
 
 /** Several processes, so that the run never waits for a single one. */
 const processes = 2
@@ -42,7 +42,7 @@ export async function simulateHosts(
   )
   const parts = children.map(async (child, index) => {
     const own = Math.ceil((count - index) / children.length)
-    child.send({ hostKey, userKey, count: own, answers } satisfies HostsWish)
+    child.send({ hostKey, userKey, count: own, answers } satisfies HostsSpec)
     const [ports] = (await once(child, 'message')) as [number[]]
     return ports
   })

@@ -4,7 +4,7 @@ import { compare, removal } from './content.ts'
 import { partBlocker, partText, partWarnings, removalBlocker, rootFile } from './file-part.ts'
 import { checkName, checkPath } from './names.ts'
 import { type Mounted, type UnitState, unitProbe } from './systemd-probe.ts'
-import { applyUnit, type UnitWish, unitChanges, unitRemoval } from './unit.ts'
+import { applyUnit, type UnitSpec, unitChanges, unitRemoval } from './unit.ts'
 
 export interface MountOptions {
   /** `/dev/sdb1`, or `10.0.0.5:/srv/share`. */
@@ -42,7 +42,7 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
   }
   const unit = mountUnit(where)
   const file = rootFile(`/etc/systemd/system/${unit}`, what instanceof Late ? what.map(text) : text(what))
-  const wish: UnitWish = { unit, inputs: [], enabled: true, running: true, file }
+  const wish: UnitSpec = { unit, inputs: [], enabled: true, running: true, file }
   /** Reported only if something else is mounted there; without any mount, `running` differs. */
   const wrong = (mounted: Mounted) => compare({ source: what }, { source: mounted.source })
   return {

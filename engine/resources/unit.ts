@@ -18,7 +18,7 @@ import { checkName } from './names.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
 import { markerOf, sumInputs, type UnitState, unitFiles, unitProbe, writeMarker } from './systemd-probe.ts'
 
-export interface UnitWish {
+export interface UnitSpec {
   /** With its suffix. */
   readonly unit: string
   readonly enabled?: boolean
@@ -45,7 +45,7 @@ const goesWithItsFile = (enabled: string, { content }: FilePart): boolean =>
   ofAnotherFile.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
 const enabledAtAll = new Set(['enabled', 'enabled-runtime', 'linked'])
 
-export function unitChanges(wish: UnitWish, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
+export function unitChanges(wish: UnitSpec, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
   const state = is.is === 'present' ? is.state : undefined
   const file = wish.file ? partChanges('file', wish.file, state?.file ?? null) : []
   const attributes: Record<string, boolean> = {}
@@ -61,7 +61,7 @@ export function unitChanges(wish: UnitWish, is: Present<UnitState> | Absent, wil
 
 /** A unit that still runs with older files must be restarted; the change names those files. */
 function staleChanges(
-  { running: wished, inputs, file }: UnitWish,
+  { running: wished, inputs, file }: UnitSpec,
   state: UnitState | undefined,
   will: WillChange,
   fileChanges: boolean,
@@ -76,7 +76,7 @@ function staleChanges(
 /** Changes only what differs; a running unit is restarted only if it is stale. */
 export async function applyUnit(
   on: HostWriter,
-  wish: UnitWish,
+  wish: UnitSpec,
   is: Present<UnitState> | Absent,
   unseen: WillChange = { change: () => false },
 ): Promise<void> {
@@ -101,7 +101,7 @@ export async function applyUnit(
   await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(wish.file, state?.file ?? null) })
 }
 
-function validation({ unit, validate }: UnitWish): readonly string[] {
+function validation({ unit, validate }: UnitSpec): readonly string[] {
   if (validate === undefined) return []
   return [
     sh`(
@@ -111,7 +111,7 @@ ${raw(validate)}
 }
 
 /** systemd restarts a unit that cannot reload. Changes of the unit itself always need a restart. */
-function startVerb({ reload, inputs }: UnitWish, state: UnitState | undefined): string {
+function startVerb({ reload, inputs }: UnitSpec, state: UnitState | undefined): string {
   if (!running(state)) return 'start'
   return reload && state?.stale.every(path => inputs.includes(path)) ? 'reload-or-restart' : 'restart'
 }
@@ -126,7 +126,7 @@ const isUnread = (state: UnitState | undefined): boolean => state === undefined 
  * Earlier files in the list may have been a unit's own, so check again what systemd has read. If the resource's file
  * replaces a package's, systemd does not detect that by itself.
  */
-function reloadWhereNeeded({ unit, file }: UnitWish, state: UnitState | undefined): string {
+function reloadWhereNeeded({ unit, file }: UnitSpec, state: UnitState | undefined): string {
   if (state?.stale.includes(unitFiles)) return 'systemctl daemon-reload'
   return sh`case $(systemctl show --property=NeedDaemonReload,LoadState,FragmentPath -- ${unit}) in
   (*=yes*|*=not-found*) systemctl daemon-reload ;;
@@ -147,7 +147,7 @@ systemctl daemon-reload
 systemctl reset-failed -- ${unit} 2>/dev/null || :`
 
 function start(
-  { unit, inputs, file }: UnitWish,
+  { unit, inputs, file }: UnitSpec,
   { verb, unread }: { readonly verb: string; readonly unread: boolean },
 ): readonly string[] {
   const reads = file ? [...inputs, file.path] : inputs

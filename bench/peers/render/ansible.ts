@@ -3,7 +3,7 @@ import type { BenchHost } from '../bench-host.ts'
 import { mountOptions, type Work } from '../work.ts'
 import { type Files, sourceOf } from './files.ts'
 
-export interface AnsibleWish {
+export interface AnsibleSpec {
   readonly key: string
   /** Folder of the stage, also for sockets and temporary files. */
   readonly folder: string
@@ -16,7 +16,7 @@ export interface AnsibleWish {
  * Returns a playbook with Ansible's own modules, and its configurations. They have Ansible's fastest settings: forks
  * for all hosts, no facts, an explicit interpreter, and only the required collection.
  */
-export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: AnsibleWish): Files {
+export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: AnsibleSpec): Files {
   const owned = ({ mode, owner }: { mode: string; owner: string }) => ({ mode, owner, group: owner })
   const tasks = [
     ...(work.packages.length > 0
@@ -53,7 +53,7 @@ export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: Ans
 }
 
 function settings(
-  { key, folder, collections, mitogen }: AnsibleWish,
+  { key, folder, collections, mitogen }: AnsibleSpec,
   hosts: number,
   { pipelining = true, strategy = 'linear' }: { pipelining?: boolean; strategy?: string },
 ): string {

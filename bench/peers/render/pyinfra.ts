@@ -7,7 +7,7 @@ import { fstabLine } from './shell.ts'
  * Returns a deploy with pyinfra's operations. By default, pyinfra reads each fact once per run, one path at a time, and
  * processes all hosts in parallel.
  */
-export function renderPyinfra(work: Work, hosts: readonly BenchHost[], { key, folder }: PyinfraWish): Files {
+export function renderPyinfra(work: Work, hosts: readonly BenchHost[], { key, folder }: PyinfraSpec): Files {
   const owned = ({ mode, owner }: { mode: string; owner: string }) =>
     `user=${show(owner)}, group=${show(owner)}, mode=${show(mode.slice(1))}`
   const operations = [
@@ -36,7 +36,7 @@ export function renderPyinfra(work: Work, hosts: readonly BenchHost[], { key, fo
   }
 }
 
-export interface PyinfraWish {
+export interface PyinfraSpec {
   readonly key: string
   readonly folder: string
 }

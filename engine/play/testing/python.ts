@@ -8,7 +8,7 @@ import { cacheFolder } from '../folders.ts'
 const run = promisify(execFile)
 const limit = { timeout: 600_000 }
 
-export interface PythonWish {
+export interface PythonSpec {
   /** For users, and a part of the folder's name. */
   readonly name: string
   /** With versions: `moto==5.2.1`. Another list makes another environment. */
@@ -20,7 +20,7 @@ export interface PythonWish {
 }
 
 /** Returns the folder of a virtual environment in the cache, which is created once, completely or not at all. */
-export async function pythonEnvironment({ name, packages, besides = [], finish }: PythonWish): Promise<string> {
+export async function pythonEnvironment({ name, packages, besides = [], finish }: PythonSpec): Promise<string> {
   const wanted = JSON.stringify([packages, besides])
   const key = createHash('sha256').update(wanted).digest('hex').slice(0, 16)
   const folder = join(cacheFolder(), 'python', `${name}-${key}`)

@@ -16,7 +16,7 @@ import { nameOfNetwork, type Way } from './network.ts'
 const loginUser = 'debian'
 const loginId = 1000
 
-export interface HostWish {
+export interface HostSpec {
   readonly lab: string
   readonly host: string
   readonly stateFolder: string
@@ -44,7 +44,7 @@ type HostState = { readonly state: string }
 const bootLimitSeconds = 600
 
 /** A container that runs as a host and answers on its SSH port. */
-export function dockerHost(wish: HostWish): Resource<HostState, undefined> {
+export function dockerHost(wish: HostSpec): Resource<HostState, undefined> {
   const { lab, host, image, memory, cpus, client } = wish
   const layout = labLayout(wish.stateFolder)
   const name = nameOf(lab, host)
@@ -85,7 +85,7 @@ export function stoppedDockerHost({
   host,
   stateFolder,
   client,
-}: Pick<HostWish, 'lab' | 'host' | 'stateFolder' | 'client'>): Resource<HostState, undefined> {
+}: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client'>): Resource<HostState, undefined> {
   return {
     kind: 'docker-host',
     id: host,
@@ -109,7 +109,7 @@ async function readState(client: DockerClient, layout: LabLayout, host: string):
 
 /** Removes the host's container in any state, and its volume. */
 export function noDockerHost(
-  wish: Pick<HostWish, 'lab' | 'host' | 'stateFolder' | 'client' | 'emit'>,
+  wish: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client' | 'emit'>,
 ): Resource<HostState, undefined> {
   const { lab, host, stateFolder, client } = wish
   const layout = labLayout(stateFolder)
@@ -140,7 +140,7 @@ const endLimitSeconds = 300
 const stillEnding = /could not kill|did not receive an exit event|removal of container .* is already in progress/i
 
 /** Docker gives a killed container 10 s to end, and then reports an error. The processes of a busy host need longer. */
-async function removeContainer({ client, host, emit }: Pick<HostWish, 'client' | 'host' | 'emit'>, name: string) {
+async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' | 'host' | 'emit'>, name: string) {
   const ends = performance.now() + endLimitSeconds * 1000
   do {
     try {
@@ -191,7 +191,7 @@ const isUnclear = ({ state }: Container): boolean =>
   !['running', 'created', 'configured', 'initialized', 'exited', 'stopped', 'paused'].includes(state)
 const whyUnclear = ({ name, state }: Container): string => `the state of its container ${name} is ${state}`
 
-async function create(wish: HostWish, layout: LabLayout): Promise<void> {
+async function create(wish: HostSpec, layout: LabLayout): Promise<void> {
   const { lab, host, client, image, memory, cpus } = wish
   const name = nameOf(lab, host)
   const record = readRecord(layout.network)
@@ -220,7 +220,7 @@ async function create(wish: HostWish, layout: LabLayout): Promise<void> {
 }
 
 /** What makes a container of the image this host. An archive goes through stdin, because it contains a private key. */
-async function seed({ host, files }: HostWish, lab: LabLayout): Promise<string> {
+async function seed({ host, files }: HostSpec, lab: LabLayout): Promise<string> {
   const layout = lab.host(host)
   const file = (path: string, content: string, mode = 0o644) => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
@@ -236,7 +236,7 @@ async function seed({ host, files }: HostWish, lab: LabLayout): Promise<string> 
   ]).toString('latin1')
 }
 
-async function untilItAnswers(wish: HostWish, layout: LabLayout): Promise<void> {
+async function untilItAnswers(wish: HostSpec, layout: LabLayout): Promise<void> {
   const { lab, host, client, emit, signal } = wish
   emit({ type: 'wait', host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds, seconds: 0 })
   const found = findHost(host, layout, await client.containers(true), await wish.way())
@@ -257,7 +257,7 @@ async function untilItAnswers(wish: HostWish, layout: LabLayout): Promise<void> 
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, stillHope, signal })) return
   throw await didNotBoot(wish, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 
-  async function didNotBoot({ recreate }: HostWish, cause: string): Promise<AndamioError> {
+  async function didNotBoot({ recreate }: HostSpec, cause: string): Promise<AndamioError> {
     const name = nameOf(lab, host)
     const log = await client.ask('logs', '--tail', '12', name).catch(() => '')
     return new AndamioError({

@@ -58,7 +58,7 @@ export async function wayTo(client: DockerClient, platform: string = process.pla
 
 export const nameOfNetwork = (lab: string): string => `andamio-${lab}`
 
-export interface NetworkWish {
+export interface NetworkSpec {
   readonly lab: string
   readonly stateFolder: string
   readonly client: DockerClient
@@ -69,7 +69,7 @@ export interface NetworkWish {
 type NetworkState = { readonly subnet: string; readonly recorded: boolean }
 
 /** The lab's own network, in which each host keeps its address. */
-export function dockerNetwork(wish: NetworkWish): Resource<NetworkState, undefined> {
+export function dockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
   const { lab, stateFolder, client } = wish
   const layout = labLayout(stateFolder)
   return {
@@ -95,7 +95,7 @@ export function dockerNetwork(wish: NetworkWish): Resource<NetworkState, undefin
   }
 }
 
-export function noDockerNetwork(wish: NetworkWish): Resource<NetworkState, undefined> {
+export function noDockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
   const { network } = labLayout(wish.stateFolder)
   return {
     kind: 'docker-network',
@@ -109,7 +109,7 @@ export function noDockerNetwork(wish: NetworkWish): Resource<NetworkState, undef
   }
 }
 
-async function look({ lab, stateFolder, client }: NetworkWish): Promise<Answer<NetworkState>> {
+async function look({ lab, stateFolder, client }: NetworkSpec): Promise<Answer<NetworkState>> {
   const layout = labLayout(stateFolder)
   const owner = ownerOf(layout)
   if (owner === undefined) return absent

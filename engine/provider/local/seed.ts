@@ -5,7 +5,7 @@ import { usageError } from '../../errors.ts'
 import { addressIn, operatorNumber } from '../lab/subnet.ts'
 import { type DebianArchive, type DebianRelease, debianArchives, debianItself, sourcesFor } from './apt-sources.ts'
 
-interface SeedWish {
+interface SeedSpec {
   readonly host: string
   readonly address: string
   readonly subnet: string
@@ -30,7 +30,7 @@ const loginId = 1000
  * Builds the seed, an archive that turns a copy of the base image into a specific host: it is unpacked at the first
  * boot, like user data in a cloud. Contains the host's private key.
  */
-export async function makeSeed(wish: SeedWish): Promise<Buffer> {
+export async function makeSeed(wish: SeedSpec): Promise<Buffer> {
   const [modules, resolver, archives] = await Promise.all([kernelLists(wish.kernel), hostResolver(), machineArchives()])
   const file = (path: string, content: string, mode = 0o644): TarEntry => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
@@ -68,7 +68,7 @@ const cloudSeed = (host: string, userData: string): TarEntry[] => [
   { path: 'var/lib/cloud/seed/nocloud/user-data', mode: 0o600, content: userData },
 ]
 
-const networkUnit = ({ address, subnet }: SeedWish): string => `[Match]
+const networkUnit = ({ address, subnet }: SeedSpec): string => `[Match]
 Name=vec0
 
 [Network]

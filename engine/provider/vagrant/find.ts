@@ -8,7 +8,7 @@ import type { HostLayout } from '../lab/layout.ts'
 import type { Found } from '../provider.ts'
 import { type Machine, statusOf, type VagrantClient } from './client.ts'
 
-interface FindWish {
+interface FindSpec {
   readonly host: string
   readonly machine: string
   readonly layout: HostLayout
@@ -19,7 +19,7 @@ interface FindWish {
 /** State of all hosts. Takes one call for the status, and one more for the SSH settings of running machines. */
 export async function findMachines(
   client: VagrantClient,
-  wishes: readonly FindWish[],
+  wishes: readonly FindSpec[],
 ): Promise<ReadonlyMap<string, Found>> {
   const begun = new Set(wishes.filter(({ machine }) => machineBegun(client.folder, machine)))
   try {
@@ -45,9 +45,9 @@ function failureWords(error: unknown): string {
   return error instanceof Error ? error.message : 'Vagrant was not called'
 }
 
-const absent = ({ address }: FindWish): Found => ({ is: 'absent', ...(address ? { address } : {}) })
+const absent = ({ address }: FindSpec): Found => ({ is: 'absent', ...(address ? { address } : {}) })
 
-async function findMachine(client: VagrantClient, wish: FindWish): Promise<Found> {
+async function findMachine(client: VagrantClient, wish: FindSpec): Promise<Found> {
   const { host, machine, layout, address } = wish
   const found = (await client.machines()).get(machine)
   const stopped = (why: string): Found => ({ is: 'stopped', why, ...(address ? { address } : {}) })

@@ -9,7 +9,7 @@ import { machineId, readRecord, writeRecord } from './find.ts'
 
 type KnownState = { readonly address: string }
 
-interface HostKeyWish {
+interface HostKeySpec {
   readonly host: string
   readonly machine: string
   readonly layout: HostLayout
@@ -23,7 +23,7 @@ interface HostKeyWish {
  * A machine's host keys, and the address at which other hosts reach it, read once through Vagrant's own SSH connection.
  * Valid as long as Vagrant's id for the machine stays the same: until then any other key is refused.
  */
-export function knownMachine(wish: HostKeyWish): Resource<KnownState, undefined> {
+export function knownMachine(wish: HostKeySpec): Resource<KnownState, undefined> {
   const { host, machine, layout, client, begun, network } = wish
   return {
     kind: 'host-key',
@@ -54,7 +54,7 @@ export function knownMachine(wish: HostKeyWish): Resource<KnownState, undefined>
   }
 }
 
-interface AddressWish {
+interface AddressSpec {
   readonly host: string
   /** Address that Vagrant itself connects to. */
   readonly hostName: string
@@ -66,7 +66,7 @@ interface AddressWish {
  * Chooses the address that all other hosts can reach: that of the second card if the first is behind NAT, where every
  * machine has the same address. Throws `machine-no-address` if there is none, or more than one.
  */
-function chooseAddress(wish: AddressWish, { addresses, defaultCard }: GuestFacts): string {
+function chooseAddress(wish: AddressSpec, { addresses, defaultCard }: GuestFacts): string {
   const { host, hostName, network } = wish
   const all = addresses.map(({ address }) => address)
   const cards = addresses.filter(({ real }) => real)

@@ -9,7 +9,7 @@ import { statusOf, type VagrantClient } from './client.ts'
 /** State name of the machine's provider: `running`, `poweroff` ... */
 export type MachineState = { readonly state: string }
 
-export interface VagrantMachineWish {
+export interface VagrantMachineSpec {
   readonly host: string
   /** Its name in the Vagrantfile. */
   readonly machine: string
@@ -24,7 +24,7 @@ export interface VagrantMachineWish {
 }
 
 /** A machine that runs. */
-export function vagrantMachine(wish: VagrantMachineWish): Resource<MachineState, undefined> {
+export function vagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
   return {
     kind: 'vagrant-machine',
     id: wish.host,
@@ -45,7 +45,7 @@ export function vagrantMachine(wish: VagrantMachineWish): Resource<MachineState,
 }
 
 /** A machine that does not run. A saved one stays so, because `vagrant halt` would discard its memory. */
-export const haltedVagrantMachine = (wish: VagrantMachineWish): Resource<MachineState, undefined> => ({
+export const haltedVagrantMachine = (wish: VagrantMachineSpec): Resource<MachineState, undefined> => ({
   ...vagrantMachine(wish),
   diff: is =>
     is.is === 'absent' || statusOf(is.state) === 'startable'
@@ -55,7 +55,7 @@ export const haltedVagrantMachine = (wish: VagrantMachineWish): Resource<Machine
 })
 
 /** Destroys the machine and its disk. Only for a project of our own. */
-export function noVagrantMachine(wish: VagrantMachineWish): Resource<MachineState, undefined> {
+export function noVagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
   return {
     kind: 'vagrant-machine',
     id: wish.host,
@@ -65,13 +65,13 @@ export function noVagrantMachine(wish: VagrantMachineWish): Resource<MachineStat
   }
 }
 
-async function look({ machine, client, begun }: VagrantMachineWish): Promise<Answer<MachineState>> {
+async function look({ machine, client, begun }: VagrantMachineSpec): Promise<Answer<MachineState>> {
   if (!begun()) return absent
   const found = (await client.machines()).get(machine)
   return found === undefined || statusOf(found) === 'absent' ? absent : present({ state: found.state })
 }
 
-async function untilItRuns({ host, machine, client, emit, signal, patience }: VagrantMachineWish): Promise<void> {
+async function untilItRuns({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
   const { limit, every } = patience ?? { limit: 300, every: 3 }
   let began = performance.now()
   let started = false

@@ -35,7 +35,7 @@ export const noVagrantfile = (folder: string): AnyResource => ({
 /** Kind and id under which reports show a file of the project, in place of its full path. */
 const inProjectAs = (id: string) => ({ kind: 'vagrant-file', id })
 
-interface MachineWish {
+interface MachineSpec {
   readonly lab: string
   readonly host: string
   readonly box: Box
@@ -46,7 +46,7 @@ interface MachineWish {
 const machineFileOf = (folder: string, host: string): string => join(folder, 'machines', `${host}.json`)
 
 /** Settings of a host for the Vagrantfile. The address comes from the lab's network. */
-export function machineFile(folder: string, layout: LabLayout, wish: MachineWish): AnyResource {
+export function machineFile(folder: string, layout: LabLayout, wish: MachineSpec): AnyResource {
   const { lab, host, box, memory, cpus } = wish
   const content = new Late(`address of ${host}`, () => {
     const network = readRecord(layout.network)
@@ -90,7 +90,7 @@ function netmaskOf(subnet: string): string {
   return [0, 8, 16, 24].map(from => 256 - 2 ** (8 - Math.min(8, Math.max(0, bits - from)))).join('.')
 }
 
-interface VagrantNetworkWish {
+interface VagrantNetworkSpec {
   readonly lab: string
   /** Path of the file with subnet and addresses. */
   readonly record: string
@@ -103,7 +103,7 @@ interface VagrantNetworkWish {
 const allowed = Array.from({ length: 8 }, (_, index) => `192.168.${56 + index}.0/24`)
 
 /** Network of the hosts' second cards, with the address of each host. Vagrant creates it with the first machine. */
-export function vagrantNetwork(wish: VagrantNetworkWish): Resource<Network, undefined> {
+export function vagrantNetwork(wish: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
     ...identity(wish),
     diff(is) {
@@ -126,7 +126,7 @@ export function vagrantNetwork(wish: VagrantNetworkWish): Resource<Network, unde
   }
 }
 
-export function noVagrantNetwork(wish: VagrantNetworkWish): Resource<Network, undefined> {
+export function noVagrantNetwork(wish: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
     ...identity(wish),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
@@ -136,7 +136,7 @@ export function noVagrantNetwork(wish: VagrantNetworkWish): Resource<Network, un
 
 type Network = { readonly [Key in keyof NetworkRecord]: NetworkRecord[Key] }
 
-const identity = ({ lab, record }: VagrantNetworkWish) => ({
+const identity = ({ lab, record }: VagrantNetworkSpec) => ({
   kind: 'vagrant-network',
   id: lab,
   probe: onOperator<Network>(async () => {
@@ -145,7 +145,7 @@ const identity = ({ lab, record }: VagrantNetworkWish) => ({
   }),
 })
 
-async function freeOf({ lab, record }: VagrantNetworkWish): Promise<string> {
+async function freeOf({ lab, record }: VagrantNetworkSpec): Promise<string> {
   const taken = await subnetsOfOthers(record)
   const free = allowed.find(subnet => !taken.some(other => overlaps(subnet, other)))
   if (free !== undefined) return free

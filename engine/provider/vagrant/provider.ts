@@ -152,14 +152,14 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
   }
 }
 
-export interface SizeWish {
+export interface SizeSpec {
   readonly host: string
   readonly memory: string
   readonly cpus: number
 }
 
 /** Describes changed sizes that a machine gets only when it restarts, and how to do that: one sentence each. */
-export const sizeDiffers = (folder: string, wishes: readonly SizeWish[]): readonly string[] =>
+export const sizeDiffers = (folder: string, wishes: readonly SizeSpec[]): readonly string[] =>
   wishes.flatMap(({ host, memory, cpus }) => {
     const written = machineBegun(folder, host) ? writtenSize(folder, host) : undefined
     if (written === undefined) return []
