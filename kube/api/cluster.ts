@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parse } from 'yaml'
 import { loopback } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
+import type { Run } from '../../engine/play/run.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
@@ -13,6 +14,12 @@ import { ClusterWriter } from './writer.ts'
 
 /** Group whose hosts run the control plane. */
 export const controlPlaneGroup = 'control-plane'
+
+/** The first control plane that runs. */
+export function pickControlPlane({ lab, found }: Run): string {
+  const hosts = lab.groups.get(controlPlaneGroup) ?? []
+  return hosts.find(host => found.get(host)?.is === 'running') ?? hosts[0] ?? ''
+}
 
 export const apiPort = 6443
 /** With several control planes, the port on each node's loopback interface at which HAProxy leads to them. */

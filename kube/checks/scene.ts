@@ -1,7 +1,7 @@
 import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { adminConfPath, controlPlaneGroup } from '../api/cluster.ts'
+import { adminConfPath, pickControlPlane } from '../api/cluster.ts'
 import { NoAnswer } from './cluster-reader.ts'
 
 /** Part of a demo: commands as a user would type them, with their output. */
@@ -27,7 +27,7 @@ export const followed = (check: Check, after: () => Promise<void>, before?: () =
 
 /** Shows and runs a command of kubectl on the control plane. */
 export const onMaster = async (run: Run, words: string): Promise<void> => {
-  const host = masterOf(run)
+  const host = pickControlPlane(run)
   typed(run, `kubectl ${words}`, host)
   printed(run, await kubectl(run, words))
 }
@@ -39,11 +39,12 @@ export async function onHost(run: Run, host: string, command: string): Promise<v
 }
 
 /** Output of a command of kubectl on the control plane, also after an interrupt; the check fails if the command does. */
-export const kubectl = (run: Run, words: string): Promise<string> => outputOf(run, masterOf(run), kubectlScript(words))
+export const kubectl = (run: Run, words: string): Promise<string> =>
+  outputOf(run, pickControlPlane(run), kubectlScript(words))
 
 /** Like a command of kubectl there that may change something, such as `exec`; each word is quoted. */
 export async function kubectlOf(run: Run, words: readonly string[], timeoutSeconds = 120): Promise<string> {
-  const { connection } = await run.session(masterOf(run))
+  const { connection } = await run.session(pickControlPlane(run))
   const stdin = kubectlScript(words.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
   if (code === 0) return stdout.toString().trim()
@@ -59,12 +60,6 @@ const hasLostApi = (stderr: string): boolean =>
 
 /** For a root shell on the control plane. */
 export const kubectlScript = (words: string): string => `export KUBECONFIG=${adminConfPath}\nkubectl ${words}`
-
-/** The first control plane that runs. */
-export function masterOf({ lab, found }: Run): string {
-  const hosts = lab.groups.get(controlPlaneGroup) ?? []
-  return hosts.find(host => found.get(host)?.is === 'running') ?? hosts[0] ?? ''
-}
 
 /** Output of a script that may be repeated; the check fails if the script does. */
 export async function outputOf(run: Run, host: string, script: string): Promise<string> {

@@ -1,9 +1,8 @@
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { cluster } from '../../kube/api/cluster.ts'
+import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
-import { masterOf } from '../../kube/checks/scene.ts'
 import { balancerOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from './lab-systems.ts'
 
@@ -27,10 +26,10 @@ export async function listServices(run: Run): Promise<readonly Service[]> {
 export function clientPorts(run: Run, services: readonly Service[]): readonly ClientPort[] {
   const nodePorts = services.flatMap(service =>
     (service.spec.ports ?? []).flatMap(({ nodePort: port, protocol }) =>
-      port && protocol === 'TCP' ? [{ target: masterOf(run), port, description: serviceName(service) }] : [],
+      port && protocol === 'TCP' ? [{ target: pickControlPlane(run), port, description: serviceName(service) }] : [],
     ),
   )
-  const [worker = masterOf(run)] = run.lab.groups.get('workers') ?? []
+  const [worker = pickControlPlane(run)] = run.lab.groups.get('workers') ?? []
   const balancer = balancerOf(run.view(sharedTarget)) ?? worker
   const hostPorts = systemsIn(run).flatMap(({ system, use: { opens = {} } }) =>
     Object.entries(opens).map(([purpose, port]) => ({

@@ -4,9 +4,9 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { loopback, unprivileged } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
+import { pickControlPlane } from '../../kube/api/cluster.ts'
 import { type AnyObject, type KubeObject, refOf, type Service } from '../../kube/api/objects.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { masterOf } from '../../kube/checks/scene.ts'
 import { withBuiltImage } from '../../kube/images/build.ts'
 import { allImages, buildsInLab } from '../../roles/images/role.ts'
 import { selectedApp } from '../../roles/systems/system.ts'
@@ -122,7 +122,9 @@ async function listNodePorts(run: Run, services: readonly Service[]): Promise<re
   const ports = clientPorts(run, services).filter(({ description }) => names.includes(description))
   const [first] = ports
   const isDirect = first !== undefined && (await run.ports.isDirect(first.target, first.port))
-  const [address, condition] = isDirect ? [run.ports.addressOf(masterOf(run)), ''] : [loopback, afterForward(run)]
+  const [address, condition] = isDirect
+    ? [run.ports.addressOf(pickControlPlane(run)), '']
+    : [loopback, afterForward(run)]
   return ports.map(via => ({
     url: `http://${address}:${via.port}`,
     remark: ` for ${via.description}${condition}`,

@@ -15,8 +15,7 @@ import { RunStopped } from '../../engine/play/stop.ts'
 import { refuseUnwritable } from '../../engine/report/file.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import { apiPort, cluster } from '../../kube/api/cluster.ts'
-import { masterOf } from '../../kube/checks/scene.ts'
+import { apiPort, cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import { noCluster, readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
 
@@ -139,7 +138,7 @@ export function kubeconfig(file: string | undefined, { merge = false } = {}): St
       const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
       if (file) await refuseUnwritable(path)
       const reach = run.reach()
-      const host = masterOf(run)
+      const host = pickControlPlane(run)
       const direct = reach.addressOf(host) === undefined || (await run.ports.isDirect(host, apiPort))
       const forwarded = withApiAt(reach, { host: loopback, port: apiPort })
       await writeKubeconfig(direct ? reach : forwarded, path, byUp(run, 'Build it'))

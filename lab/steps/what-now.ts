@@ -3,8 +3,8 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
+import { pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
-import { masterOf } from '../../kube/checks/scene.ts'
 import { clientPorts, listServices, usageHints } from '../inventory/client-ports.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { hasCluster } from '../inventory/own-roles.ts'
@@ -38,7 +38,7 @@ const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficP
 
 /** The systems' hints, with an address that works from this machine. */
 async function reachableHints(run: Run): Promise<readonly string[]> {
-  const address = run.ports.addressOf(masterOf(run))
+  const address = run.ports.addressOf(pickControlPlane(run))
   if (address === undefined) return []
   // The lab is complete by now: a hint must not fail the run.
   const services = await listServices(run).catch(() => [])

@@ -5,9 +5,8 @@ import { loopback, unprivileged } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { apiPort } from '../../../kube/api/cluster.ts'
+import { apiPort, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
-import { masterOf } from '../../../kube/checks/scene.ts'
 import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
 import { needsForward } from '../../steps/kubeconfig.ts'
 
@@ -55,7 +54,7 @@ export function forward(args: readonly string[] = []): Step {
 
 /** The API is forwarded only if the kubeconfig needs that: Docker Desktop's own Kubernetes has the same local port. */
 async function indirectApi(run: Run): Promise<readonly ClientPort[]> {
-  const target = masterOf(run)
+  const target = pickControlPlane(run)
   const isDirect = !(await needsForward(run)) && (await run.ports.isDirect(target, apiPort))
   return isDirect ? [] : [{ target, port: apiPort, description: 'Kubernetes API' }]
 }
@@ -81,7 +80,7 @@ function resolveSpec(
   services: readonly Service[],
 ): ClientPort {
   if (name === undefined)
-    return offered.find(each => each.port === port) ?? { target: masterOf(run), port, description: '' }
+    return offered.find(each => each.port === port) ?? { target: pickControlPlane(run), port, description: '' }
   const hosts = run.lab.hosts.map(host => host.name)
   if (hosts.includes(name)) return { target: name, port, description: '' }
   const service = services.find(each => serviceName(each) === name)

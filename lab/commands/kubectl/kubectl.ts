@@ -11,8 +11,7 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { findProgram } from '../../../engine/provider/tool/call-tool.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { adminConf, adminConfPath, type ReachedAdminConf } from '../../../kube/api/cluster.ts'
-import { masterOf } from '../../../kube/checks/scene.ts'
+import { adminConf, adminConfPath, pickControlPlane, type ReachedAdminConf } from '../../../kube/api/cluster.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
 
@@ -104,7 +103,7 @@ function refuseLocalCommand(run: Run, args: readonly string[]): void {
   throw usageError({
     code: 'kubectl-needed',
     message: `kubectl ${subcommand} needs kubectl on this machine`,
-    cause: `none is installed, so it would run on ${masterOf(run)}`,
+    cause: `none is installed, so it would run on ${pickControlPlane(run)}`,
     next: `Install kubectl, or use: ${alternatives.get(subcommand)}`,
   })
 }

@@ -1,9 +1,8 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { apiPort, serverName } from '../../../kube/api/cluster.ts'
+import { apiPort, pickControlPlane, serverName } from '../../../kube/api/cluster.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { ask, type Way } from '../../../kube/checks/http.ts'
-import { masterOf } from '../../../kube/checks/scene.ts'
 import { siteOf } from '../site-address.ts'
 
 /** The ServiceAccount of manifests/monitoring/50-viewer.yaml. */
@@ -23,8 +22,8 @@ export const viewerIsReadOnly: Check = {
     const site = await siteOf(run, 'monitoring')
     const page = clientOf(run, { ...site, url: `${site.url}cluster/` })
     // The page passes on neither writes nor Secrets, so only the API itself shows the token's rights.
-    const address = run.ports.addressOf(masterOf(run))
-    expect(address !== undefined, `${masterOf(run)} is not running`)
+    const address = run.ports.addressOf(pickControlPlane(run))
+    expect(address !== undefined, `${pickControlPlane(run)} is not running`)
     const api = clientOf(run, { url: `https://${serverName}:${apiPort}/`, address, ca: cluster.ca })
 
     await page('GET', pods, 401)

@@ -1,11 +1,12 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { ask, readBodyPrefix } from '../../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
-import { kubectlScript, masterOf, printed, typed } from '../../../kube/checks/scene.ts'
+import { kubectlScript, printed, typed } from '../../../kube/checks/scene.ts'
 import { siteOf } from '../site-address.ts'
 
 const timeoutSeconds = 300
@@ -48,8 +49,8 @@ export const demo = (): readonly Check[] => strategies(true)
 const strategies = (shown: boolean): readonly Check[] => {
   /** Runs kubectl for the examples, and returns its output. The check fails if the command does. */
   const kubectl = async (run: Run, words: string): Promise<string> => {
-    if (shown) typed(run, `kubectl -n rollouts ${words}`, masterOf(run))
-    const { connection } = await run.session(masterOf(run))
+    if (shown) typed(run, `kubectl -n rollouts ${words}`, pickControlPlane(run))
+    const { connection } = await run.session(pickControlPlane(run))
     const stdin = kubectlScript(`-n rollouts ${words}`)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
     const output = `${stdout}${stderr}`.trim()

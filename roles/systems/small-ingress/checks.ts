@@ -1,12 +1,13 @@
 import { type Check, expect, oncePerRun } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Ingress, KindRef } from '../../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { ask, readBodyPrefix, type Way } from '../../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../../kube/checks/load.ts'
-import { kubectlOf, masterOf, printed, typed } from '../../../kube/checks/scene.ts'
+import { kubectlOf, printed, typed } from '../../../kube/checks/scene.ts'
 import { imageOf } from '../../images/role.ts'
 import { nodePorts } from '../../load-balancer/role.ts'
 import { siteOf } from '../site-address.ts'
@@ -142,7 +143,7 @@ const swapped = (shown: boolean): Check => ({
   async look(run) {
     const lead = async (app: string) => {
       const words = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
-      if (shown) typed(run, `kubectl ${words.join(' ')}`, masterOf(run))
+      if (shown) typed(run, `kubectl ${words.join(' ')}`, pickControlPlane(run))
       const output = await kubectlOf(run, words)
       if (shown) printed(run, output)
     }

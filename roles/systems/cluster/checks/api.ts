@@ -1,11 +1,11 @@
 import { type Check, expect } from '../../../../engine/play/checks.ts'
 import type { Run } from '../../../../engine/play/run.ts'
-import { apiPort, controlPlaneGroup, serverName } from '../../../../kube/api/cluster.ts'
+import { apiPort, controlPlaneGroup, pickControlPlane, serverName } from '../../../../kube/api/cluster.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, askText } from '../../../../kube/checks/http.ts'
 import { kindOf } from '../../../../kube/checks/namespace.ts'
-import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
+import { outputOf } from '../../../../kube/checks/scene.ts'
 import { stringsAt } from '../../../../kube/manifest/references.ts'
 import { kinds, type Lesson } from '../../lessons/checks/lesson.ts'
 import type { Trial } from '../../trial.ts'
@@ -16,7 +16,7 @@ const namespace = 'rbac'
 /** Arguments of `ask` for a request with a token, or with no credentials. */
 async function requestTo(run: Run, path: string, token?: string, body?: object): Promise<Parameters<typeof ask>> {
   const headers = { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) }
-  const way = { address: masterOf(run), ca: (await clusterOf(run)).ca }
+  const way = { address: pickControlPlane(run), ca: (await clusterOf(run)).ca }
   const content = body && { body: [Buffer.from(JSON.stringify(body))] }
   const url = `https://${serverName}:${apiPort}${path}`
   return [body ? 'POST' : 'GET', url, { ...way, ...content, headers, limitMs: 120_000, run }]

@@ -2,13 +2,13 @@
 import { type Check, expect, skipUnless } from '../../../../engine/play/checks.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { sh } from '../../../../engine/shell/sh.ts'
-import { controlPlaneGroup, proxyPort } from '../../../../kube/api/cluster.ts'
+import { controlPlaneGroup, pickControlPlane, proxyPort } from '../../../../kube/api/cluster.ts'
 import { conditionOf, type Lease, type Node } from '../../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../../kube/checks/cluster-reader.ts'
 import { settled } from '../../../../kube/checks/hosts.ts'
 import { askText, untilAllAnswer } from '../../../../kube/checks/http.ts'
 import { limitSeconds } from '../../../../kube/checks/namespace.ts'
-import { kubectlOf, masterOf, outputOf } from '../../../../kube/checks/scene.ts'
+import { kubectlOf, outputOf } from '../../../../kube/checks/scene.ts'
 import { describeHealth } from '../../../../kube/control-plane/etcd.ts'
 import { type Part, untilHealthy, whileStopped, whyUnhealthy } from '../../../../kube/faults/components.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
@@ -81,7 +81,7 @@ export const lostApiServer = (run: Run): Check =>
           expect(nodes.includes(`node/${part.host}`), `kubectl lists ${nodes}`)
         }
         expect((await whyUnhealthy(run, part)) !== undefined, `the API server of ${part.host} has not stopped`)
-        return `stopped on ${part.host}: ${requests} of ${requests} commands on ${masterOf(run)} worked, through HAProxy`
+        return `stopped on ${part.host}: ${requests} of ${requests} commands on ${pickControlPlane(run)} worked, through HAProxy`
       })
       return thenSettle(run, experiment)
     },
@@ -212,7 +212,7 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
   const host = spare.findLast(name => pods.some(({ spec }) => spec.nodeName === name))
   expect(host !== undefined, `no pod runs on ${spare.join(' or ')}`)
   const lost = pods.filter(({ spec }) => spec.nodeName === host).map(nameOf)
-  const url = `http://${masterOf(run)}:${nodePort}/`
+  const url = `http://${pickControlPlane(run)}:${nodePort}/`
   await untilAllAnswer(run, [url], limitSeconds)
   return whileStopped(run, [{ host, name: 'kubelet' }], async () => {
     await (await run.hostWriter(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
@@ -246,7 +246,7 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
   const parts = etcdHosts(run).map((host): Part => ({ host, name: 'etcd' }))
   const needed = quorumOf(parts.length)
   const [spare, decisive] = [parts.slice(needed), parts.slice(needed - 1, needed)]
-  const url = `http://${masterOf(run)}:${(await deployWeb(trial, 1)).nodePort}/`
+  const url = `http://${pickControlPlane(run)}:${(await deployWeb(trial, 1)).nodePort}/`
   await untilAllAnswer(run, [url], limitSeconds)
   const written: string[] = []
   const write = (name: string) =>

@@ -6,6 +6,7 @@ import type { Run } from '../../../../engine/play/run.ts'
 import { counted } from '../../../../engine/report/text.ts'
 import type { HostShell } from '../../../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../../../engine/shell/sh.ts'
+import { pickControlPlane } from '../../../../kube/api/cluster.ts'
 import { type Backup, controlPlaneSection, readBackup, writeBackup } from '../../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../../kube/backup/key.ts'
 import { stageEtcd } from '../../../../kube/backup/restore-etcd.ts'
@@ -18,7 +19,7 @@ import {
   timerFolder,
 } from '../../../../kube/backup/snapshot.ts'
 import { clusterOf } from '../../../../kube/checks/cluster-reader.ts'
-import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
+import { outputOf } from '../../../../kube/checks/scene.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { etcdSnapshots } from '../../../etcd-snapshots/role.ts'
 import { kinds } from '../../lessons/checks/lesson.ts'
@@ -137,7 +138,7 @@ export const restore: Check = {
 async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<Backup> {
   const [file, keyFile] = [join(folder, 'backup.tar.age'), join(folder, 'backup.key')]
   await createKey(keyFile)
-  const [key, on] = [await readKey(keyFile), await run.hostWriter(masterOf(run))]
+  const [key, on] = [await readKey(keyFile), await run.hostWriter(pickControlPlane(run))]
   const identity = parseIdentity(await outputOf(run, on.host, identityScript))
   await writeBackup(file, key, {
     ...{ lab: run.lab.name, time: new Date().toISOString(), ...identity },

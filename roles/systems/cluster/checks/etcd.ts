@@ -4,12 +4,12 @@ import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
 import { counted } from '../../../../engine/report/text.ts'
 import { sh } from '../../../../engine/shell/sh.ts'
-import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
+import { controlPlaneGroup, pickControlPlane } from '../../../../kube/api/cluster.ts'
 import type { Pod } from '../../../../kube/api/objects.ts'
 import { clusterOf, NoAnswer, until } from '../../../../kube/checks/cluster-reader.ts'
 import { askText } from '../../../../kube/checks/http.ts'
 import { kindOf } from '../../../../kube/checks/namespace.ts'
-import { masterOf, outputOf } from '../../../../kube/checks/scene.ts'
+import { outputOf } from '../../../../kube/checks/scene.ts'
 import {
   describeHealth,
   type EtcdMember,
@@ -160,7 +160,9 @@ export function judgeEncryption(text: string, secret: string, configMap: string)
 export const encryption = (run: Run): Lesson => ({
   id: 'S4-11',
   title: 'Secrets are encrypted in etcd',
-  ...(run.view(masterOf(run)).varsOf(controlPlane).encryptSecrets === false && { skip: 'encryptSecrets is false' }),
+  ...(run.view(pickControlPlane(run)).varsOf(controlPlane).encryptSecrets === false && {
+    skip: 'encryptSecrets is false',
+  }),
   async look(trial) {
     const text = randomUUID()
     await trial.create(kindOf('Secret'), 'at-rest', { stringData: { text } })

@@ -3,12 +3,12 @@ import { parse } from 'yaml'
 import { expect } from '../../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../../engine/play/hosts.ts'
 import type { Run } from '../../../../engine/play/run.ts'
-import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
+import { controlPlaneGroup, pickControlPlane } from '../../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../../kube/api/objects.ts'
 import { podReadiness, readiness } from '../../../../kube/api/readiness.ts'
 import { nodeAddresses, until } from '../../../../kube/checks/cluster-reader.ts'
 import { ask, untilAllAnswer } from '../../../../kube/checks/http.ts'
-import { kubectlOf, kubectlScript, masterOf } from '../../../../kube/checks/scene.ts'
+import { kubectlOf, kubectlScript } from '../../../../kube/checks/scene.ts'
 import { hasExternalEtcd } from '../../../../kube/control-plane/etcd.ts'
 import { components } from '../../../../kube/kubeadm/config.ts'
 import { systemsOf } from '../../system.ts'
@@ -111,7 +111,7 @@ export const cluster: readonly Lesson[] = [
         run.startsWith('kubectl ') ? [run.slice('kubectl '.length).replace('=deploy', '=-')] : [],
       )
       expect(commands.length === 2, `the pipeline has ${commands.length} commands for the cluster`)
-      const { connection } = await run.session(masterOf(run))
+      const { connection } = await run.session(pickControlPlane(run))
       /** Why a command refuses these manifests; empty if it does not. */
       const refusal = async (command: string | undefined, text: string): Promise<string> => {
         const stdin = `${kubectlScript(command ?? '')} <<'END'\n${text}\nEND\n`
