@@ -2,6 +2,7 @@
  * The reference platform of inventory/site.yaml: up, all checks including the disruptive ones, a worker that comes and goes,
  * faults that checks must notice, down. Needs root and about 80 minutes.
  */
+import { existsSync } from 'node:fs'
 import { beforeAll, expect } from 'vitest'
 import { defineFaultSteps, faults } from '../support/broken-checks.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
@@ -10,7 +11,10 @@ import { minutes, step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'site', from: 'site' })
 
-beforeAll(() => lab.converge('site', { exact: true }), firstUp)
+beforeAll(
+  () => (existsSync(lab.stateFolder) ? lab.succeed('up', '--yes') : lab.converge('site', { exact: true })),
+  firstUp,
+)
 
 async function verifyCapabilities(): Promise<void> {
   const passed = await lab.verify('--disturb')
