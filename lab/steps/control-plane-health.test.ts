@@ -11,7 +11,7 @@ import { remindOfKeys } from './control-plane.ts'
 import { checkControlPlane } from './control-plane-health.ts'
 
 /** Returns the reminders. A wait ends at its first answer. */
-async function check(lab: FakeLab, hosts = ['cp'], ofKubelet?: readonly unknown[]): Promise<readonly string[]> {
+async function check(lab: FakeLab, hosts = ['cp']): Promise<readonly string[]> {
   const metadata = { namespace: 'kube-system', name: 'kube-apiserver-cp', labels: { tier: 'control-plane' } }
   const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] }
   lab.objects.set('api', { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status })
@@ -19,9 +19,8 @@ async function check(lab: FakeLab, hosts = ['cp'], ofKubelet?: readonly unknown[
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   const until = (_: string, __: number, ask: () => Promise<true | string>) =>
     ask().then(met => met === true || Promise.reject(new Error(met)))
-  const listKubeletPods = async () => ofKubelet ?? Promise.reject(new Error('the kubelet does not answer'))
   await checkControlPlane().perform(
-    Object.assign(run, { hostsIn: () => hosts, apiWriter: async () => ({ ...reader, until, listKubeletPods }) }),
+    Object.assign(run, { hostsIn: () => hosts, apiWriter: async () => ({ ...reader, until }) }),
   )
   return run.reminders
 }
@@ -39,16 +38,6 @@ test("a run waits for the control plane's pods, and for no others", async () => 
   expect(await check(lab)).toEqual([])
   lab.edit('Pod', 'kube-dns-1', { metadata: { labels: { tier: 'control-plane' } } })
   await expect(check(lab)).rejects.toThrow('pod kube-dns-1')
-})
-
-test('the kubelet decides about a pod whose mirror pod is not ready', async () => {
-  const lab = new FakeLab()
-  const readPod = () => structuredClone(lab.objects.get('/Pod/kube-system/kube-dns-1'))
-  const ready = readPod()
-  lab.edit('Pod', 'kube-dns-1', { metadata: { labels: { tier: 'control-plane' } }, status: { conditions: [] } })
-  expect(await check(lab, ['cp'], [ready])).toEqual([expect.stringContaining('for another minute')])
-  await expect(check(lab, ['cp'], [readPod()])).rejects.toThrow('pod kube-dns-1')
-  await expect(check(lab, ['cp'], [])).rejects.toThrow('pod kube-dns-1')
 })
 
 test.each([

@@ -5,8 +5,6 @@ import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../kube/api/errors.ts'
 import type { Node, Pod } from '../../kube/api/objects.ts'
-import type { ClusterReader } from '../../kube/api/reader.ts'
-import { podReadiness } from '../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../kube/checks/spread.ts'
 import { alarmFailures, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
@@ -68,13 +66,8 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     const mirrors = pods.filter(isComponent)
     const silent = hosts.filter(host => !mirrors.some(({ spec }) => spec.nodeName === host))
     if (silent.length > 0) return `the kubelet of ${silent.join(', ')} reports none`
-    const unready = mirrors.filter(pod => !podReadiness(pod).ready)
-    const troubles = await podTroubles(api, await askKubelets(api, unready))
+    const troubles = await podTroubles(api, mirrors)
     if (troubles.length > 0) return troubles.join('; ')
-    if (unready.length > 0)
-      run.remind(
-        'The control plane is ready, but status and kubectl may list its pods as not ready for another minute.',
-      )
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
       run.remind(
@@ -83,15 +76,4 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     }
     return true
   })
-}
-
-/**
- * The static pods behind these mirror pods, where their kubelets answer. After an outage of the API, a kubelet updates no
- * mirror pod until its watch has reconnected, which takes up to a minute.
- */
-async function askKubelets(api: ClusterReader, mirrors: readonly Pod[]): Promise<readonly Pod[]> {
-  const hosts = new Set(mirrors.flatMap(({ spec }) => spec.nodeName ?? []))
-  const pods = (await Promise.all([...hosts].map(host => api.listKubeletPods(host).catch(() => [])))).flat()
-  const keyOf = ({ metadata }: Pod): string => `${metadata.namespace}/${metadata.name}`
-  return mirrors.map(mirror => pods.find(pod => keyOf(pod) === keyOf(mirror)) ?? mirror)
 }
