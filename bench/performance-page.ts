@@ -167,8 +167,9 @@ function everydaySection(all: readonly Results[]): string | undefined {
   return `## Everyday commands
 ${table(['', 'andamio', 'the previous release', 'runs'], lines)}
 
-Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.machine.processors}.
-Single runs vary by a fifth. Most of a converged run is the start of processes on the hosts.`
+Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.cells.find(isOurs)?.processors ?? results.machine.processors}.
+Single runs vary by a fifth. Most of a converged run is the start of processes on the hosts. After a changed flag,
+the API is back in 30 s; \`up\` then waits up to a minute until the kubelet reports it as Ready, which the previous release did not.`
 }
 
 function manifestsSection(all: readonly Results[]): string | undefined {
