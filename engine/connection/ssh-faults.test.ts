@@ -239,11 +239,12 @@ describe('a connection that fails', () => {
     await expect(upload(connection, { path, content, mode: '0600', owner: '0:0' })).rejects.toMatchObject({
       exit: 69,
     })
-    await vi.waitUntil(() => readdirSync(target).length === 1, { timeout: 30_000, interval: 10 })
-    expect(readFileSync(path, 'utf8')).toBe('old')
     await connection.close()
     await wire.close()
     await host.close()
+    await vi.waitUntil(() => host.running === 0, { timeout: 30_000, interval: 10 })
+    expect(readdirSync(target)).toEqual(['file'])
+    expect(readFileSync(path, 'utf8')).toBe('old')
   })
 
   test('a session that ends without a status counts as no answer, even with output', () =>

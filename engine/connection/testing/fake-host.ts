@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import ssh2 from 'ssh2'
@@ -22,13 +22,15 @@ export interface FakeHost {
   /** Highest number of sessions that were open at once on one connection. */
   readonly mostSessions: number
   readonly logins: number
+  /** Commands that have not ended. They may outlive their connection. */
+  readonly running: number
   close(): Promise<void>
 }
 
 /** An ssh server in this process, for behaviour that a real one cannot be made to show. Commands run in a real sh. */
 export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost> {
   const clients = new Set<ssh2.Connection>()
-  const state = { mostSessions: 0, logins: 0 }
+  const state = { mostSessions: 0, logins: 0, running: 0 }
   const server = new ssh2.Server({ hostKeys: options.hostKeys.map(({ file }) => readFileSync(file)) }, client => {
     clients.add(client)
     let sessions = 0
@@ -42,7 +44,10 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
       state.mostSessions = Math.max(state.mostSessions, ++sessions)
       const session = accept()
       session.on('close', () => sessions--)
-      session.on('exec', (acceptExec, _reject, { command }) => run(command, acceptExec(), options))
+      session.on('exec', (acceptExec, _reject, { command }) => {
+        state.running++
+        run(command, acceptExec(), options).on('close', () => state.running--)
+      })
     })
   })
   return {
@@ -53,6 +58,9 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
     get logins() {
       return state.logins
     },
+    get running() {
+      return state.running
+    },
     close: async () => {
       for (const client of clients) client.end()
       server.close()
@@ -61,14 +69,14 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
   }
 }
 
-function run(command: string, channel: ssh2.ServerChannel, { uid, keepsStatus }: FakeHostOptions): void {
+function run(command: string, channel: ssh2.ServerChannel, { uid, keepsStatus }: FakeHostOptions): ChildProcess {
   const child = spawn('sh', ['-c', command], { ...(uid === undefined ? {} : { uid, gid: uid }), cwd: '/' })
   channel.pipe(child.stdin).on('error', () => undefined)
   child.stdout.pipe(channel, { end: false })
   child.stderr.pipe(channel.stderr, { end: false })
   channel.on('error', () => undefined)
   channel.on('close', () => child.kill('SIGKILL'))
-  child.on('close', (code, signal) => {
+  return child.on('close', (code, signal) => {
     if (keepsStatus) channel.close()
     else if (signal) channel.exit(signal.slice('SIG'.length))
     else channel.exit(code ?? 0)
