@@ -62,6 +62,9 @@ async function measureConverged(version: Version): Promise<void> {
 let eventMinutes = 60
 
 async function measureFlag(version: Version): Promise<void> {
+  // After an outage of the API, the kubelet's watches back off for up to a minute, which the next run would pay for.
+  await lab.on('cp', 'systemctl restart kubelet')
+  for (const settling of ['andamio', version] as const) await up(settling, '--yes')
   await lab.extend({ vars: { 'control-plane': { apiServerFlags: { 'event-ttl': `${++eventMinutes}m` } } } })
   const changed = await up(version, '--yes')
   assert(changedIds(changed).includes('cp static-pods cp'), 'the API server has restarted')
