@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { inventoryView } from '../../engine/play/role.ts'
 import { present } from '../../engine/resource/resource.ts'
@@ -10,9 +12,17 @@ import { FakeLab } from '../testing/fake-lab.ts'
 import { remindOfKeys } from './control-plane.ts'
 import { checkControlPlane } from './control-plane-health.ts'
 
+const reportedId = randomUUID()
+
 /** Returns the reminders. A wait ends at its first answer. */
-async function check(lab: FakeLab, hosts = ['cp']): Promise<readonly string[]> {
-  const metadata = { namespace: 'kube-system', name: 'kube-apiserver-cp', labels: { tier: 'control-plane' } }
+async function check(lab: FakeLab, hosts = ['cp'], changed = 0): Promise<readonly string[]> {
+  const annotations = { 'andamio.dev/restart': reportedId }
+  const metadata = {
+    annotations,
+    namespace: 'kube-system',
+    name: 'kube-apiserver-cp',
+    labels: { tier: 'control-plane' },
+  }
   const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] }
   lab.objects.set('api', { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status })
   const run = lab.run()
@@ -20,7 +30,11 @@ async function check(lab: FakeLab, hosts = ['cp']): Promise<readonly string[]> {
   const until = (_: string, __: number, ask: () => Promise<true | string>) =>
     ask().then(met => met === true || Promise.reject(new Error(met)))
   await checkControlPlane().perform(
-    Object.assign(run, { hostsIn: () => hosts, apiWriter: async () => ({ ...reader, until }) }),
+    Object.assign(run, {
+      counts: new Map([['cp', { changed }]]),
+      hostsIn: () => hosts,
+      apiWriter: async () => ({ ...reader, until }),
+    }),
   )
   return run.reminders
 }
@@ -51,6 +65,16 @@ test.each([
     Object.assign(run, { counts, hostsIn: () => ['cp'], api: async () => present({ reader }) }),
   )
   expect(run.reminders).toEqual(reminders)
+})
+
+test('after a restart, the Ready pod of the previous manifest does not count', async () => {
+  const lab = new FakeLab()
+  const manifest = lab.path('cp', 'etc/kubernetes/manifests/kube-apiserver.yaml')
+  const restart = (id: string) => writeFileSync(manifest, `metadata:\n  annotations:\n    andamio.dev/restart: ${id}\n`)
+  restart(reportedId)
+  expect(await check(lab, ['cp'], 1)).toEqual([])
+  restart(randomUUID())
+  await expect(check(lab, ['cp'], 1)).rejects.toThrow('has not reported the new kube-apiserver-cp')
 })
 
 test('a run waits for a control plane whose kubelet reports no pod', async () => {

@@ -8,9 +8,11 @@ import type { Node, Pod } from '../../kube/api/objects.ts'
 import { describeCrowding, findCrowdedPods } from '../../kube/checks/spread.ts'
 import { alarmFailures, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
+import { restartAnnotation } from '../../kube/control-plane/restart.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
+import { components, nodePaths } from '../../kube/kubeadm/config.ts'
 import { podTroubles } from '../../kube/nodes/pods-ready.ts'
-import { expectPresent, readerOf } from '../../kube/nodes/target.ts'
+import { expectPresent, filesScript, parseFiles, readerOf } from '../../kube/nodes/target.ts'
 
 const title = 'Check the control plane'
 const readyLimitSeconds = 300
@@ -54,8 +56,21 @@ async function requireNoAlarm(run: Run): Promise<void> {
   if (alarm) throw new AndamioError(alarmFailures[alarm])
 }
 
+/** The pods that a host's manifests ask for. Until its kubelet is back, the API shows their predecessors, still Ready. */
+async function readRestartedPods(run: Run, host: string): Promise<readonly { name: string; id: string }[]> {
+  if (!run.counts.get(host)?.changed) return []
+  const pathOf = (component: string): string => `${nodePaths().manifests}/${component}.yaml`
+  const answer = await run.reach().readOn(host, filesScript(components.map(pathOf), `^ +${restartAnnotation}: `))
+  const files = parseFiles(expectPresent(answer, `The manifests of ${host}`))
+  return components.flatMap(component => {
+    const id = files.get(pathOf(component))?.match(/[\da-f-]{36}/)?.[0]
+    return id === undefined ? [] : { name: `${component}-${host}`, id }
+  })
+}
+
 async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
   const api = await run.apiWriter(cluster, cluster.name)
+  const restarted = (await Promise.all(hosts.map(host => readRestartedPods(run, host)))).flat()
   const isComponent = ({ metadata: { namespace, labels }, spec }: Pod): boolean =>
     namespace === 'kube-system' && labels?.tier === 'control-plane' && hosts.includes(spec.nodeName ?? '')
   await api.until('the pods of the control plane to be ready', readyLimitSeconds, async () => {
@@ -66,6 +81,10 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     const mirrors = pods.filter(isComponent)
     const silent = hosts.filter(host => !mirrors.some(({ spec }) => spec.nodeName === host))
     if (silent.length > 0) return `the kubelet of ${silent.join(', ')} reports none`
+    const stale = restarted.find(
+      ({ id }) => !mirrors.some(({ metadata }) => metadata.annotations?.[restartAnnotation] === id),
+    )
+    if (stale) return `the kubelet has not reported the new ${stale.name}`
     const troubles = await podTroubles(api, mirrors)
     if (troubles.length > 0) return troubles.join('; ')
     for (const crowded of findCrowdedPods(pods, nodes)) {

@@ -13,6 +13,7 @@ import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type AnyObject, keyOf, type ObjectRef, refOf } from '../../kube/api/objects.ts'
+import { restartAnnotation } from '../../kube/control-plane/restart.ts'
 import { recordedEtcd } from '../../kube/control-plane/testing/recorded.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
 import { components } from '../../kube/kubeadm/config.ts'
@@ -143,7 +144,7 @@ export class FakeLab {
     if (script.includes('member list')) return present(this.etcd)
     if (script.includes('alarm list')) return present(this.alarms)
     if (script.startsWith('df ')) return present(this.disks.get(host) ?? '')
-    if (!script.includes('/var/lib/etcd/member')) return absent
+    if (!['/var/lib/etcd/member', restartAnnotation].some(text => script.includes(text))) return absent
     const ROOT = this.path(host, '')
     const inRoot = script.replace(/(?<=[ '])\/(etc|var|proc)\//g, `${ROOT}$&`)
     const env = { ROOT, PATH: `${this.folder}/bin:${process.env.PATH}` }
