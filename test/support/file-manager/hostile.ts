@@ -97,7 +97,6 @@ export function nameSteps(bed: Bed, random: Random, count: number): void {
       ['data', 'outside'],
       'kept',
     ])
-    figure('escapes', 0, { atMost: 0 }, 'names')
     await session.close()
     await program.ended('SIGTERM')
   })

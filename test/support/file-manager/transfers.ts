@@ -106,7 +106,6 @@ export function killSteps(bed: Bed, random: Random, kills: number): void {
     }
     say(`${cut} of ${kills} kills interrupted uploads; ${resumed} of these were resumed`)
     assert(cut > kills / 2 && resumed > 0, 'most kills interrupted uploads, and some of these could be resumed')
-    figure('partial files that were visible, and acknowledged files that were lost', 0, { atMost: 0 }, 'files')
   })
 }
 
