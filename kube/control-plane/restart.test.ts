@@ -58,7 +58,11 @@ async function run(script: string, { what }: RunOptions): Promise<string> {
 function manifestOf(name: Component, flag = '--old', image = 'v1'): string {
   const readinessProbe = { httpGet: { scheme: 'HTTPS', host: '10.0.0.10', port: 'probe-port', path: '/readyz' } }
   const ports = [{ name: 'probe-port', containerPort: name === 'kube-apiserver' ? 6443 : 1 }]
-  return stringify({ spec: { containers: [{ command: [name, flag], image, ports, readinessProbe }] } })
+  // kubeadm indents lists differently from a manifest that andamio has written.
+  return stringify(
+    { spec: { containers: [{ command: [name, flag], image, ports, readinessProbe }] } },
+    { indentSeq: false },
+  )
 }
 
 function restart(flags: Partial<Record<Component, string>>, image?: string): Promise<void> {

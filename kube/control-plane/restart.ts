@@ -267,7 +267,7 @@ if [ -z "$failed" ]; then rm -rf "$work"; exit 0; fi
 broken=$failed
 log=$(logs "$broken" '*.log' | xargs -r grep -hE ' F ([Ee]rror|[EF][0-9]{4}|flag provided|."level":"(error|fatal)")' | cut -d' ' -f4- | uniq | tail -n 6)
 # An etcd that has started in a new version may have converted its data.
-image() { grep -s ' image: ' "$1/etcd.yaml" || :; }
+image() { grep -so ' image: .*' "$1/etcd.yaml" || :; }
 if [ "$broken" != etcd ] && [ "$(image "$work/old")" != "$(image "$manifests")" ]; then rm -f "$work/old/etcd.yaml"; fi
 if [ -e "$work/old/$broken.yaml" ]; then
   roll old
