@@ -4,10 +4,15 @@
  */
 import { existsSync } from 'node:fs'
 import { beforeAll, expect } from 'vitest'
+import { loadInventory } from '../../engine/inventory/load.ts'
+import { inventoryView } from '../../engine/play/role.ts'
+import { systems } from '../../lab/inventory/lab-systems.ts'
+import * as roles from '../../lab/inventory/roles.ts'
+import { systemsFact, systemsOf } from '../../roles/systems/system.ts'
 import { defineFaultSteps, faults } from '../support/broken-checks.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure } from '../support/log.ts'
-import { minutes, step } from '../support/step.ts'
+import { step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'site', from: 'site' })
 
@@ -16,8 +21,16 @@ beforeAll(
   firstUp,
 )
 
-async function verifyCapabilities(): Promise<void> {
-  const passed = await lab.verify('--disturb')
+const roleVars = Object.fromEntries([...Object.values(roles), ...systems].map(({ name, vars }) => [name, vars]))
+const inventory = await loadInventory(lab.inventory, { cwd: lab.folder, builtinFolder: lab.folder, roleVars })
+// A lab that does not recover from a disruption would fail all later checks.
+const checked = systemsOf(inventoryView(inventory, 'lab', { [systemsFact]: systems }))
+  .filter(({ system }) => system.checks)
+  .map(({ system, use }) => (use.disturbs ? [system.name, '--disturb'] : [system.name]))
+  .sort((a, b) => a.length - b.length)
+const passed: string[] = []
+
+async function countCapabilities(): Promise<void> {
   const ids = (prefix: string, length: number) =>
     Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, '0')}`)
   // S3-06 is the next step. The others belong to the system rollouts: `npm run e2e -- stacks`.
@@ -34,6 +47,8 @@ async function addAndRemoveWorker(): Promise<void> {
   expect((await lab.run('up', '--yes')).exit, 'exit status of the up that removes it').toBe(0)
 }
 
-step('checks: verify checks its capabilities', verifyCapabilities, minutes(60))
+for (const args of [['--id', 'S1-A1,S1-A8'], ...checked])
+  step(`checks: verify ${args.join(' ')}`, async () => passed.push(...(await lab.verify(...args))))
+step('checks: every capability has passed one', countCapabilities)
 step('worker: S3-06: a new worker gets storage clients and DaemonSets, and is removed again', addAndRemoveWorker)
 defineFaultSteps(lab, faults.site)
