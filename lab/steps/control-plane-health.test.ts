@@ -15,7 +15,7 @@ import { checkControlPlane } from './control-plane-health.ts'
 const reportedId = randomUUID()
 
 /** Returns the reminders. A wait ends at its first answer. */
-async function check(lab: FakeLab, hosts = ['cp'], changed = 0): Promise<readonly string[]> {
+async function check(lab: FakeLab, hosts = ['cp'], changedOn = 'worker1'): Promise<readonly string[]> {
   const annotations = { 'andamio.dev/restart': reportedId }
   const metadata = {
     annotations,
@@ -31,7 +31,7 @@ async function check(lab: FakeLab, hosts = ['cp'], changed = 0): Promise<readonl
     ask().then(met => met === true || Promise.reject(new Error(met)))
   await checkControlPlane().perform(
     Object.assign(run, {
-      counts: new Map([['cp', { changed }]]),
+      counts: new Map([[changedOn, { changed: 1 }]]),
       hostsIn: () => hosts,
       apiWriter: async () => ({ ...reader, until }),
     }),
@@ -67,14 +67,14 @@ test.each([
   expect(run.reminders).toEqual(reminders)
 })
 
-test('after a restart, the Ready pod of the previous manifest does not count', async () => {
+test.each(['cp', 'cluster'])('after a change of %s, the pod of the previous manifest does not count', async target => {
   const lab = new FakeLab()
   const manifest = lab.path('cp', 'etc/kubernetes/manifests/kube-apiserver.yaml')
   const restart = (id: string) => writeFileSync(manifest, `metadata:\n  annotations:\n    andamio.dev/restart: ${id}\n`)
   restart(reportedId)
-  expect(await check(lab, ['cp'], 1)).toEqual([])
+  expect(await check(lab, ['cp'], target)).toEqual([])
   restart(randomUUID())
-  await expect(check(lab, ['cp'], 1)).rejects.toThrow('has not reported the new kube-apiserver-cp')
+  await expect(check(lab, ['cp'], target)).rejects.toThrow('has not reported the new kube-apiserver-cp')
 })
 
 test('a run waits for a control plane whose kubelet reports no pod', async () => {

@@ -58,7 +58,8 @@ async function requireNoAlarm(run: Run): Promise<void> {
 
 /** The pods that a host's manifests ask for. Until its kubelet is back, the API shows their predecessors, still Ready. */
 async function readRestartedPods(run: Run, host: string): Promise<readonly { name: string; id: string }[]> {
-  if (!run.counts.get(host)?.changed) return []
+  // The restarts of an upgrade or a key rotation count as changes of the cluster.
+  if (![host, cluster.name].some(target => run.counts.get(target)?.changed)) return []
   const pathOf = (component: string): string => `${nodePaths().manifests}/${component}.yaml`
   const answer = await run.reach().readOn(host, filesScript(components.map(pathOf), `^ +${restartAnnotation}: `))
   const files = parseFiles(expectPresent(answer, `The manifests of ${host}`))
