@@ -58,6 +58,17 @@ export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
   return aptGet(on, ['update', ...options], 'fetch package lists')
 }
 
+/**
+ * Deletes the lists of a server whose package does not match them, and says whether there was one. apt keeps its lists if
+ * the server's are older, as the mirror's are after the rollback of an upgrade.
+ */
+export async function dropMismatchedLists(on: HostShell, { output }: AptResult): Promise<boolean> {
+  const [, url = ''] = /^E: Failed to fetch (\S+) +(?:Hash Sum mismatch|File has unexpected size)/m.exec(output) ?? []
+  if (!URL.canParse(url)) return false
+  await on.run(sh`rm -f /var/lib/apt/lists/${new URL(url).host}_*`, { what: 'delete outdated package lists' })
+  return true
+}
+
 /** Like `fetchLists`, but throws `apt-failed`. */
 export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
   failIfBad(on, await fetchLists(on, only), 'apt-get update')

@@ -250,3 +250,17 @@ END`)
   expect((await holder).code).toBe(0)
   expect(root().waits.at(-1)).toMatch(/^the package lock: .*lock.*, held by process \d+/)
 })
+
+test('a package is installed from a repository that went back to an older build of it', async () => {
+  await root().sh(`rm -f /etc/apt/sources.list.d/*; mkdir -p /srv/back/tree/DEBIAN; cd /srv/back
+echo 'deb [signed-by=/srv/repo/key.asc] copy:/srv/back ./' >/etc/apt/sources.list.d/back.list
+publish() {
+  printf 'Package: andamio-back\\nVersion: 1\\nArchitecture: all\\nMaintainer: lab\\nDescription: %s\\n' "$1" >tree/DEBIAN/control
+  dpkg-deb --build tree back.deb; dpkg-scanpackages . >Packages
+  printf 'Date: %s\\nSHA256:\\n %s %s Packages\\n' "$(date -Rud "$1")" "$(sha256sum Packages | cut -d' ' -f1)" "$(stat -c %s Packages)" >Release
+  GNUPGHOME=/srv/gpg gpg --batch --yes --clearsign --output InRelease Release; GNUPGHOME=/srv/gpg gpgconf --kill all
+}
+publish now; apt-get update; publish yesterday`)
+  await obeysLaws(root(), aptPackages(['andamio-back']))
+  expect(await root().sh('dpkg --status andamio-back')).toContain('Description: yesterday')
+})
