@@ -261,6 +261,6 @@ publish() {
   GNUPGHOME=/srv/gpg gpg --batch --yes --clearsign --output InRelease Release; GNUPGHOME=/srv/gpg gpgconf --kill all
 }
 publish now; apt-get update; publish yesterday`)
-  await obeysLaws(root(), aptPackages(['andamio-back']))
+  await obeysLaws(root(), { wish: aptPackages(['andamio-back']) })
   expect(await root().sh('dpkg --status andamio-back')).toContain('Description: yesterday')
 })
