@@ -30,13 +30,20 @@ export async function aptGet(on: HostShell, args: readonly string[], what: strin
     patiently(on, sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`, what)
   // apt retries silently, for minutes, so the cause is reported first.
   const result = await attempt(0)
-  const [, cause] = (result.code !== 0 && fetchFailed.exec(result.output)) || []
+  const [, url = '', cause] = (result.code !== 0 && fetchFailed.exec(result.output)) || []
   if (cause === undefined || /^404 /.test(cause)) return result
   on.waiting('the package servers', 1800, cause)
+  if (url.endsWith('.deb') && /^(Hash Sum mismatch|File has unexpected size)/.test(cause)) await replaceLists(on, url)
   return attempt(5)
 }
 
-const fetchFailed = /^E: Failed to fetch \S+ +(.+)$/m
+/** apt keeps its lists if those of the server are older, as the mirror's are after the rollback of an upgrade. */
+async function replaceLists(on: HostShell, url: string): Promise<void> {
+  await on.run(sh`rm -f /var/lib/apt/lists/${new URL(url).host}_*`, { what: 'delete outdated package lists' })
+  await fetchLists(on)
+}
+
+const fetchFailed = /^E: Failed to fetch (\S+) +(.+)$/m
 const noConnection =
   /Temporary failure resolving|Could not (resolve|connect)|Unable to connect|Network is unreachable|407 +Proxy/
 
@@ -56,17 +63,6 @@ export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
     only === undefined ? [] : [`Dir::Etc::sourcelist=${only}`, 'Dir::Etc::sourceparts=-', 'APT::Get::List-Cleanup=0']
   const options = ['APT::Update::Error-Mode=any', ...limited].flatMap(option => ['-o', option])
   return aptGet(on, ['update', ...options], 'fetch package lists')
-}
-
-/**
- * Deletes the lists of a server whose package does not match them, and says whether there was one. apt keeps its lists if
- * the server's are older, as the mirror's are after the rollback of an upgrade.
- */
-export async function dropMismatchedLists(on: HostShell, { output }: AptResult): Promise<boolean> {
-  const [, url = ''] = /^E: Failed to fetch (\S+) +(?:Hash Sum mismatch|File has unexpected size)/m.exec(output) ?? []
-  if (!URL.canParse(url)) return false
-  await on.run(sh`rm -f /var/lib/apt/lists/${new URL(url).host}_*`, { what: 'delete outdated package lists' })
-  return true
 }
 
 /** Like `fetchLists`, but throws `apt-failed`. */

@@ -4,7 +4,7 @@ import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { type AptResult, aptGet, dropMismatchedLists, failIfBad, fetchLists, purge, repairDpkg } from './apt-get.ts'
+import { type AptResult, aptGet, failIfBad, fetchLists, purge, repairDpkg } from './apt-get.ts'
 import { compare } from './content.ts'
 import {
   checkPackage,
@@ -185,8 +185,7 @@ async function install(
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
   let lists = (await listsAreOlder(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
-  const areDropped = await dropMismatchedLists(on, result)
-  if (areDropped || (result.code !== 0 && !lists && listsMayBeWhy.test(result.output))) {
+  if (result.code !== 0 && !lists && listsMayBeWhy.test(result.output)) {
     lists = await fetchLists(on)
     result = await attempt()
   }
