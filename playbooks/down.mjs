@@ -13,7 +13,7 @@ const about = {
   removesOrphans: true,
   examples: [
     '              asks for the name of the lab first',
-    '--yes         does not ask',
+    '--yes         does not ask, unless an andamio.yaml is being ignored',
     '--check       what would be removed',
     '--uninstall   with provider: static',
   ],

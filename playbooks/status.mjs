@@ -6,7 +6,7 @@ import { playbook } from './lib/playbook.mjs'
 const about = {
   summary: 'Shows the state of hosts, nodes and pods, and the causes of trouble; exits 0 only if all are healthy.',
   uses: ['inventory', 'json', 'verbose'],
-  examples: ['                      the lab of inventory/local.yaml', '--inventory my.yaml   of another inventory'],
+  examples: ['                      the lab of the default inventory', '--inventory my.yaml   of another inventory'],
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
   patienceSeconds: 3,

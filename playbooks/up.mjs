@@ -12,9 +12,9 @@ const about = {
   ],
   editLoop: true,
   examples: [
-    '                       build the lab of inventory/local.yaml on this machine',
+    '                       build the lab of the default inventory',
     '--check --diff         what would change, and nothing is changed',
-    '--check --out plan.json     save the plan; apply it later with --plan plan.json',
+    '--check --out FILE     save the plan; apply it later with --plan FILE',
     "--limit workers        these hosts alone; manifests only with the control plane, images with the registry's host",
     '--app shop --watch     rebuild and redeploy one app at every edit',
     '--inventory my.yaml    another inventory',

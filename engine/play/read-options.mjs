@@ -57,7 +57,7 @@ function commandFor(called, { summary, uses, extraOptions, args, rest }) {
 /** @param {SharedFlag} name */
 function optionFor(name) {
   const { flags, help } = sharedFlags[name]
-  const option = valued(new Option(flags, name === 'inventory' ? `${help} (default: local)` : help))
+  const option = valued(new Option(flags, name === 'inventory' ? `${help} (default: ./andamio.yaml, or local)` : help))
   if (name === 'source') option.choices(['mirror', 'upstream'])
   if (name === 'limit' || name === 'only')
     option.argParser((value, /** @type {string | undefined} */ before) =>

@@ -1,4 +1,4 @@
-/** On a lab: a protected host stays, a question makes its backup, and a lost storage host is restored. */
+/** A protected host stays, a question makes its backup, and a lost storage host is restored. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
