@@ -18,6 +18,9 @@ const settings = [
   ...['-o', 'Dpkg::Use-Pty=0'],
 ]
 
+/** apt dates its lists as the server does, so they do not show when they were fetched. */
+export const listsMarker = '/var/lib/andamio/apt-lists'
+
 export interface AptResult {
   readonly code: number
   /** stdout and stderr in their original order. */
@@ -39,8 +42,10 @@ export async function aptGet(on: HostShell, args: readonly string[], what: strin
 
 /** apt keeps its lists if those of the server are older, as the mirror's are after the rollback of an upgrade. */
 async function replaceLists(on: HostShell, url: string): Promise<void> {
-  await on.run(sh`rm -f /var/lib/apt/lists/${new URL(url).host}_*`, { what: 'delete outdated package lists' })
-  await fetchLists(on)
+  await on.run(sh`rm -f ${listsMarker} /var/lib/apt/lists/${new URL(url).host}_*`, {
+    what: 'delete outdated package lists',
+  })
+  await aptUpdate(on)
 }
 
 const fetchFailed = /^E: Failed to fetch (\S+) +(.+)$/m

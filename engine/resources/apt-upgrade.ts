@@ -11,7 +11,7 @@ import {
   type WillChange,
 } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { aptGet, aptUpdate, failIfBad, repairDpkg } from './apt-get.ts'
+import { aptGet, aptUpdate, failIfBad, listsMarker, repairDpkg } from './apt-get.ts'
 import { compare } from './content.ts'
 import { checkPackage, uncached } from './dpkg-probe.ts'
 import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
@@ -118,11 +118,8 @@ function readSimulation(output: string, only?: readonly string[]): SimulationSta
   return Object.fromEntries(steps)
 }
 
-/** apt dates its lists as the server does, so they do not show when they were fetched. */
-const marker = '/var/lib/andamio/apt-lists'
-
 const ageScript = sh`set -- /var/lib/apt/lists/*Packages*
-if [ -e "$1" ] && [ -e ${marker} ]; then echo "age $(($(date +%s) - $(stat -c %Y ${raw(marker)})))"; fi`
+if [ -e "$1" ] && [ -e ${listsMarker} ]; then echo "age $(($(date +%s) - $(stat -c %Y ${raw(listsMarker)})))"; fi`
 
 /** By their age at the start of the run, so that they cannot expire during it. */
 const isFresh = (output: string, maxAgeHours: number): boolean =>
@@ -135,6 +132,6 @@ const packageLists = (maxAgeHours: number): Resource<boolean> => ({
   diff: is => compare({ fresh: true }, { fresh: is.is === 'present' && is.state }),
   apply: async on => {
     await aptUpdate(on)
-    await on.run(sh`install -D -m 0644 /dev/null ${marker}`, { what: 'record the age of the package lists' })
+    await on.run(sh`install -D -m 0644 /dev/null ${listsMarker}`, { what: 'record the age of the package lists' })
   },
 })

@@ -251,8 +251,9 @@ END`)
   expect(root().waits.at(-1)).toMatch(/^the package lock: .*lock.*, held by process \d+/)
 })
 
-test('a package is installed from a repository that went back to an older build of it', async () => {
-  await root().sh(`rm -f /etc/apt/sources.list.d/*; mkdir -p /srv/back/tree/DEBIAN; cd /srv/back
+/** The host has the lists of today, and the repository the build of yesterday. */
+const revertRepository = () =>
+  root().sh(`dpkg --purge andamio-back; rm -f /etc/apt/sources.list.d/*; mkdir -p /srv/back/tree/DEBIAN; cd /srv/back
 echo 'deb [signed-by=/srv/repo/key.asc] copy:/srv/back ./' >/etc/apt/sources.list.d/back.list
 publish() {
   printf 'Package: andamio-back\\nVersion: 1\\nArchitecture: all\\nMaintainer: lab\\nDescription: %s\\n' "$1" >tree/DEBIAN/control
@@ -261,6 +262,18 @@ publish() {
   GNUPGHOME=/srv/gpg gpg --batch --yes --clearsign --output InRelease Release; GNUPGHOME=/srv/gpg gpgconf --kill all
 }
 publish now; apt-get update; publish yesterday`)
+
+test('lists that were deleted and cannot be fetched fail the run, and no longer count as fresh', async () => {
+  await revertRepository()
+  await root().sh('echo >>/srv/back/Packages; install -D /dev/null /var/lib/andamio/apt-lists')
+  await expect(aptPackages(['andamio-back']).apply(root().writer, absent)).rejects.toMatchObject({
+    failure: { code: 'apt-failed', cause: expect.stringContaining('Packages') },
+  })
+  expect(await root().sh('ls /var/lib/andamio')).not.toContain('apt-lists')
+})
+
+test('a package is installed from a repository that went back to an older build of it', async () => {
+  await revertRepository()
   await obeysLaws(root(), { wish: aptPackages(['andamio-back']) })
   expect(await root().sh('dpkg --status andamio-back')).toContain('Description: yesterday')
 })
