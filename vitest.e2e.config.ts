@@ -8,6 +8,7 @@ export default defineConfig({
     disableConsoleIntercept: true,
     reporters: ['verbose', 'junit'],
     outputFile: { junit: 'reports/e2e.xml' },
+    runner: 'engine/testing/runner.ts',
     setupFiles: ['test/support/setup.ts', 'engine/testing/restore.ts'],
     testTimeout: 15 * 60_000,
     hookTimeout: 15 * 60_000,

@@ -75,8 +75,12 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
 }
 
 const files = names.split(',').flatMap(select)
+const isTest = (word: string): boolean => testFiles.some(({ name, level }) => [name, `${level}/`].includes(word))
 for (const { name, path } of args.length > 0 ? files : [])
-  if (!/process\.argv|parseArgs|support\/(corpus|user-project)\.ts/.test(readFileSync(path, 'utf8')))
+  if (
+    args[0]?.split(',').some(isTest) ||
+    !/process\.argv|parseArgs|support\/(corpus|user-project)\.ts/.test(readFileSync(path, 'utf8'))
+  )
     command.error(`${name} takes no argument such as ${args[0]}. Separate tests with commas.`, { exitCode: 64 })
 const sharedFolder = mkdtempSync(join(tmpdir(), 'andamio-e2e-'))
 const summary: string[] = []

@@ -4,7 +4,7 @@
  * and print where `Retain` data stays. The control plane is real, and kubelets are simulated. So is the volume
  * provisioner, unless `--provisioner` compiles and runs ours, which takes Go some minutes: only then is there data.
  * All are installed side by side; `--each` takes one at a time. Needs root and the mirror's programs.
- * npm run e2e -- systems [--provisioner] [--each] [NAME...]
+ * npm run e2e -- systems [--provisioner] [--each] [--only NAME,...]
  */
 
 import assert from 'node:assert'
@@ -19,11 +19,9 @@ import { Cluster, switchOn } from '../support/manifests/cluster.ts'
 import { runProvisioner } from '../support/manifests/provisioner.ts'
 import { step } from '../support/step.ts'
 
-const options = { provisioner: { type: 'boolean' }, each: { type: 'boolean' } } as const
-const {
-  values: { provisioner, each },
-  positionals: names,
-} = parseArgs({ options, allowPositionals: true })
+const options = { provisioner: { type: 'boolean' }, each: { type: 'boolean' }, only: { type: 'string' } } as const
+const { provisioner, each, only } = parseArgs({ options }).values
+const names = only?.split(',') ?? []
 const chosen = systems.filter(({ name }) => names.length === 0 || names.includes(name))
 const disk = '/run/volumes'
 mkdirSync(disk)

@@ -73,15 +73,16 @@ if (ofCluster > 0 && !values.only) {
   for (const numbers of inBatches(ofCluster, 4))
     step(`states ${numbers[0]} to ${numbers.at(-1)} of a cluster`, () => clusterStates(lab, numbers, seed, score))
 }
-step('predictions match what happened', async () => {
-  for (const miss of score.misses) say(`miss: ${miss}`)
-  for (const fault of score.faults) say(`fault: ${fault}`)
-  say(`${score.changes} changes in ${score.states} states, seed ${seed}`)
-  figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
-  figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
-  figure('other faults', score.faults.length, { atMost: 0 }, '')
-  assert(score.states > 0 || ofHosts + ofCluster === 0, 'the steps before have scored states')
-  assert(score.changes >= score.states, 'the states differ from the complete one')
-})
+if (ofHosts + ofCluster > 0)
+  step('predictions match what happened', async () => {
+    for (const miss of score.misses) say(`miss: ${miss}`)
+    for (const fault of score.faults) say(`fault: ${fault}`)
+    say(`${score.changes} changes in ${score.states} states, seed ${seed}`)
+    figure('correctly predicted changes', score.percent, { atLeast: 100 }, '%')
+    figure('resources unknown to check', score.unknownPercent, { atMost: 2 }, '%')
+    figure('other faults', score.faults.length, { atMost: 0 }, '')
+    assert(score.states > 0, 'the steps before have scored states')
+    assert(score.changes >= score.states, 'the states differ from the complete one')
+  })
 
 say(`seed ${seed}: ${ofHosts} states of one host, ${ofCluster} of a cluster`)

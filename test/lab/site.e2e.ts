@@ -11,15 +11,21 @@ import * as roles from '../../lab/inventory/roles.ts'
 import { systemsFact, systemsOf } from '../../roles/systems/system.ts'
 import { defineFaultSteps, faults } from '../support/broken-checks.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
-import { figure } from '../support/log.ts'
+import { figure, say } from '../support/log.ts'
+import { changedIds } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'site', from: 'site' })
 
-beforeAll(
-  () => (existsSync(lab.stateFolder) ? lab.succeed('up', '--yes') : lab.converge('site', { exact: true })),
-  firstUp,
-)
+beforeAll(async () => {
+  if (!existsSync(lab.stateFolder)) {
+    await lab.converge('site', { exact: true })
+    return
+  }
+  say('the lab was kept, so the prediction of its first up is not tested')
+  await lab.succeed('up', '--yes')
+  expect(changedIds(await lab.succeed('up')), 'changes of a second up').toEqual([])
+}, firstUp)
 
 const roleVars = Object.fromEntries([...Object.values(roles), ...systems].map(({ name, vars }) => [name, vars]))
 const inventory = await loadInventory(lab.inventory, { cwd: lab.folder, builtinFolder: lab.folder, roleVars })

@@ -58,7 +58,9 @@ export function recordResult(file: TestFile, result: Result): void {
     (seconds / 60).toFixed(1),
     `${cpus().length} × ${cpus()[0]?.model.replace(/\(R\)| Processor/g, '')}`,
   ]
-  const kept = earlier.filter(({ row }) => !row.startsWith(`| ${cells[0]} |`) && !row.startsWith(`| \`${call} -t `))
+  const isWhole = passed > 0 && skipped === 0
+  const outdated = [`| ${cells[0]} |`, ...(isWhole ? [`| \`${call} -t `] : [])]
+  const kept = earlier.filter(({ row }) => !outdated.some(start => row.startsWith(start)))
   const rows = [...kept, { name: file.name, row: `| ${cells.join(' | ')} |` }]
   const rowsOf = (test: TestFile) => rows.filter(({ name }) => name === test.name).map(({ row }) => row)
   const others = testFiles.filter(test => rowsOf(test).length === 0).map(({ name }) => `\`${name}\``)
