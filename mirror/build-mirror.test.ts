@@ -3,7 +3,14 @@ import { expect, test } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { buildSteps, installPackages, missingPackages, stepsToBuild, whileLocked } from './build-mirror.ts'
+import {
+  buildSteps,
+  findMissingWithNeeds,
+  installPackages,
+  missingPackages,
+  stepsToBuild,
+  whileLocked,
+} from './build-mirror.ts'
 import { runCommand } from './command.ts'
 import type { MirrorStep } from './step.ts'
 import { buildOptions, stepOf } from './testing/fixtures.ts'
@@ -36,6 +43,13 @@ test('builds each step after its needs, and nothing the second time', async () =
   expect([...order].sort()).toEqual(['a', 'b', 'c', 'slow'])
   expect(order.filter(name => name !== 'slow')).toEqual(['a', 'b', 'c'])
   expect(await stepsToBuild(cache, steps)).toEqual([])
+})
+
+test('a step that is asked for alone brings its missing needs', async () => {
+  const steps = sample([])
+  expect(await findMissingWithNeeds(cache, steps.slice(2, 3))).toEqual(steps.slice(0, 3))
+  await buildSteps(steps.slice(0, 1), buildOptions(cache))
+  expect(await findMissingWithNeeds(cache, steps.slice(2, 3))).toEqual(steps.slice(1, 3))
 })
 
 test('a failure stops running steps, starts no dependent ones, and keeps what is built', async () => {

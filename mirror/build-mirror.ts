@@ -20,6 +20,17 @@ export async function stepsToBuild(cacheFolder: string, steps = mirrorSteps): Pr
   return steps.filter((_, index) => !built[index])
 }
 
+/** The needs of a built step are left out: it may have been imported without them. */
+export async function findMissingWithNeeds(
+  cacheFolder: string,
+  wanted: readonly MirrorStep[],
+): Promise<readonly MirrorStep[]> {
+  const missing = await stepsToBuild(cacheFolder, wanted)
+  if (missing.length === 0) return []
+  const needs = missing.flatMap(step => step.needs)
+  return [...new Set([...(await findMissingWithNeeds(cacheFolder, needs)), ...missing])]
+}
+
 /** Additional processors are mostly idle, because part of the time goes into downloads and linking. */
 const processorsUsed = 8
 
@@ -36,7 +47,7 @@ export const expectedTime = (steps: readonly MirrorStep[], processors?: number):
  * steps need, and installs them.
  */
 export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): Promise<void> {
-  const steps = await stepsToBuild(options.cacheFolder, wanted)
+  const steps = await findMissingWithNeeds(options.cacheFolder, wanted)
   if (steps.length === 0) return
   await checkMachine()
   await mkdir(join(options.cacheFolder, 'mirror'), { recursive: true })

@@ -12,7 +12,7 @@ import { addBaseImages } from '../support/second-upstream/docker-hub.ts'
 const emit: Emit = event => event.type === 'progress' && say(`${event.task}: ${event.detail ?? event.ended}`)
 const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
 await buildMirror(options)
-await buildMirror(options, [...libvirtBox.needs, libvirtBox])
+await buildMirror(options, [libvirtBox])
 const store = await mkdtemp(join(tmpdir(), 'andamio-images-'))
 await addBaseImages(store, cacheFolder())
 await rm(store, { recursive: true })

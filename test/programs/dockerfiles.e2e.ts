@@ -48,7 +48,7 @@ interface Built {
 async function built(name: string, files: Readonly<Record<string, string>>, more: Workshop = {}): Promise<Built> {
   const context = await contextWith(name, files)
   const steps = context.bases.flatMap(({ reference }) => stepsForBase(reference))
-  await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, [...new Set(steps)])
+  await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, steps)
   const [root, own] = [join(folder, `${name}-root`), join(folder, `${name}-own`)]
   let description = ''
   const began = performance.now()

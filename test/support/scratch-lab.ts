@@ -7,10 +7,11 @@ import type { DebianRelease } from '../../engine/provider/local/apt-sources.ts'
 import { type Boots, type HostImage, localProvider } from '../../engine/provider/local/provider.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { buildStep } from '../../mirror/build-step.ts'
+import { buildMirror } from '../../mirror/build-mirror.ts'
 import { hostImages, type ImageFlavour } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
+import { folderOf } from '../../mirror/step-key.ts'
 import { say } from './log.ts'
 
 export interface ScratchLab {
@@ -74,13 +75,17 @@ export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
 async function boots(emit: Emit, spec: ScratchSpec): Promise<Boots> {
   const { hosts, release = 'bookworm', diskImage, wrapKernel } = spec
   const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
+  async function build(step: MirrorStep): Promise<string> {
+    await buildMirror(options, [step])
+    return folderOf(options.cacheFolder, step)
+  }
   const images = new Map<string, HostImage>()
   // One after the other: each image is built once, and the next host finds it.
   for (const [name, { image: flavour = 'base' }] of Object.entries(hosts)) {
-    const folder = await buildStep(diskImage ?? hostImages[release][flavour], options)
+    const folder = await build(diskImage ?? hostImages[release][flavour])
     images.set(name, { flavour, path: join(folder, 'image.ext4') })
   }
-  const program = process.env.SCRATCH_KERNEL ?? join(await buildStep(kernel, options), 'linux')
+  const program = process.env.SCRATCH_KERNEL ?? join(await build(kernel), 'linux')
   return { images, kernel: (await wrapKernel?.(program)) ?? program }
 }
 

@@ -30,14 +30,13 @@ export async function addBaseImages(store: string, cacheFolder: string, more: re
 
 /** Builds steps whose folders are stores of a docker-registry, and links their files into `store`. */
 export async function addStores(store: string, cacheFolder: string, steps: readonly MirrorStep[]): Promise<void> {
-  const withNeeds = (step: MirrorStep): readonly MirrorStep[] => [...step.needs.flatMap(withNeeds), step]
   await buildMirror(
     {
       cacheFolder,
       signal: new AbortController().signal,
       emit: event => event.type === 'progress' && event.ended && say(`${event.task}: ${event.ended}`),
     },
-    [...new Set(steps.flatMap(withNeeds))],
+    steps,
   )
   await mkdir(store, { recursive: true })
   for (const step of steps)
