@@ -29,7 +29,7 @@ const spoilt: readonly (readonly [text: string, says: RegExp, next: string])[] =
   [
     'Vagrant.configure("2") { |config| config.nonesuch.x = 1; config.vm.define "cp" }\n',
     /ConfigInvalid/,
-    'vagrant plugin list',
+    'vagrant plugin install',
   ],
   [
     'Vagrant.require_version ">= 99"\nVagrant.configure("2") { |c| c.vm.define "cp" }\n',
