@@ -89,8 +89,12 @@ async function unpack(layer: string, root: string): Promise<void> {
   }
 }
 
-const inside = async ({ root, config }: Built, command: string): Promise<string> =>
-  (await runTool('chroot', [root, '/usr/bin/env', '-i', ...config.Env, 'sh', '-c', command], patient)).trim()
+/** With /proc, as in a container: the loader needs it to resolve `$ORIGIN`, by which Node finds its libraries. */
+async function inside({ root, config }: Built, command: string): Promise<string> {
+  const shell = ['/usr/bin/env', '-i', ...config.Env, 'sh', '-c', command]
+  await mkdir(join(root, 'proc'), { recursive: true })
+  return (await runTool('unshare', ['--mount-proc', `--root=${root}`, ...shell], patient)).trim()
+}
 
 /** None of the settings that RUN used may be in what a build added. */
 async function keepsNothing({ own, description }: Built): Promise<void> {
