@@ -208,7 +208,7 @@ const inventoryFolder: fc.Arbitrary<Readonly<Record<string, string>>> = fc
   .map(([inventories, variables]) => {
     // A folder without any inventory is an error for Ansible. For the import, so is a file with neither groups nor
     // variables.
-    const structured = inventories.filter(([, text]) => /\[|(hosts|children|vars):/.test(text))
+    const structured = inventories.filter(([, text]) => /^\s*\[|\[.* \w+=|(hosts|children|vars):/m.test(text))
     const files = new Map([['0-first', '[last]\nweb1\n'], ...structured])
     for (const [of, name, vars] of variables) files.set(`${of}${name}`, `${pairs(vars).join('\n')}\n`)
     const paths = [...files.keys()]
