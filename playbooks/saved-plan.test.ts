@@ -6,10 +6,9 @@ import { writeFolder } from '../engine/testing/scratch.ts'
 import type { Steps } from '../lab/program/steps.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
-/** 0.3.0 saved this plan in /tmp/course, with a key for its digests that was made for this test. */
-const fixture = (name: string) => new URL(`fixtures/releases/3b60f18/${name}`, import.meta.url)
-
-test('a plan of 0.3.0 is applied, unless its secret has changed', async () => {
+// Each release saved its plan in /tmp/course, with a key for its digests that was made for this test.
+test.each(['3b60f18', '118efce7'])('a plan of %s is applied, unless its secret has changed', async release => {
+  const fixture = (name: string) => new URL(`fixtures/releases/${release}/${name}`, import.meta.url)
   const folder = writeFolder()
   const at = (name: string) => join(folder, name)
   await cp(fixture('plan.key'), at('state/andamio-plans/key'))

@@ -22,7 +22,7 @@ import { step } from '../support/step.ts'
 
 const run = promisify(execFile)
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'files-only': { type: 'boolean' } } })
-const [commit = '3b60f18'] = positionals
+const [commit = '118efce7'] = positionals
 const lab = useNewLab({ name: 'previous' })
 const { folder: scratch, inventory, env, stateFolder } = lab
 const old = join(scratch, 'release')

@@ -133,17 +133,19 @@ for (const [name, address] of [
   })
 }
 
-step('its resources accept all that those of 0.3.0 accept', async () => {
-  await writeFile(
-    join(installed, 'release.d.mts'),
-    await succeeds(project, ['git', 'show', '3b60f18:playbooks/lib/index.d.mts']),
-  )
+step('its resources accept all that those of 0.3.0 and 0.4.0 accept', async () => {
+  for (const release of ['3b60f18', '118efce7'])
+    await writeFile(
+      join(installed, `${release}.d.mts`),
+      await succeeds(project, ['git', 'show', `${release}:playbooks/lib/index.d.mts`]),
+    )
   await writeFile(
     join(installed, 'compatible.ts'),
     `import { resources } from 'andamio'
-import type * as release from './release.mjs'
+import type * as third from './3b60f18.mjs'
+import type * as fourth from './118efce7.mjs'
 type Calls<All> = { [Name in keyof All]: All[Name] extends (...args: infer Args) => unknown ? (...args: Args) => unknown : unknown }
-export const calls: Calls<typeof release.resources> = resources`,
+export const calls: Calls<typeof third.resources> & Calls<typeof fourth.resources> = resources`,
   )
   const flags = [
     '--noEmit',
