@@ -1,8 +1,8 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fieldsFromState, identify, ticksPerSecond } from '../engine/process/identity.ts'
-import { labLayout } from '../engine/provider/lab/layout.ts'
-import { recordedProcess } from '../engine/provider/local/host-process.ts'
+import { labLayout } from '../engine/state/layout.ts'
+import { recordedProcess } from '../providers/local/host-process.ts'
 
 /**
  * Returns the processor seconds of a lab's local hosts since their boot, including ended processes. Unlike elapsed

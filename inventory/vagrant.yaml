@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Five Vagrant machines on this machine, with VirtualBox or libvirt and 10 GiB of memory in all. Packages and images come
 # from their publishers, so this machine needs the internet. More in docs/guides/vagrant.md, also on using your own Vagrantfile
-# instead of engine/provider/vagrant/Vagrantfile.
+# instead of providers/vagrant/Vagrantfile.
 #   npx andamio up --inventory vagrant --check
 lab: vagrant
 provider: vagrant

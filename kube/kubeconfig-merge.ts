@@ -9,7 +9,7 @@ import { type Document, isSeq, parse, parseDocument } from 'yaml'
 import * as z from 'zod'
 import { AndamioError, usageError } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
-import { readJson } from '../engine/provider/lab/atomic.ts'
+import { readJson } from '../engine/state/atomic.ts'
 
 const entries = z.array(z.looseObject({ name: z.string() })).nullish()
 const contexts = z.object({

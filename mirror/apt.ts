@@ -1,6 +1,6 @@
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { DebianRelease } from '../engine/provider/local/apt-sources.ts'
+import type { DebianRelease } from '../engine/provider/apt-sources.ts'
 import { minorOf, versions } from '../kube/versions.ts'
 import { buildPackage } from './apt/package.ts'
 import { publish, withGpg } from './apt/publish.ts'

@@ -1,6 +1,6 @@
 import { chmod, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { debianItself, sourcesFor } from '../engine/provider/local/apt-sources.ts'
+import { debianItself, sourcesFor } from '../engine/provider/apt-sources.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { quote } from '../engine/shell/quote.ts'
 import {

@@ -1,7 +1,7 @@
 // Debian's HAProxy, which a lab needs once it grows to several control planes, perhaps without internet.
 import { copyFile, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { type DebianRelease, debianReleases } from '../engine/provider/local/apt-sources.ts'
+import { type DebianRelease, debianReleases } from '../engine/provider/apt-sources.ts'
 import { openSuite } from './debian-archive.ts'
 import type { MirrorStep } from './step.ts'
 import { folderOf } from './step-key.ts'

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import type { InventoryHost, LabHosts } from '../engine/inventory/lab.ts'
 import type { SizeOf } from '../engine/inventory/provider-fields.ts'
-import { type DebianRelease, debianReleases, releaseOf } from '../engine/provider/local/apt-sources.ts'
+import { type DebianRelease, debianReleases, releaseOf } from '../engine/provider/apt-sources.ts'
 import { apt, aptKeys, localRepositories } from './apt.ts'
 import { buildImage, type DebianImage, imageInputs, imagePackages } from './debian-image.ts'
 import type { MirrorStep } from './step.ts'

@@ -1,7 +1,7 @@
 import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { lackOfNetwork } from '../engine/provider/local/network.ts'
+import { lackOfNetwork } from '../providers/local/network.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
@@ -11,7 +11,7 @@ import { type Ended, inProcess } from '../lab/testing/in-process.ts'
 suiteNeeds('linux')
 
 const foreignLab = vi.hoisted(() => vi.fn<() => Promise<unknown>>(async () => undefined))
-vi.mock('../engine/provider/local/lab-of-another.ts', async original => ({
+vi.mock('../providers/local/lab-of-another.ts', async original => ({
   ...(await original<object>()),
   labOfAnother: foreignLab,
 }))

@@ -111,7 +111,7 @@ describe.each(readdirSync(releases))('release %s', release => {
 
   test('systems still have their variables, defaults and check ids', () => {
     expect(systems).toMatchObject(recorded.systems ?? {})
-    const sources = ['roles', 'kube/checks', 'lab'].flatMap(folder =>
+    const sources = ['systems', 'kube/checks', 'lab'].flatMap(folder =>
       readdirSync(`${project}/${folder}`, { recursive: true, encoding: 'utf8' })
         .filter(file => /(?<!\.test)\.ts$/.test(file))
         .map(file => readFileSync(`${project}/${folder}/${file}`, 'utf8')),

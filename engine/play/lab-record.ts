@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { writeFileAtomically } from '../provider/lab/atomic.ts'
-import { foldersIn, labLayout } from '../provider/lab/layout.ts'
+import { writeFileAtomically } from '../state/atomic.ts'
+import { foldersIn, labLayout } from '../state/layout.ts'
 import { labsFolder, stateFolder } from './folders.ts'
 
 export const recordName = 'identity.json'

@@ -9,7 +9,7 @@ test('the bundle of the AWS SDK has the commands that a lab sends, and not the o
 }, async () => {
   const cache = writeFolder()
   vi.stubEnv('XDG_CACHE_HOME', cache)
-  const entry = 'engine/provider/ec2/sdk.ts'
+  const entry = 'providers/ec2/sdk.ts'
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
   const folder = (await bundleOf({ name: 'aws-sdk', entries: [entry], alias })) ?? ''
   expect(await load(folder, entry)).toHaveProperty('RunInstancesCommand')

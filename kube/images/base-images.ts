@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type DebianRelease, debianReleases } from '../../engine/provider/local/apt-sources.ts'
+import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import { versions } from '../versions.ts'
 
 /**

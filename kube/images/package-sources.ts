@@ -1,8 +1,8 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { type DebianRelease, debianItself, sourcesFor } from '../../engine/provider/local/apt-sources.ts'
-import { machineArchives } from '../../engine/provider/local/seed.ts'
+import { type DebianRelease, debianItself, sourcesFor } from '../../engine/provider/apt-sources.ts'
+import { machineArchives } from '../../engine/provider/apt-sources.ts'
 import { askTool } from './tool.ts'
 
 /**

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { loadInventory } from '../../engine/inventory/load.ts'
-import { gigabytes, inBytes } from '../../engine/provider/lab/layout.ts'
-import { neededFor } from '../../engine/provider/local/preflight.ts'
+import { gigabytes, inBytes } from '../../engine/state/layout.ts'
+import { neededFor } from '../../providers/local/preflight.ts'
 import * as roles from '../inventory/roles.ts'
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')

@@ -6,10 +6,10 @@ import { commandFor, defaultInventory } from '../../engine/inventory/command-for
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
-import { foldersIn } from '../../engine/provider/lab/layout.ts'
-import { visibleParts } from '../../engine/provider/local/lab-of-another.ts'
-import { cannotBe, notHere } from '../../engine/provider/local/preflight.ts'
-import { findProgram } from '../../engine/provider/tool/call-tool.ts'
+import { foldersIn } from '../../engine/state/layout.ts'
+import { visibleParts } from '../../providers/local/lab-of-another.ts'
+import { cannotBe, notHere } from '../../providers/local/preflight.ts'
+import { findProgram } from '../../providers/shared/call-tool.ts'
 import type { Output } from '../../engine/report/failures.ts'
 
 export interface Machine {
@@ -126,5 +126,5 @@ const thisMachine = (): Machine => ({
   platform: process.platform,
   whyNotLocal: cannotBe(),
   hasLocalLab: async () => (await visibleParts(localLab)).namespace,
-  dockerMemory: async () => (await (await import('../../engine/provider/docker/provider.ts')).usableEngine()).memory,
+  dockerMemory: async () => (await (await import('../../providers/docker/provider.ts')).usableEngine()).memory,
 })

@@ -1,7 +1,7 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import { givenVars, inventoryView } from '../../engine/play/role.ts'
-import type { From, OpenPort } from '../../engine/provider/ec2/lab.ts'
+import type { From, OpenPort } from '../../providers/ec2/lab.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'

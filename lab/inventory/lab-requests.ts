@@ -1,6 +1,6 @@
 // Whether the scheduler can place the lab's pods, judged by the inventory and the manifests alone.
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
-import { gigabytes, inBytes } from '../../engine/provider/lab/layout.ts'
+import { gigabytes, inBytes } from '../../engine/state/layout.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'

@@ -18,17 +18,17 @@ export async function providerFor(context: ProviderContext, systems?: readonly A
   if (context.lab.provider === 'local') return localProvider(context)
   if (context.lab.provider === 'ec2') return ec2Provider(context, systems)
   if (context.lab.provider === 'vagrant')
-    return (await import('../../engine/provider/vagrant/provider.ts')).vagrantProvider(context)
+    return (await import('../../providers/vagrant/provider.ts')).vagrantProvider(context)
   if (context.lab.provider === 'multipass')
-    return (await import('../../engine/provider/multipass/provider.ts')).multipassProvider(context)
+    return (await import('../../providers/multipass/provider.ts')).multipassProvider(context)
   if (context.lab.provider === 'docker') return dockerProvider(context)
-  return (await import('../../engine/provider/static/static.ts')).staticProvider(context)
+  return (await import('../../providers/static/static.ts')).staticProvider(context)
 }
 
 /** Local hosts boot images that the mirror builds; the paths are known before the files exist. */
 async function localProvider(context: ProviderContext): Promise<Provider> {
   const [{ localProvider: make }, { folderOf }, { kernel }, { flavourOf, hostImageOf }] = await Promise.all([
-    import('../../engine/provider/local/provider.ts'),
+    import('../../providers/local/provider.ts'),
     import('../../mirror/step-key.ts'),
     import('../../mirror/kernel.ts'),
     import('../../mirror/host-image.ts'),
@@ -52,14 +52,14 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
 }
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {
-  const { dockerProvider: make } = await import('../../engine/provider/docker/provider.ts')
+  const { dockerProvider: make } = await import('../../providers/docker/provider.ts')
   // The API is published for kubectl.
   return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'], proxied: ['containerd'] })
 }
 
 async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {
   const [{ ec2Provider: make }, { labPorts, systemsInInventory }] = await Promise.all([
-    import('../../engine/provider/ec2/provider.ts'),
+    import('../../providers/ec2/provider.ts'),
     import('./lab-ports.ts'),
   ])
   const { lab } = context

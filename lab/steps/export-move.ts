@@ -5,7 +5,7 @@ import { adviseRestore, commandFor } from '../../engine/inventory/command-for.ts
 import { withRetiredHosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
-import { labLayout } from '../../engine/provider/lab/layout.ts'
+import { labLayout } from '../../engine/state/layout.ts'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'

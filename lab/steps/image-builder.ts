@@ -3,7 +3,7 @@ import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/host
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
-import { installHere } from '../../engine/provider/local/preflight.ts'
+import { installHere } from '../../providers/local/preflight.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { refuseOtherPlatform } from '../../kube/images/archive.ts'
 import { needToBuild } from '../../kube/images/build.ts'

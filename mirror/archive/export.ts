@@ -1,7 +1,7 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
-import { readJson } from '../../engine/provider/lab/atomic.ts'
+import { readJson } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { choiceFile } from '../kernel-source.ts'

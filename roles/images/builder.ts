@@ -2,7 +2,7 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { inBytes } from '../../engine/provider/lab/layout.ts'
+import { inBytes } from '../../engine/state/layout.ts'
 import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'

@@ -8,10 +8,10 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { configFolder, labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { recordName, writeLabRecord } from '../../engine/play/lab-record.ts'
-import { readTree, TestMachine } from '../../engine/play/testing/machine.ts'
-import { writeFileAtomically } from '../../engine/provider/lab/atomic.ts'
-import { labLayout } from '../../engine/provider/lab/layout.ts'
-import { hostRuns, startHost } from '../../engine/provider/local/host-process.ts'
+import { readTree, TestMachine } from '../../lab/testing/machine.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import { hostRuns, startHost } from '../../providers/local/host-process.ts'
 import { surveyLabs } from '../../lab/commands/list/list.ts'
 import { providers } from '../../lab/inventory/providers.ts'
 import { recoverOrphans } from '../../lab/program/run-playbook.ts'
@@ -88,7 +88,7 @@ test('down --inventory ec2 leaves the disks and the client file of the default l
  * Written by the code of 3b60f185, with keys made for this test: a local lab with cp and nfs, then an EC2 lab with cp
  * and web. The disks are short texts. `local-cp` has the files of cp from before the EC2 lab.
  */
-const fixture = fileURLToPath(new URL('../../engine/play/fixtures/shared-3b60f185.tar.gz', import.meta.url))
+const fixture = fileURLToPath(new URL('../../lab/identity/fixtures/shared-3b60f185.tar.gz', import.meta.url))
 
 test.each(['local', 'ec2'] as const)('labs that shared a folder both work, and %s can go first', async first => {
   const withHost = (lab: LabHosts, name: string): LabHosts => ({

@@ -6,7 +6,7 @@
 import assert from 'node:assert'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { readRecord } from '../../engine/provider/lab/subnet.ts'
+import { readRecord } from '../../engine/state/subnet.ts'
 import { useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'

@@ -1,7 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { runForText } from '../../engine/process/testing/children.ts'
-import { runHere } from '../../engine/provider/local/command.ts'
+import { runHere } from '../../providers/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import manifest from '../../package.json' with { type: 'json' }

@@ -1,6 +1,6 @@
 import { readdir, readlink, stat } from 'node:fs/promises'
-import { runHere } from '../../engine/provider/local/command.ts'
-import { labNames } from '../../engine/provider/local/names.ts'
+import { runHere } from '../../providers/local/command.ts'
+import { labNames } from '../../providers/local/names.ts'
 
 /**
  * Returns the settings of this machine that a lab may change, for a comparison. Excludes everything with a lab's name,

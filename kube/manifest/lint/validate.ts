@@ -1,7 +1,7 @@
 /** Finds what the API server would refuse. No message quotes a value of a Secret. */
 import { isIPv4 } from 'node:net'
 import { type OutputUnit, type Schema, validate } from '@cfworker/json-schema'
-import { overlaps } from '../../../engine/provider/lab/subnet.ts'
+import { overlaps } from '../../../engine/state/subnet.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { kindOf } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'

@@ -2,7 +2,7 @@ import { rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect, it, vi } from 'vitest'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
-import { writeFileAtomically } from '../../../engine/provider/lab/atomic.ts'
+import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { newestBackup, recordBackup } from './history.ts'
 

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { TestMachine } from '../../../engine/play/testing/machine.ts'
+import { TestMachine } from '../../testing/machine.ts'
 import { needs } from '../../../engine/testing/needs.ts'
 import { formatLabs, surveyLabs } from './list.ts'
 

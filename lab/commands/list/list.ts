@@ -5,7 +5,7 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { shownPath } from '../../../engine/inventory/text-file.ts'
 import { cacheFolder, stateFolder } from '../../../engine/play/folders.ts'
 import { listHostFolders, listLabs, type StoredLab } from '../../../engine/play/lab-record.ts'
-import { isOrphaned, listLocalLabs } from '../../../engine/provider/local/lab-of-another.ts'
+import { isOrphaned, listLocalLabs } from '../../../providers/local/lab-of-another.ts'
 import { providerFor } from '../../inventory/providers.ts'
 
 export interface ListedLab extends Omit<StoredLab, 'key'> {

@@ -1,5 +1,5 @@
-import { labLayout } from '../../../engine/provider/lab/layout.ts'
-import { findHost } from '../../../engine/provider/local/host.ts'
+import { labLayout } from '../../../engine/state/layout.ts'
+import { findHost } from '../../../providers/local/host.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import type { TestLab } from '../lab.ts'

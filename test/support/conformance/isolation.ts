@@ -8,9 +8,9 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect } from 'vitest'
 import { runProgram } from '../../../engine/process/run.ts'
-import { addressIn, operatorNumber, switchNumber } from '../../../engine/provider/lab/subnet.ts'
-import { runHere } from '../../../engine/provider/local/command.ts'
-import { labNames } from '../../../engine/provider/local/names.ts'
+import { addressIn, operatorNumber, switchNumber } from '../../../engine/state/subnet.ts'
+import { runHere } from '../../../providers/local/command.ts'
+import { labNames } from '../../../providers/local/names.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
 
 export interface LabNetwork {

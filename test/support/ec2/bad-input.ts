@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import { readdir } from 'node:fs/promises'
 import { expect } from 'vitest'
-import { type Refusal, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import { type Refusal, refusal } from '../../../providers/ec2/testing/answers.ts'
 import type { ResourceEnd } from '../../../engine/report/events.ts'
 import { figure, say } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import { refusal } from '../../../providers/ec2/testing/answers.ts'
 import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { type Ran, type Rig, smallLab } from './rig.ts'

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../engine/provider/ec2/retry.ts'
-import { type Refusal, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import type { Clock } from '../../../providers/ec2/retry.ts'
+import { type Refusal, refusal } from '../../../providers/ec2/testing/answers.ts'
 import type { Machines } from './machines.ts'
 
 /** Faults of AWS that moto does not have; queried for each call. */

@@ -1,7 +1,7 @@
 import type { EC2, IpPermission } from '@aws-sdk/client-ec2'
-import { hostTag, readTags } from '../../../engine/provider/ec2/seen.ts'
-import { runHere } from '../../../engine/provider/local/command.ts'
-import { labNames } from '../../../engine/provider/local/names.ts'
+import { hostTag, readTags } from '../../../providers/ec2/seen.ts'
+import { runHere } from '../../../providers/local/command.ts'
+import { labNames } from '../../../providers/local/names.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 
 export interface FirewallSpec {

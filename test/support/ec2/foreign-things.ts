@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { idTag, labTag, tagged } from '../../../engine/provider/ec2/seen.ts'
+import { idTag, labTag, tagged } from '../../../providers/ec2/seen.ts'
 import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { noError, type Rig, smallLab } from './rig.ts'

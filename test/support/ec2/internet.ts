@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { runHere } from '../../../engine/provider/local/command.ts'
-import { linkName } from '../../../engine/provider/local/names.ts'
+import { runHere } from '../../../providers/local/command.ts'
+import { linkName } from '../../../providers/local/names.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 
 /**

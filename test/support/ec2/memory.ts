@@ -1,4 +1,4 @@
-import type { Clock } from '../../../engine/provider/ec2/retry.ts'
+import type { Clock } from '../../../providers/ec2/retry.ts'
 import { child, type Element, items, keep, textOf } from './xml.ts'
 
 interface Move {

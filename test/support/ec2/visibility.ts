@@ -1,4 +1,4 @@
-import { type Refusal, type RefusalCode, refusal } from '../../../engine/provider/ec2/testing/answers.ts'
+import { type Refusal, type RefusalCode, refusal } from '../../../providers/ec2/testing/answers.ts'
 import type { Faults } from './faults.ts'
 import type { Memory } from './memory.ts'
 import { child, type Element, keep, textOf } from './xml.ts'

@@ -4,7 +4,7 @@
  */
 import { cp, mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { runHere } from '../../../engine/provider/local/command.ts'
+import { runHere } from '../../../providers/local/command.ts'
 import { sha256 } from '../../../engine/resources/content.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { blobFile, type Image, readImage } from '../../../kube/registry/oci-layout.ts'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { runHere } from '../../../engine/provider/local/command.ts'
+import { runHere } from '../../../providers/local/command.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 
 /** A package of the mirror, and the versions that its publisher has. */

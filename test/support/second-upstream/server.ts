@@ -8,7 +8,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { createServer } from 'node:https'
 import { join, normalize } from 'node:path'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
-import { machineArchives } from '../../../engine/provider/local/seed.ts'
+import { machineArchives } from '../../../engine/provider/apt-sources.ts'
 import { serveDns } from './dns.ts'
 import { forwardedHosts, packageHosts, registryHosts } from './names.ts'
 

@@ -4,8 +4,8 @@
  */
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Guest, MultipassStandIn } from '../../../engine/provider/multipass/testing/stand-in.ts'
-import { UnexpectedCall } from '../../../engine/provider/testing/stand-in.ts'
+import { type Guest, MultipassStandIn } from '../../../providers/multipass/testing/stand-in.ts'
+import { UnexpectedCall } from '../../../providers/testing/stand-in.ts'
 
 const folder = process.env.STAND_IN_FOLDER
 if (!folder) throw new Error('STAND_IN_FOLDER is not set')

@@ -1,0 +1,126 @@
+import { rmSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import type { Change, Failure } from '../report/events.ts'
+import { readJson, writeFileAtomically } from './atomic.ts'
+
+/** An IPv4 network such as `10.55.0.0/24`. */
+export type Cidr = string
+
+/** Size of a lab's network: 254 usable addresses, of which hosts get those from .10 on. */
+const prefix = 24
+
+/**
+ * The first free network in the range for labs. `taken` lists the networks that this machine routes to or that other
+ * labs hold; a default route does not count. Undefined if all are taken.
+ */
+export function freeSubnet(taken: readonly Cidr[]): Cidr | undefined {
+  const ranges = taken.filter(cidr => !cidr.endsWith('/0')).map(range)
+  return candidates().find(candidate => !ranges.some(other => overlap(range(candidate), other)))
+}
+
+/** A range that home routers, container engines and Kubernetes do not use by default. */
+function candidates(): Cidr[] {
+  const many = (make: (third: number) => string) => Array.from({ length: 256 }, (_, third) => make(third))
+  return [
+    ...many(third => `10.55.${third}.0/${prefix}`),
+    ...many(third => `172.30.${third}.0/${prefix}`),
+    ...many(third => `192.168.${third}.0/${prefix}`).slice(200),
+  ]
+}
+
+export function overlaps(one: Cidr, other: Cidr): boolean {
+  return overlap(range(one), range(other))
+}
+
+/** The `number`th address of a network, counted from 1. */
+export function addressIn(subnet: Cidr, number: number): string {
+  const [first] = range(subnet)
+  const address = first + number
+  return [24, 16, 8, 0].map(shift => Math.floor(address / 2 ** shift) % 256).join('.')
+}
+
+export const operatorNumber = 1
+/** Address of the switch itself, for programs inside the lab's namespace. */
+export const switchNumber = 2
+
+/**
+ * Assigns an address to each host: the requested one, the previous one, or the lowest free one from .10 on. Hosts that
+ * have an address but are not in `hosts` keep it until they are removed.
+ */
+export function allot(
+  subnet: Cidr,
+  hosts: readonly { readonly name: string; readonly address?: string }[],
+  had: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const allotted: Record<string, string> = {}
+  for (const { name, address = had[name] } of hosts) if (address) allotted[name] = address
+  const used = new Set([...Object.values(allotted), ...Object.values(had)])
+  const free = Array.from({ length: 244 }, (_, index) => addressIn(subnet, index + 10)).filter(one => !used.has(one))
+  for (const { name } of hosts) {
+    const address = allotted[name] ?? free.shift()
+    if (!address) throw new RangeError(`${subnet} has no address left for ${name}`)
+    allotted[name] = address
+  }
+  return { ...had, ...allotted }
+}
+
+type Range = readonly [first: number, last: number]
+
+function range(cidr: Cidr): Range {
+  const [address = '', bits = '32'] = cidr.split('/')
+  const size = 2 ** (32 - Number(bits))
+  const number = address.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
+  const first = Math.floor(number / size) * size
+  return [first, first + size - 1]
+}
+
+const overlap = (one: Range, other: Range): boolean => one[0] <= other[1] && other[0] <= one[1]
+
+/** A lab's network as stored on disk. Hosts store their own addresses too, so both must survive a reboot. */
+export interface NetworkRecord {
+  readonly subnet: string
+  readonly addresses: Readonly<Record<string, string>>
+}
+
+/** Undefined if the lab has no network yet. */
+export const readRecord = (file: string): NetworkRecord | undefined => readJson<NetworkRecord>(file)
+
+export const writeRecord = (file: string, record: NetworkRecord): void =>
+  writeFileAtomically(file, `${JSON.stringify(record, undefined, 2)}\n`)
+
+/** Reads and writes synchronously, because hosts of one lab are removed in parallel. */
+export function forgetAddress(file: string, host: string): void {
+  const record = readRecord(file)
+  if (!record?.addresses[host]) return
+  const { [host]: _, ...addresses } = record.addresses
+  writeRecord(file, { ...record, addresses })
+}
+
+export const removeRecord = (file: string): void => rmSync(file, { force: true })
+
+/** Subnets of the operator's other labs, running or not: a stopped lab needs its addresses again. */
+export async function subnetsOfOthers(file: string): Promise<string[]> {
+  const own = dirname(file)
+  const entries = await readdir(dirname(own), { withFileTypes: true }).catch(() => [])
+  return entries
+    .filter(entry => (entry.isDirectory() || entry.isSymbolicLink()) && entry.name !== basename(own))
+    .flatMap(({ name }) => readRecord(join(dirname(own), name, basename(file)))?.subnet ?? [])
+}
+
+/** A lab whose inventory names no subnet keeps the one that it has. */
+export const diffSubnet = (subnet: Cidr, wanted: Cidr | undefined): readonly Change[] =>
+  subnet === '' || wanted === undefined || wanted === subnet
+    ? []
+    : [{ attribute: 'subnet', before: subnet, after: wanted }]
+
+/** Hosts keep their addresses, which are also in the cluster's certificates and in etcd. */
+export function findSubnetConflict(subnet: Cidr, wanted: Cidr | undefined): Failure | undefined {
+  if (diffSubnet(subnet, wanted).length === 0) return undefined
+  return {
+    code: 'subnet-differs',
+    message: `The lab's subnet is ${subnet}, and the inventory wants ${wanted}`,
+    cause: 'Hosts cannot move to another subnet.',
+    next: `Remove \`subnet\` from the inventory, or set it to ${subnet}. To move the lab, run backup, down and restore.`,
+  }
+}

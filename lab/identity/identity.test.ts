@@ -1,0 +1,96 @@
+import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, expect, test } from 'vitest'
+import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
+import { readLabRecord, recordName } from '../../engine/play/lab-record.ts'
+import { readTree, stepOf, TestMachine } from '../testing/machine.ts'
+import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+
+suiteNeeds('linux')
+
+let machine: TestMachine
+beforeEach(() => {
+  machine = new TestMachine()
+})
+const unchanged = { exit: 0, changes: [] }
+
+const damages = { intact: () => undefined, missing: rmSync, damaged: (path: string) => writeFileSync(path, '{"prov') }
+const providers = ['local', 'docker', 'multipass', 'static'] as const
+
+test.each(
+  providers.flatMap(provider => Object.entries(damages).map(damage => [provider, ...damage] as const)),
+)('down of other providers leaves a %s lab whose record is %s', async (provider, _, damage) => {
+  const lab = machine.lab(provider)
+  const { folder } = await machine.up(lab)
+  const files = readTree(folder)
+  damage(join(folder, recordName))
+  for (const other of providers.filter(other => other !== provider))
+    expect((await machine.down(machine.lab(other))).exit).toBe(0)
+  expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder })
+  expect(readTree(folder)).toEqual(files)
+  await machine.down(lab)
+  expect(existsSync(labsFolder())).toBe(false)
+})
+
+test('another Docker daemon has another lab, and another address of the same daemon has not', async () => {
+  const lab = machine.lab('docker')
+  const { folder } = await machine.up(lab)
+  const first = machine.docker
+  machine.docker = Object.assign(new DockerStandIn(), { place: 'tcp://127.0.0.1:2376' })
+  expect((await machine.down(lab)).warnings).toEqual([expect.stringContaining('(docker at tcp://127.0.0.1:2375)')])
+  machine.docker = Object.assign(first, { place: 'tcp://127.0.0.1:2377' })
+  expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder, warnings: [] })
+})
+
+test('down removes nothing while the provider cannot tell its place', async () => {
+  const { folder } = await machine.up(machine.lab('docker'))
+  const files = readTree(folder)
+  machine.docker.fails = { when: /^context/, stderr: 'context "gone" does not exist' }
+  expect((await machine.down(machine.lab('docker'))).exit).toBe(70)
+  expect(readTree(folder)).toEqual(files)
+})
+
+test('a forgotten --inventory is a question on a terminal', async () => {
+  const copy = machine.lab('local', { file: 'copy.yaml' })
+  await machine.up(copy)
+  typeAnswers('no')
+  expect(await machine.up(machine.lab('local'), { yes: false })).toMatchObject({
+    folder: '',
+    failure: { code: 'not-confirmed', next: expect.stringContaining(`--inventory ${copy.file}`) },
+  })
+})
+
+test('a script is warned until its up has succeeded', async () => {
+  await machine.up(machine.lab('local', { file: 'copy.yaml' }))
+  const lab = machine.lab('local')
+  const warnings = [expect.stringMatching(/built from .*copy.yaml/)]
+  expect(await machine.run('up', lab, [stepOf(() => Promise.reject(new Error()))])).toMatchObject({
+    exit: 70,
+    warnings,
+  })
+  expect(await machine.up(lab, { yes: false })).toMatchObject({ exit: 0, warnings })
+  expect((await machine.up(lab)).warnings).toEqual([])
+})
+
+test('a moved project is followed, and a second clone is doubted', async () => {
+  const at = (folder: string) => machine.lab('local', { file: `${folder}/andamio.yaml` })
+  const { folder } = await machine.up(at('old'))
+  rmSync(join(machine.folder, 'old'), { recursive: true })
+  expect(await machine.up(at('new'))).toMatchObject({ ...unchanged, warnings: [] })
+  expect(readLabRecord(folder)?.inventory).toBe(at('new').file)
+  expect((await machine.up(at('clone'))).warnings).toHaveLength(1)
+})
+
+test('an edited name says that the old lab stays; a copy of a state folder is no lab', async () => {
+  const lab = machine.lab('local')
+  cpSync((await machine.up(lab)).folder, stateFolder('test.old'), { recursive: true })
+  expect((await machine.up({ ...lab, name: 'new' })).warnings).toEqual([expect.stringContaining('lab test (local)')])
+})
+
+test('up names a vanished host whose private key is not kept here, as on EC2', async () => {
+  const { folder } = await machine.up(machine.lab('local'))
+  for (const file of ['disk.img', 'ssh_host_ed25519_key']) rmSync(join(folder, 'hosts/cp', file))
+  expect((await machine.up(machine.lab('local'))).warnings).toEqual([expect.stringContaining('empty disks')])
+})

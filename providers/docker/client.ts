@@ -1,0 +1,379 @@
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import pRetry from 'p-retry'
+import * as z from 'zod'
+import { AndamioError } from '../../engine/errors.ts'
+import { readPublicKey } from '../shared/keys.ts'
+import type { LabLayout } from '../../engine/state/layout.ts'
+import { askTool, type CallTool, callTool, inFlight, readAnswer, type Tool, toolFailed } from '../shared/call-tool.ts'
+import { usableProxies } from './proxy.ts'
+
+/** Labels of everything that belongs to a lab. */
+export const labels = {
+  lab: 'andamio.lab',
+  host: 'andamio.host',
+  /** Identifies the state folder that the lab was made from: the hash of its login key. */
+  owner: 'andamio.owner',
+} as const
+
+/** Name of a host's container and of its volume. */
+export const nameOf = (lab: string, host: string): string => `andamio-${lab}-${host}`
+
+/** Stands in for the login key in a recovered state folder. */
+export const ownerFile = ({ loginKey }: LabLayout): string => `${loginKey}.owner`
+
+/** Identifies the state folder that containers belong to. Undefined if it has begun no lab. */
+export function ownerOf(layout: LabLayout): string | undefined {
+  const { loginKey } = layout
+  if (existsSync(ownerFile(layout))) return readFileSync(ownerFile(layout), 'utf8')
+  if (!existsSync(`${loginKey}.pub`)) return undefined
+  return createHash('sha256').update(readPublicKey(loginKey)).digest('hex').slice(0, 16)
+}
+
+/** Labels of a lab's containers, volumes and network, as options. */
+export const labelled = (lab: string, layout: LabLayout, host?: string): string[] =>
+  Object.entries({ [labels.lab]: lab, [labels.owner]: ownerOf(layout), [labels.host]: host }).flatMap(([key, value]) =>
+    value === undefined ? [] : ['--label', `${key}=${value}`],
+  )
+
+const common = {
+  elsewhere: ['/usr/local/bin', '/opt/homebrew/bin', '/opt/podman/bin', '/snap/bin'],
+  explains: [
+    {
+      when: /permission denied.*(docker|podman).*sock|dial unix.*permission denied/i,
+      next: 'You may not use its service. Add yourself to the group docker (`sudo usermod -aG docker "$USER"`, then log in again), or run as root.',
+    },
+    {
+      when: /(cannot|unable to|failed to) connect to (the docker (daemon|api)|podman)|is the docker daemon running|error during connect|dial unix/i,
+      next: 'Start its service (`sudo systemctl start docker`, or Docker Desktop, or `podman machine start`). If it is on another machine, check DOCKER_HOST, or for Podman CONTAINER_HOST.',
+    },
+    {
+      when: /toomanyrequests|too many requests/i,
+      next: 'This address has reached the rate limit of Docker Hub. Run `docker login`, or try again later.',
+    },
+    {
+      when: /no space left on device/i,
+      next: 'Free some space where the containers are stored: `docker system df` shows what uses it, `docker system prune` removes what is unused.',
+    },
+    {
+      when: /port is already allocated|address already in use|ports are not available/i,
+      next: 'Another program uses that port. Set another one in `publish` in the inventory, or end that program.',
+    },
+    {
+      when: /pool overlaps/i,
+      next: 'Set a free network in the inventory: docker: { subnet: 10.60.0.0/24 }.',
+    },
+    {
+      when: /pull access denied|failed to resolve|no such host|lookup .* on |tls handshake|temporary failure|unable to fetch|i\/o timeout|registry-1\.docker\.io/i,
+      next: 'The image is built from debian:12 and Debian packages, which must be reachable. Behind a proxy, set it in ~/.docker/config.json; or name an image that exists already: docker: { image: ... } (docs/guides/docker.md).',
+    },
+  ],
+} as const
+
+/** 20.10 is the first that gives a container its own cgroup version 2. */
+export const docker: Tool = {
+  ...common,
+  name: 'docker',
+  oldest: { version: '20.10', for: 'a cgroup of its own for each container' },
+  install:
+    'Install Docker (https://docs.docker.com/get-docker, on Debian `sudo apt-get install docker.io`) or Podman; or take hosts from elsewhere (--inventory local, vagrant, multipass, static).',
+  whenSilent: 'Its service hangs, or DOCKER_HOST names a machine that does not answer. Restart it, then run again.',
+}
+
+export const podman: Tool = {
+  ...common,
+  name: 'podman',
+  oldest: { version: '4.0', for: 'its networks with fixed addresses' },
+  install: 'Install a current one: https://podman.io/docs/installation.',
+  whenSilent: 'Restart it (`podman machine stop`, `podman machine start`), then run again.',
+}
+
+/** Docker or Podman, and the machine on which it runs containers. */
+export interface Engine {
+  readonly version: string
+  readonly system: string
+  /** Host name and kernel release, which show what kind of virtual machine it is. */
+  readonly hostname: string
+  readonly kernel: string
+  /** `x86_64` or `aarch64` for Docker, `amd64` or `arm64` for Podman. */
+  readonly architecture: string
+  readonly cgroup: string
+  readonly rootless: boolean
+  /** Windows containers need a setting of Docker Desktop. */
+  readonly linux: boolean
+  /** Bytes. */
+  readonly memory: number
+  readonly cpus: number
+}
+
+export interface Container {
+  readonly name: string
+  readonly lab: string
+  readonly host: string
+  readonly owner: string
+  /** `running`, `exited`, `created`, `paused` ... */
+  readonly state: string
+  /** Where a port of the container is published: `49153` for 22. */
+  readonly ports: ReadonlyMap<number, number>
+  /** Limits; 0 for none. */
+  readonly memory: number
+  readonly cpus: number
+}
+
+export const mtuOption = 'com.docker.network.driver.mtu'
+
+export interface NetworkSeen {
+  readonly name: string
+  readonly subnets: readonly string[]
+  /** Set if Docker was configured with one. */
+  readonly mtu?: string | undefined
+  readonly lab?: string
+  readonly owner?: string
+}
+
+/** Seconds for a query, for an action, and for the build of an image, which downloads some 50 MB. */
+const limits = { answer: 120, act: 300, build: 1800 }
+
+/** Client for the program `docker` or `podman`; both understand the same commands. */
+export class DockerClient {
+  readonly tool: Tool
+  readonly #lab: string
+  readonly #signal: AbortSignal | undefined
+  readonly #call: CallTool
+  readonly #asked: () => Promise<readonly Container[]>
+  #listed: readonly Container[] | undefined
+
+  constructor(lab: string, tool: Tool = docker, signal?: AbortSignal, call: CallTool = callTool) {
+    this.#lab = lab
+    this.tool = tool
+    this.#signal = signal
+    this.#call = call
+    this.#asked = inFlight(() => complete(() => this.#containers()))
+  }
+
+  /** Address of the service: `unix:///var/run/docker.sock`, `ssh://user@host`, `tcp://host:port`. */
+  async place(): Promise<string> {
+    if (this.tool.name === 'podman') return process.env.CONTAINER_HOST ?? 'unix:///run/podman/podman.sock'
+    return (await this.ask('context', 'inspect', '--format', '{{.Endpoints.docker.Host}}')).trim()
+  }
+
+  async engine(): Promise<Engine> {
+    const args = ['info', '--format', '{{json .}}']
+    const result = await this.#call(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal })
+    const text = result.stdout.toString('utf8')
+    // Without its service, docker prints a JSON of empty fields, and the reason on stderr.
+    if (result.code !== 0) throw toolFailed(this.tool, args, result, result.stderr.trim() || text)
+    return readAnswer(this.tool, args, text, engineShape)
+  }
+
+  /**
+   * The lab's containers, also those of another state folder. `fresh` skips the list that is valid until our next change.
+   */
+  async containers(fresh = false): Promise<readonly Container[]> {
+    if (fresh || this.#listed === undefined) this.#listed = await this.#asked()
+    return this.#listed
+  }
+
+  async #containers(filter = this.#ours): Promise<readonly Container[]> {
+    const ids = lines(await this.ask('container', 'ls', '--all', '--quiet', '--filter', filter))
+    if (ids.length === 0) return []
+    const args = ['container', 'inspect', ...ids]
+    return readAnswer(this.tool, args, await this.ask(...args), z.array(containerShape))
+  }
+
+  networks(): Promise<readonly NetworkSeen[]> {
+    return complete(async () => {
+      const names = lines(await this.ask('network', 'ls', '--quiet'))
+      if (names.length === 0) return []
+      const args = ['network', 'inspect', ...names]
+      return readAnswer(this.tool, args, await this.ask(...args), z.array(networkShape))
+    })
+  }
+
+  /** Names of the volumes that this state folder made for the lab. */
+  async volumes(owner: string): Promise<readonly string[]> {
+    const filters = [this.#ours, `label=${labels.owner}=${owner}`].flatMap(filter => ['--filter', filter])
+    return complete(async () => lines(await this.ask('volume', 'ls', '--quiet', ...filters)))
+  }
+
+  /** Labs that have containers of an image; an empty name for containers of no lab. */
+  async labsOf(image: string): Promise<readonly string[]> {
+    return (await complete(() => this.#containers(`ancestor=${image}`))).map(({ lab }) => lab)
+  }
+
+  /** Images of a name, with or without tag, as `name:tag`. */
+  async images(name: string): Promise<readonly string[]> {
+    return lines(await this.ask('image', 'ls', '--format', '{{.Repository}}:{{.Tag}}', name))
+  }
+
+  async build(name: string, folder: string): Promise<void> {
+    // Without a value, docker takes it from the environment: a proxy's URL may contain a password.
+    const proxies = Object.keys(usableProxies(process.env))
+    const variables = proxies.length > 0 ? [...proxies, 'no_proxy'] : []
+    await this.#act(limits.build, ['build', ...variables.flatMap(each => ['--build-arg', each]), '--tag', name, folder])
+  }
+
+  async pull(name: string): Promise<void> {
+    await this.#act(limits.build, ['pull', name])
+  }
+
+  /** Unpacks a tar archive in a container. Its files keep their owners. */
+  async unpack(container: string, archive: string): Promise<void> {
+    // Podman would give them to the container's own user.
+    const owners = this.tool.name === 'podman' ? ['--archive=false'] : []
+    await this.act(['cp', ...owners, '-', `${container}:/`], archive)
+  }
+
+  /** Runs a command that changes something. Secrets go through `stdin`, never into `args`. */
+  act(args: readonly string[], stdin?: string): Promise<string> {
+    return this.#act(limits.act, args, stdin)
+  }
+
+  async #act(limitSeconds: number, args: readonly string[], stdin?: string): Promise<string> {
+    const input = stdin === undefined ? {} : { stdin }
+    try {
+      return await askTool(this.tool, { args, limitSeconds, signal: this.#signal, ...input }, this.#call)
+    } finally {
+      this.#listed = undefined
+    }
+  }
+
+  ask(...args: readonly string[]): Promise<string> {
+    return askTool(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal }, this.#call)
+  }
+
+  get #ours(): string {
+    return `label=${labels.lab}=${this.#lab}`
+  }
+}
+
+/** Repeats a list that has failed because something on it was removed meanwhile, such as the lab's next host. */
+const complete = <T>(list: () => Promise<T>): Promise<T> =>
+  pRetry(list, {
+    retries: 10,
+    factor: 1,
+    minTimeout: 200,
+    shouldRetry: ({ error }) =>
+      error instanceof AndamioError && /no such (container|object|volume|network)/i.test(error.failure.cause ?? ''),
+  })
+
+const lines = (text: string): string[] => [...new Set(text.split('\n').filter(Boolean))]
+
+const engineShape = z.union([
+  z
+    .object({
+      ServerVersion: z.string().min(1),
+      OperatingSystem: z.string(),
+      Name: z.string(),
+      KernelVersion: z.string(),
+      Architecture: z.string(),
+      OSType: z.string(),
+      CgroupVersion: z.string().default('1'),
+      SecurityOptions: z.array(z.string()).nullish(),
+      MemTotal: z.number(),
+      NCPU: z.number(),
+    })
+    .transform(
+      (info): Engine => ({
+        version: info.ServerVersion,
+        system: info.OperatingSystem,
+        hostname: info.Name,
+        kernel: info.KernelVersion,
+        architecture: info.Architecture,
+        cgroup: info.CgroupVersion,
+        rootless: (info.SecurityOptions ?? []).some(option => option.includes('name=rootless')),
+        linux: info.OSType === 'linux',
+        memory: info.MemTotal,
+        cpus: info.NCPU,
+      }),
+    ),
+  z
+    .object({
+      host: z.object({
+        hostname: z.string(),
+        kernel: z.string(),
+        arch: z.string(),
+        cgroupVersion: z.string(),
+        memTotal: z.number(),
+        cpus: z.number(),
+        security: z.object({ rootless: z.boolean() }),
+        distribution: z.object({ distribution: z.string() }),
+      }),
+      version: z.object({ Version: z.string() }),
+    })
+    .transform(
+      ({ host, version }): Engine => ({
+        version: version.Version,
+        system: host.distribution.distribution,
+        hostname: host.hostname,
+        kernel: host.kernel,
+        architecture: host.arch,
+        cgroup: host.cgroupVersion.replace(/^v/, ''),
+        rootless: host.security.rootless,
+        linux: true,
+        memory: host.memTotal,
+        cpus: host.cpus,
+      }),
+    ),
+])
+
+const containerShape = z
+  .object({
+    Name: z.string(),
+    State: z.object({ Status: z.string() }),
+    Config: z.object({ Labels: z.record(z.string(), z.string()).nullable() }),
+    HostConfig: z.object({ Memory: z.number().default(0), NanoCpus: z.number().default(0) }),
+    NetworkSettings: z.object({
+      Ports: z.record(z.string(), z.array(z.object({ HostPort: z.string() })).nullable()).nullish(),
+    }),
+  })
+  .transform(({ Name, State, Config, HostConfig, NetworkSettings }): Container => {
+    const published = Object.entries(NetworkSettings.Ports ?? {}).flatMap(([port, places]) => {
+      const [at] = places ?? []
+      return at ? [[Number.parseInt(port, 10), Number(at.HostPort)] as const] : []
+    })
+    return {
+      name: Name.replace(/^\//, ''),
+      lab: Config.Labels?.[labels.lab] ?? '',
+      host: Config.Labels?.[labels.host] ?? '',
+      owner: Config.Labels?.[labels.owner] ?? '',
+      state: State.Status,
+      ports: new Map(published),
+      memory: HostConfig.Memory,
+      cpus: HostConfig.NanoCpus / 1e9,
+    }
+  })
+
+const networkLabels = z.record(z.string(), z.string()).nullish()
+const networkShape = z
+  .union([
+    z
+      .object({
+        Name: z.string(),
+        Labels: networkLabels,
+        Options: networkLabels,
+        IPAM: z.object({ Config: z.array(z.object({ Subnet: z.string().optional() })).nullable() }),
+      })
+      .transform(({ Name, Labels, Options, IPAM }) => ({
+        name: Name,
+        given: Labels,
+        mtu: Options?.[mtuOption],
+        subnets: (IPAM.Config ?? []).map(({ Subnet }) => Subnet ?? ''),
+      })),
+    z
+      .object({
+        name: z.string(),
+        labels: networkLabels,
+        subnets: z.array(z.object({ subnet: z.string() })).nullish(),
+      })
+      .transform(({ name, labels: given, subnets }) => ({
+        name,
+        given,
+        mtu: undefined,
+        subnets: (subnets ?? []).map(({ subnet }) => subnet),
+      })),
+  ])
+  .transform(({ name, given, mtu, subnets }): NetworkSeen => {
+    const { [labels.lab]: lab, [labels.owner]: owner } = given ?? {}
+    return { name, mtu, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
+  })

@@ -1,0 +1,276 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type TarEntry, tar } from '../../engine/archive/tar.ts'
+import { waitForSsh } from '../../engine/connection/first-answer.ts'
+import { connectSsh } from '../../engine/connection/ssh.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
+import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { allot, readRecord, writeRecord } from '../../engine/state/subnet.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { type Container, type DockerClient, labelled, nameOf, ownerOf } from './client.ts'
+import { nameOfNetwork, type Way } from './network.ts'
+
+/** Default user of the hosts' image. */
+const loginUser = 'debian'
+const loginId = 1000
+
+export interface HostSpec {
+  readonly lab: string
+  readonly host: string
+  readonly stateFolder: string
+  readonly client: DockerClient
+  readonly image: string
+  /** Limits: `2G`, and a number of processors. */
+  readonly memory?: string | undefined
+  readonly cpus?: number | undefined
+  /** Ports of this host that the operator uses, besides SSH. */
+  readonly ports: readonly number[]
+  /** `8080:30080`: a port of the machine with the containers, and one of the host. */
+  readonly publish: readonly string[]
+  readonly way: () => Promise<Way>
+  /** Further files for the new container. */
+  readonly files: () => Promise<readonly TarEntry[]>
+  readonly made: () => void
+  /** Command that recreates the host. */
+  readonly recreate: string
+  readonly emit: Emit
+  readonly signal?: AbortSignal | undefined
+}
+
+type HostState = { readonly state: string }
+
+const bootLimitSeconds = 600
+
+/** A container that runs as a host and answers on its SSH port. */
+export function dockerHost(wish: HostSpec): Resource<HostState, undefined> {
+  const { lab, host, image, memory, cpus, client } = wish
+  const layout = labLayout(wish.stateFolder)
+  const name = nameOf(lab, host)
+  return {
+    kind: 'docker-host',
+    id: host,
+    probe: onOperator(() => readState(client, layout, host)),
+    diff(is) {
+      const before = is.is === 'present' ? is.state.state : null
+      if (before === 'running') return []
+      const made = Object.entries({ image, memory, cpus }).flatMap(([attribute, after]) =>
+        after === undefined ? [] : [{ attribute, before: null, after }],
+      )
+      return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? made : [])]
+    },
+    async apply(_, is) {
+      const state = is.is === 'present' ? is.state.state : undefined
+      const neverRan = state === undefined || state === 'created'
+      // It may lack its keys, if a run was killed in between, or want a port that is in use.
+      if (state === 'created') await client.act(['rm', '--force', name])
+      if (neverRan) {
+        await create(wish, layout)
+        await client.unpack(name, await seed(wish, layout))
+      }
+      await client.act([state === 'paused' ? 'unpause' : 'start', name])
+      await untilItAnswers(wish, layout)
+      if (neverRan) wish.made()
+    },
+  }
+}
+
+/** Longer than the 90 s that systemd gives a service to end. */
+const shutdownSeconds = 120
+
+/** Shuts the host down, and keeps its container and its volume. */
+export function stoppedDockerHost({
+  lab,
+  host,
+  stateFolder,
+  client,
+}: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client'>): Resource<HostState, undefined> {
+  return {
+    kind: 'docker-host',
+    id: host,
+    probe: onOperator(() => readState(client, labLayout(stateFolder), host)),
+    diff: is =>
+      is.is === 'present' && ['running', 'paused'].includes(is.state.state)
+        ? [{ attribute: 'state', before: is.state.state, after: 'stopped' }]
+        : [],
+    async apply(_, is) {
+      if (is.is === 'present' && is.state.state === 'paused') await client.act(['unpause', nameOf(lab, host)])
+      await client.act(['stop', '-t', String(shutdownSeconds), nameOf(lab, host)])
+    },
+  }
+}
+
+async function readState(client: DockerClient, layout: LabLayout, host: string): Promise<Answer<HostState>> {
+  const container = await containerOf(client, layout, host)
+  if (container === undefined) return absent
+  return isUnclear(container) ? unknown(whyUnclear(container)) : present({ state: container.state })
+}
+
+/** Removes the host's container in any state, and its volume. */
+export function noDockerHost(
+  wish: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client' | 'emit'>,
+): Resource<HostState, undefined> {
+  const { lab, host, stateFolder, client } = wish
+  const layout = labLayout(stateFolder)
+  const name = nameOf(lab, host)
+  const parts = async () => {
+    const owner = ownerOf(layout)
+    const container = await containerOf(client, layout, host)
+    const volumes = owner === undefined ? [] : await client.volumes(owner)
+    return { container, volume: volumes.includes(name) }
+  }
+  return {
+    kind: 'docker-host',
+    id: host,
+    probe: onOperator(async (): Promise<Answer<HostState>> => {
+      const { container, volume } = await parts()
+      return container || volume ? present({ state: container?.state ?? 'only its volume' }) : absent
+    }),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+    async apply() {
+      const { container, volume } = await parts()
+      if (container) await removeContainer(wish, container.name)
+      if (volume) await client.act(['volume', 'rm', name])
+    },
+  }
+}
+
+const endLimitSeconds = 300
+const stillEnding = /could not kill|did not receive an exit event|removal of container .* is already in progress/i
+
+/** Docker gives a killed container 10 s to end, and then reports an error. The processes of a busy host need longer. */
+async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' | 'host' | 'emit'>, name: string) {
+  const ends = performance.now() + endLimitSeconds * 1000
+  do {
+    try {
+      await client.act(['rm', '--force', name])
+      return
+    } catch (error) {
+      const { cause = '' } = error instanceof AndamioError ? error.failure : {}
+      if (!stillEnding.test(cause) || performance.now() > ends) throw error
+    }
+    emit({ type: 'wait', host, what: 'its processes to end', limitSeconds: endLimitSeconds, seconds: 0 })
+    await sleep(1000)
+  } while ((await client.containers(true)).some(container => container.name === name))
+}
+
+/** State of a host, by the list of containers or the error of reading it. */
+export function findHost(host: string, layout: LabLayout, list: readonly Container[] | Error, way: Way | Error): Found {
+  const owner = ownerOf(layout)
+  const address = readRecord(layout.network)?.addresses[host]
+  if (owner === undefined || address === undefined) return { is: 'absent' }
+  if (list instanceof Error) return { is: 'unknown', why: list.message }
+  if (way instanceof Error) return { is: 'unknown', why: way.message }
+  const container = list.find(one => one.host === host && one.owner === owner)
+  if (container === undefined) return { is: 'absent', address }
+  if (isUnclear(container)) return { is: 'unknown', why: whyUnclear(container) }
+  if (container.state !== 'running') return { is: 'stopped', address, why: `its container is ${container.state}` }
+  const login = { user: loginUser, identityFiles: [layout.loginKey] }
+  const own = layout.host(host)
+  if (way.by === 'address') return { is: 'running', address, endpoint: labEndpoint(host, own, address, login) }
+  if (way.by === 'jump')
+    return { is: 'running', address, endpoint: labEndpoint(host, own, address, { ...login, jump: way.jump }) }
+  const port = container.ports.get(22)
+  if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the machine that runs it' }
+  const endpoint = { ...labEndpoint(host, own, way.address, login), port }
+  return { is: 'running', address, endpoint, published: container.ports }
+}
+
+export async function containerOf(
+  client: DockerClient,
+  layout: LabLayout,
+  host: string,
+): Promise<Container | undefined> {
+  const owner = ownerOf(layout)
+  if (owner === undefined) return undefined
+  return (await client.containers()).find(one => one.host === host && one.owner === owner)
+}
+
+const isUnclear = ({ state }: Container): boolean =>
+  !['running', 'created', 'configured', 'initialized', 'exited', 'stopped', 'paused'].includes(state)
+const whyUnclear = ({ name, state }: Container): string => `the state of its container ${name} is ${state}`
+
+async function create(wish: HostSpec, layout: LabLayout): Promise<void> {
+  const { lab, host, client, image, memory, cpus } = wish
+  const name = nameOf(lab, host)
+  const record = readRecord(layout.network)
+  if (record === undefined) throw new Error(`${host} must not be created before its network`)
+  const addresses = allot(record.subnet, [{ name: host }], record.addresses)
+  writeRecord(layout.network, { ...record, addresses })
+  const way = await wish.way()
+  const bind = way.by === 'port' ? way.bind : '127.0.0.1'
+  const published = [
+    ...(way.by === 'port' ? [22, ...wish.ports].map(port => `${bind}::${port}`) : []),
+    ...wish.publish.map(ports => `${bind}:${ports}`),
+  ]
+  const own = labelled(lab, layout, host)
+  await client.act(['volume', 'create', ...own, name])
+  await client.act([
+    ...['create', '--name', name, '--hostname', host, ...own],
+    // With a terminal, `docker logs` shows how systemd boots.
+    ...['--privileged', '--cgroupns', 'private', '--tty'],
+    ...['--network', nameOfNetwork(lab), '--ip', addresses[host] ?? ''],
+    ...['--volume', `${name}:/var`, '--volume', '/lib/modules:/lib/modules:ro'],
+    ...(memory ? ['--memory', memory, '--memory-swap', memory] : []),
+    ...(cpus ? ['--cpus', String(cpus)] : []),
+    ...published.flatMap(ports => ['--publish', ports]),
+    image,
+  ])
+}
+
+/** What makes a container of the image this host. An archive goes through stdin, because it contains a private key. */
+async function seed({ host, files }: HostSpec, lab: LabLayout): Promise<string> {
+  const layout = lab.host(host)
+  const file = (path: string, content: string, mode = 0o644) => ({ path, mode, content })
+  const home = { uid: loginId, gid: loginId }
+  return tar([
+    { path: 'etc/lab-host/', mode: 0o755 },
+    file('etc/lab-host/hostname', `${host}\n`),
+    file('etc/lab-host/hosts', `127.0.0.1 localhost\n127.0.1.1 ${host}\n`),
+    ...(await files()),
+    file('etc/ssh/ssh_host_ed25519_key', readPrivateKey(layout.hostKey), 0o600),
+    file('etc/ssh/ssh_host_ed25519_key.pub', `${readPublicKey(layout.hostKey)}\n`),
+    { path: `home/${loginUser}/.ssh/`, mode: 0o700, ...home },
+    { ...file(`home/${loginUser}/.ssh/authorized_keys`, `${readPublicKey(lab.loginKey)}\n`, 0o600), ...home },
+  ]).toString('latin1')
+}
+
+async function untilItAnswers(wish: HostSpec, layout: LabLayout): Promise<void> {
+  const { lab, host, client, emit, signal } = wish
+  emit({ type: 'wait', host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds, seconds: 0 })
+  const found = findHost(host, layout, await client.containers(true), await wish.way())
+  if (found.is !== 'running') throw await didNotBoot(wish, 'why' in found ? (found.why ?? found.is) : found.is)
+  const { address, port, jump } = found.endpoint
+  if (jump.length > 0) {
+    const patience = { patienceSeconds: bootLimitSeconds, ...(signal ? { signal } : {}) }
+    await (await connectSsh(host, found.endpoint, patience)).close()
+    return
+  }
+  let looked = performance.now()
+  const stillHope = async () => {
+    if (performance.now() - looked < 5000) return
+    const container = await containerOf(client, layout, host)
+    looked = performance.now()
+    if (container?.state !== 'running') throw await didNotBoot(wish, `its container is ${container?.state ?? 'gone'}`)
+  }
+  if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, stillHope, signal })) return
+  throw await didNotBoot(wish, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
+
+  async function didNotBoot({ recreate }: HostSpec, cause: string): Promise<AndamioError> {
+    const name = nameOf(lab, host)
+    const log = await client.ask('logs', '--tail', '12', name).catch(() => '')
+    return new AndamioError({
+      code: 'host-did-not-boot',
+      message: `Host ${host} was started but did not boot`,
+      place: `${client.tool.name} logs ${name}`,
+      cause,
+      // Without the colours of systemd.
+      stderr: log
+        .replaceAll(/\x1b\[[0-9;?]*[A-Za-z]|\r/g, '')
+        .trim()
+        .split('\n'),
+      next: `Read that log. To recreate the host: ${recreate}`,
+    })
+  }
+}

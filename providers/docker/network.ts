@@ -1,0 +1,144 @@
+import { isIPv4 } from 'node:net'
+import { networkInterfaces, userInfo } from 'node:os'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { SshConfig } from '../../engine/connection/ssh-config.ts'
+import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import {
+  diffSubnet,
+  findSubnetConflict,
+  freeSubnet,
+  overlaps,
+  readRecord,
+  removeRecord,
+  subnetsOfOthers,
+  writeRecord,
+} from '../../engine/state/subnet.ts'
+import { type DockerClient, labelled, mtuOption, ownerOf } from './client.ts'
+
+/** How this machine reaches the containers. */
+export type Way =
+  /** At their own addresses. */
+  | { readonly by: 'address' }
+  /**
+   * At published ports: `bind` is where they listen, `address` where this machine finds them. `operator` is this
+   * machine's own address in that network, if it is in the same one.
+   */
+  | { readonly by: 'port'; readonly address: string; readonly bind: string; readonly operator?: string }
+  /** At their own addresses, from the machine that runs them. */
+  | { readonly by: 'jump'; readonly jump: readonly SshEndpoint[] }
+
+const loopback = '127.0.0.1'
+
+/**
+ * By `DOCKER_HOST` or docker's context. Container addresses can be reached from the same Linux, but not from macOS,
+ * Windows or beside Docker Desktop, which run containers in a virtual machine.
+ */
+export async function wayTo(client: DockerClient, platform: string = process.platform): Promise<Way> {
+  const place = await client.place()
+  const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(place) ?? []
+  if (scheme === 'ssh') {
+    const { hostname, port, username } = new URL(place)
+    const hop = { address: hostname, ...(port ? { port: Number(port) } : {}), ...(username ? { user: username } : {}) }
+    const asked = { host: 'a host of the lab', jump: [hop] }
+    return { by: 'jump', jump: endpointOf(asked, new SshConfig(), userInfo().username).jump }
+  }
+  if (scheme === 'tcp' || scheme === 'http' || scheme === 'https') {
+    const address = new URL(`http://${rest}`).hostname
+    const here = address === 'localhost' || address.startsWith('127.')
+    if (here) return { by: 'port', address, bind: loopback }
+    const own = cards().find(({ cidr }) => isIPv4(address) && overlaps(cidr, address))
+    return { by: 'port', address, bind: '0.0.0.0', ...(own ? { operator: own.address } : {}) }
+  }
+  const inside = platform !== 'linux' || (await client.engine()).system === 'Docker Desktop'
+  return inside ? { by: 'port', address: loopback, bind: loopback } : { by: 'address' }
+}
+
+export const nameOfNetwork = (lab: string): string => `andamio-${lab}`
+
+export interface NetworkSpec {
+  readonly lab: string
+  readonly stateFolder: string
+  readonly client: DockerClient
+  /** Else a free one. */
+  readonly subnet?: string | undefined
+}
+
+type NetworkState = { readonly subnet: string; readonly recorded: boolean }
+
+/** The lab's own network, in which each host keeps its address. */
+export function dockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
+  const { lab, stateFolder, client } = wish
+  const layout = labLayout(stateFolder)
+  return {
+    kind: 'docker-network',
+    id: lab,
+    probe: onOperator(() => look(wish)),
+    diff: is => {
+      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: wish.subnet ?? 'a free one' }]
+      const record = is.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
+      return [...diffSubnet(is.state.subnet, wish.subnet), ...record]
+    },
+    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, wish.subnet) : undefined),
+    async apply(_, is) {
+      const subnet = is.is === 'present' ? is.state.subnet : (wish.subnet ?? (await free(client, layout.network)))
+      if (is.is === 'absent') {
+        // Docker applies a configured MTU, as a VPN needs it, only to its default network.
+        const mtu = (await client.networks()).find(({ name }) => name === 'bridge')?.mtu
+        const options = ['--subnet', subnet, ...(mtu ? ['--opt', `${mtuOption}=${mtu}`] : [])]
+        await client.act(['network', 'create', ...labelled(lab, layout), ...options, nameOfNetwork(lab)])
+      }
+      writeRecord(layout.network, { subnet, addresses: {} })
+    },
+  }
+}
+
+export function noDockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
+  const { network } = labLayout(wish.stateFolder)
+  return {
+    kind: 'docker-network',
+    id: wish.lab,
+    probe: onOperator(() => look(wish)),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
+    async apply() {
+      await wish.client.act(['network', 'rm', nameOfNetwork(wish.lab)])
+      removeRecord(network)
+    },
+  }
+}
+
+async function look({ lab, stateFolder, client }: NetworkSpec): Promise<Answer<NetworkState>> {
+  const layout = labLayout(stateFolder)
+  const owner = ownerOf(layout)
+  if (owner === undefined) return absent
+  const found = (await client.networks()).find(one => one.lab === lab && one.owner === owner)
+  if (found === undefined) return absent
+  const [subnet = ''] = found.subnets
+  return present({ subnet, recorded: readRecord(layout.network)?.subnet === subnet })
+}
+
+/** IPv4 addresses of this machine. */
+const cards = () =>
+  Object.values(networkInterfaces())
+    .flat()
+    .flatMap(card => (card?.family === 'IPv4' && card.cidr ? [{ address: card.address, cidr: card.cidr }] : []))
+
+/** A network that neither this machine, nor docker, nor another lab uses. */
+async function free(client: DockerClient, record: string): Promise<string> {
+  const taken = [
+    ...cards().map(({ cidr }) => cidr),
+    ...(await client.networks()).flatMap(({ subnets }) => subnets.filter(subnet => subnet.includes('.'))),
+    ...(await subnetsOfOthers(record)),
+  ]
+  const subnet = freeSubnet(taken)
+  if (subnet !== undefined) return subnet
+  throw new AndamioError({
+    code: 'subnet-taken',
+    message: 'No network is free for the lab',
+    place: `${client.tool.name} network ls`,
+    cause: `${taken.length} networks are in use`,
+    next: 'Remove unused ones with `docker network prune`, or set one in the inventory: docker: { subnet: 10.60.0.0/24 }.',
+  })
+}

@@ -1,0 +1,329 @@
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { release } from 'node:os'
+import { join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
+import { everyHost, gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { addressIn, readRecord } from '../../engine/state/subnet.ts'
+import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../../engine/provider/provider.ts'
+import { findProgram, isOlder, once, toolTooOld } from '../shared/call-tool.ts'
+import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
+import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
+import { dockerImage, hostImage, noDockerImage } from './image.ts'
+import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
+import { proxyFiles } from './proxy.ts'
+
+/** What the roles of each group need of their hosts. */
+export interface Needs {
+  /** Ports that this machine uses, besides SSH. */
+  readonly ports?: Readonly<Record<string, readonly number[]>>
+  /** Services of systemd that download, and so need this machine's proxies. */
+  readonly proxied?: readonly string[]
+  /** Groups whose folders other hosts mount. */
+  readonly exports?: readonly string[]
+}
+
+/** Hosts that are privileged containers with systemd and sshd, by Docker or Podman, here or on another machine. */
+export async function dockerProvider(
+  context: ProviderContext,
+  needs: Needs = {},
+  given?: DockerClient,
+): Promise<Provider> {
+  const { lab, stateFolder, cacheFolder, emit, signal } = context
+  const settings = lab.settings as SettingsOf<'docker'>
+  const client = given ?? new DockerClient(lab.name, await toolFor(settings.engine), signal)
+  const layout = labLayout(stateFolder)
+  const image = settings.image ?? hostImage()
+  const hosts = lab.hosts.map(({ name, groups, size }) => ({
+    name,
+    ...(size as SizeOf<'docker'>),
+    ports: groups.flatMap(group => needs.ports?.[group] ?? []),
+    exports: groups.some(group => needs.exports?.includes(group)),
+  }))
+  const names = hosts.map(({ name }) => name)
+  const fresh = new Set<string>()
+  let known: Way | undefined
+  const way = once(async () => {
+    known = await wayTo(client)
+    return known
+  })
+  const files = once(async () => [
+    ...(lab.source === 'upstream' ? proxyFiles(process.env, needs.proxied ?? []) : []),
+    ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
+  ])
+  const needsImage = async () => {
+    const containers = await Promise.all(names.map(name => containerOf(client, layout, name)))
+    return containers.some(container => container === undefined || container.state === 'created')
+  }
+  // If docker does not answer, `foresee` says why.
+  const architecture = once(() =>
+    client.engine().then(
+      engine => engine.architecture,
+      () => undefined,
+    ),
+  )
+  const network = { lab: lab.name, stateFolder, client, subnet: settings.subnet }
+
+  return {
+    name: 'docker',
+    ...foreseen(stateFolder, () => troubles(client, lab, hosts, ownerOf(layout), way)),
+    architecture,
+    place: once(async () => `${client.tool.name} at ${await client.place()}`),
+    async isHere() {
+      const owner = ownerOf(layout)
+      if (owner === undefined) return false
+      return (await client.volumes(owner)).length > 0 || (await client.networks()).some(one => one.owner === owner)
+    },
+    async recover() {
+      const containers = await client.containers()
+      const { owner } = containers[0] ?? (await client.networks()).find(one => one.lab === lab.name) ?? {}
+      if (owner === undefined) return
+      writeFileAtomically(ownerFile(layout), owner)
+      for (const { host } of containers) mkdirSync(layout.host(host).folder, { recursive: true })
+    },
+    async leavesAsIs() {
+      const owner = ownerOf(layout)
+      if (owner === undefined) return []
+      const there = (await client.containers()).filter(one => one.owner === owner)
+      return hosts.flatMap(({ name, memory, cpus }) => {
+        const container = there.find(({ host }) => host === name)
+        const differs = container && [
+          ...(memory && container.memory !== inBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
+          ...(cpus && container.cpus !== cpus ? [`--cpus ${cpus}`] : []),
+        ]
+        if (!container || !differs?.length || !lab.selected.includes(name)) return []
+        return [
+          `${name} keeps its limits. To change them: ${client.tool.name} update ${differs.join(' ')} ${container.name}`,
+        ]
+      })
+    },
+    async find(also = []): Promise<ReadonlyMap<string, Found>> {
+      // If nothing was ever begun, docker is not called.
+      const owner = ownerOf(layout)
+      const begun = owner !== undefined
+      const list = begun ? await client.containers(true).catch((error: Error) => error) : []
+      const reached = begun && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
+      const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
+      // `docker system prune` deletes the containers of a stopped lab, but not the volumes with its data.
+      let volumes: readonly string[] | Error | undefined
+      for (const [name, host] of found) {
+        if (!begun || host.is !== 'absent') continue
+        volumes ??= await client.volumes(owner).catch((error: Error) => error)
+        if (volumes instanceof Error) found.set(name, { is: 'unknown', why: volumes.message })
+        else if (volumes.includes(nameOf(lab.name, name)))
+          found.set(name, { ...host, is: 'stopped', why: 'only its volume was found' })
+      }
+      return found
+    },
+    operatorAddress() {
+      if (known?.by === 'port') return known.operator
+      // On the same Linux, this machine is the gateway of the lab's network.
+      const subnet = known?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
+      return subnet && addressIn(subnet, 1)
+    },
+    create: () => ({
+      shared: [
+        loginKey(lab.name, stateFolder),
+        dockerImage(client, settings.image, emit, needsImage),
+        dockerNetwork(network),
+      ],
+      hosts: new Map(
+        hosts.map(({ name, memory, cpus, publish = [], ports }): [string, AnyResource[]] => {
+          const wish = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports }
+          const recreate = `${commandFor(lab, 'down', '--limit', name)} && ${commandFor(lab, 'up')}`
+          const made = () => fresh.add(name)
+          return [
+            name,
+            [hostKey(name, layout.host(name)), dockerHost({ ...wish, way, files, made, recreate, emit, signal })],
+          ]
+        }),
+      ),
+    }),
+    stop: () =>
+      new Map(
+        everyHost(layout, names).map(host => [host, [stoppedDockerHost({ lab: lab.name, host, stateFolder, client })]]),
+      ),
+    destroy: () => ({
+      hosts: new Map(
+        everyHost(layout, names).map((host): [string, AnyResource[]] => [
+          host,
+          [noDockerHost({ lab: lab.name, host, stateFolder, client, emit }), noHostKey(host, stateFolder)],
+        ]),
+      ),
+      // Nothing can end a process that waits for files of a server that is gone, not even `docker rm --force`.
+      last: hosts.filter(host => host.exports).map(({ name }) => name),
+      shared: [noDockerNetwork(network), noDockerImage(client, lab.name), noLoginKey(lab.name, stateFolder)],
+    }),
+    ...knownImage({
+      record: new ImageRecord(join(cacheFolder, 'docker', 'images'), neverOfAnImage),
+      image: () => `${image} ${process.arch}`,
+      fresh,
+      sure: settings.image === undefined ? pristineGuest : pristineCustomGuest,
+    }),
+  }
+}
+
+const noWay: Way = { by: 'address' }
+
+/** An image from an earlier release of the Dockerfile does not boot without this file. */
+async function resolverFile(client: DockerClient, image: string) {
+  const content = await client.ask('run', '--rm', '--entrypoint', 'cat', image, '/etc/resolv.conf')
+  return { path: 'etc/lab-host/resolv.conf', mode: 0o644, content }
+}
+
+/** Describes the engine, by default this machine's. Throws if it does not answer or cannot run hosts. */
+export async function usableEngine(given?: DockerClient): Promise<Engine> {
+  const client = given ?? new DockerClient('', await toolFor(undefined))
+  const engine = await client.engine()
+  const tooOld = isOlder(engine.version, client.tool.oldest.version)
+  const failure = tooOld ? toolTooOld(client.tool, engine.version) : unsuitableFor(client, engine)
+  if (failure) throw new AndamioError(failure)
+  return engine
+}
+
+/** Docker, or Podman if it is the only one. */
+async function toolFor(engine: 'docker' | 'podman' | undefined) {
+  if (engine !== undefined) return engine === 'podman' ? podman : docker
+  const has = async ({ name, elsewhere }: typeof docker) => (await findProgram(name, elsewhere)) !== undefined
+  return !(await has(docker)) && (await has(podman)) ? podman : docker
+}
+
+interface Wanted {
+  readonly name: string
+  readonly memory?: string | undefined
+  readonly cpus?: number | undefined
+  readonly exports: boolean
+}
+
+/** Finds what would keep hosts from being created; the most basic problem first. Changes nothing. */
+async function troubles(
+  client: DockerClient,
+  lab: LabHosts,
+  hosts: readonly Wanted[],
+  owner: string | undefined,
+  way: () => Promise<Way>,
+): Promise<readonly Failure[]> {
+  try {
+    const engine = await usableEngine(client)
+    const theirs = (await client.containers()).filter(one => one.owner !== owner)
+    if (theirs.length > 0)
+      return [
+        notOurs(
+          client,
+          lab.name,
+          theirs.map(({ name }) => name),
+        ),
+      ]
+    const wanted = hosts.filter(({ name }) => lab.selected.includes(name))
+    const reached = await way()
+    const here = reached.by === 'address'
+    if (lab.source === 'mirror' && !here && !(reached.by === 'port' && reached.operator)) return [noMirror(lab)]
+    const cannotMount = owner === undefined && here && wanted.some(host => host.exports) && !hasModule('nfs')
+    return [...tooSmall(client, engine, lab, wanted), ...(cannotMount ? [noNfsClient] : [])]
+  } catch (error) {
+    if (error instanceof AndamioError) return [error.failure]
+    throw error
+  }
+}
+
+function unsuitableFor({ tool: { name } }: DockerClient, engine: Engine): Failure | undefined {
+  const failure = (cause: string, next: string): Failure => ({
+    code: 'docker-unsuitable',
+    message: `${name} cannot run hosts as it is set up`,
+    place: `${name} info`,
+    cause,
+    next,
+  })
+  if (!engine.linux)
+    return failure('it runs Windows containers', 'In the menu of Docker Desktop, choose "Switch to Linux containers".')
+  if (engine.rootless)
+    return failure(
+      'it is rootless, so containers can neither load kernel modules nor mount NFS',
+      name === 'podman'
+        ? 'Run andamio as root (sudo), or on macOS and Windows: podman machine stop && podman machine set --rootful && podman machine start'
+        : "Use the system's own service: docker context use default",
+    )
+  if (engine.cgroup !== '2')
+    return failure(
+      `it uses control groups version ${engine.cgroup}, and hosts need version 2`,
+      'Boot that machine with systemd.unified_cgroup_hierarchy=1 on the kernel command line, or update it.',
+    )
+  return undefined
+}
+
+const noMirror = ({ file }: LabHosts): Failure => ({
+  code: 'mirror-not-reached',
+  message: 'The containers do not reach a mirror on this machine',
+  place: file,
+  cause: 'they run in a virtual machine, or on a machine in another network',
+  next: 'Set `source: upstream` in the inventory, or give --source upstream.',
+})
+
+const notOurs = ({ tool: { name } }: DockerClient, lab: string, containers: readonly string[]): Failure => ({
+  code: 'lab-name-taken',
+  message: `There are containers of a lab ${lab} already, which were not made from this state folder`,
+  place: `${name} ps --all: ${containers.join(', ')}`,
+  cause: 'they belong to another user or another XDG_STATE_HOME, or that folder is lost',
+  next: `Give this lab another name in its inventory, or use the user and state folder of the other lab. ${orphanAdvice}`,
+})
+
+/** Limits reserve nothing. This share of them is an estimate, taken from what local hosts use. */
+const usedShare = 0.55
+
+function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: readonly Wanted[]): readonly Failure[] {
+  const memory = usedShare * hosts.reduce((sum, host) => sum + (host.memory ? inBytes(host.memory) : 0), 0)
+  const cpus = Math.max(0, ...hosts.map(host => host.cpus ?? 0))
+  const failures: Failure[] = []
+  const refuse = (cause: string, advice: string) =>
+    failures.push({
+      code: 'docker-too-small',
+      message: 'The machine that runs the containers is too small for the lab',
+      place: `${client.tool.name} info`,
+      cause,
+      next: `${advice} ${howToEnlarge(client, engine, memory, cpus)}`.trim(),
+    })
+  if (memory > engine.memory)
+    refuse(
+      `the hosts need about ${gigabytes(memory)} of memory, and it has ${gigabytes(engine.memory)}`,
+      `Use fewer hosts in ${lab.file}; --inventory small fits 4 GiB.`,
+    )
+  if (cpus > engine.cpus)
+    refuse(`a host wants ${cpus} CPUs, and it has ${engine.cpus}`, `Lower \`cpus\` in ${lab.file}.`)
+  return failures
+}
+
+/** Empty if the engine is not in a virtual machine of a known kind. */
+function howToEnlarge({ tool }: DockerClient, engine: Engine, neededMemory: number, neededCpus: number): string {
+  const gib = Math.ceil(Math.max(neededMemory / 2 ** 30 + 1, engine.memory / 2 ** 30))
+  const cpus = Math.max(neededCpus, engine.cpus)
+  if (/microsoft/i.test(engine.kernel))
+    return `Or set memory=${gib}GB and processors=${cpus} under [wsl2] in %UserProfile%\\.wslconfig, then: wsl --shutdown`
+  if (engine.system === 'Docker Desktop')
+    return `Or give Docker Desktop ${gib} GB and ${cpus} CPUs (Settings, Resources).`
+  if (engine.hostname.startsWith('colima')) return `Or: colima stop && colima start --memory ${gib} --cpu ${cpus}`
+  if (tool.name === 'podman' && process.platform !== 'linux')
+    return `Or: podman machine stop && podman machine set --memory ${gib * 1024} --cpus ${cpus} && podman machine start`
+  return ''
+}
+
+const noNfsClient: Failure = {
+  code: 'docker-module-missing',
+  message: 'The nodes need the kernel module nfs for shared storage, and this machine does not have it',
+  place: '/lib/modules',
+  next: 'On Ubuntu, install linux-modules-extra-$(uname -r). Or use virtual machines: --inventory multipass or vagrant.',
+}
+
+/** Whether this machine's kernel has a module, loaded or not. True if it has no index of them. */
+function hasModule(module: string): boolean {
+  if (existsSync(`/sys/module/${module}`)) return true
+  const lists = ['modules.dep', 'modules.builtin'].map(file => join('/lib/modules', release(), file)).filter(existsSync)
+  return lists.length === 0 || lists.some(file => readFileSync(file, 'utf8').includes(`/${module}.ko`))
+}

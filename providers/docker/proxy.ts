@@ -1,0 +1,33 @@
+import type { TarEntry } from '../../engine/archive/tar.ts'
+
+/** The lab's own traffic: hosts, pods, Services and the registry. */
+const unproxied = 'localhost,127.0.0.1,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,.svc,.cluster.local,.internal'
+
+/** This machine's proxy variables that work in a container, where a loopback address would be the container itself. */
+export function usableProxies(env: NodeJS.ProcessEnv): Readonly<Record<string, string>> {
+  const usable = ['HTTP_PROXY', 'HTTPS_PROXY', 'http_proxy', 'https_proxy'].flatMap(name => {
+    const url = env[name]
+    return url && !/(^|\/\/|@)(localhost\b|127\.|\[::1\])/.test(url) ? [[name, url]] : []
+  })
+  return Object.fromEntries(usable)
+}
+
+/** Files that pass the proxies on to these services and to all commands of root. A proxy's URL may contain a password. */
+export function proxyFiles(env: NodeJS.ProcessEnv, services: readonly string[]): readonly TarEntry[] {
+  const proxies = Object.entries(usableProxies(env))
+  if (proxies.length === 0) return []
+  const exceptions = [unproxied, env.no_proxy || env.NO_PROXY].filter(Boolean).join(',')
+  const lines = [...proxies, ['no_proxy', exceptions] as const].flatMap(([name, value]) =>
+    [name.toLowerCase(), name.toUpperCase()].map(spelling => `${spelling}=${value}\n`),
+  )
+  const file = 'etc/lab-host/proxy.env'
+  const dropIns = services.map(name => `etc/systemd/system/${name}.service.d/`)
+  return [
+    { path: file, mode: 0o600, content: [...new Set(lines)].join('') },
+    { path: 'etc/sudoers.d/80-proxy', mode: 0o440, content: `Defaults env_file=/${file}\n` },
+    ...dropIns.flatMap(path => [
+      { path, mode: 0o755 },
+      { path: `${path}proxy.conf`, mode: 0o644, content: `[Service]\nEnvironmentFile=/${file}\n` },
+    ]),
+  ]
+}

@@ -1,0 +1,198 @@
+import { readFileSync } from 'node:fs'
+import type { AgentOptions } from 'node:https'
+import { rootCertificates } from 'node:tls'
+import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
+import { createProxyAgent } from '../../engine/connection/proxy.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { bundleOf, endStart, load } from '../../engine/process/bundle.mjs'
+
+/** The EC2 calls that a lab uses: an administrator must permit these. */
+export const calls = [
+  'associateVpcCidrBlock',
+  'attachInternetGateway',
+  'authorizeSecurityGroupIngress',
+  'createInternetGateway',
+  'createRoute',
+  'createSecurityGroup',
+  'createSubnet',
+  'createTags',
+  'createVpc',
+  'deleteInternetGateway',
+  'deleteKeyPair',
+  'deleteSecurityGroup',
+  'deleteSubnet',
+  'deleteTags',
+  'deleteVpc',
+  'describeImages',
+  'describeInstanceTypeOfferings',
+  'describeInstances',
+  'describeInternetGateways',
+  'describeKeyPairs',
+  'describeNetworkInterfaces',
+  'describeRouteTables',
+  'describeSecurityGroups',
+  'describeSubnets',
+  'describeVolumes',
+  'describeVpcs',
+  'detachInternetGateway',
+  'getConsoleOutput',
+  'importKeyPair',
+  'modifyInstanceAttribute',
+  'modifyInstanceMetadataOptions',
+  'replaceRoute',
+  'revokeSecurityGroupIngress',
+  'runInstances',
+  'startInstances',
+  'stopInstances',
+  'terminateInstances',
+] as const
+
+export type CallName = (typeof calls)[number]
+/** EC2's API, one method per call. */
+export type Ec2Api = Pick<EC2, CallName>
+
+/** Name of `runInstances` in policies and in the SDK. */
+export const actionOf = (call: CallName) => (call.charAt(0).toUpperCase() + call.slice(1)) as Capitalize<CallName>
+
+/** Timeouts of one request. After a timeout it is sent again. */
+const connectMilliseconds = 10_000
+const answerMilliseconds = 60_000
+
+/**
+ * Opens the EC2 client for one region. Loaded here alone and only on demand, because the package is large. Finds
+ * credentials in the order of the AWS CLI, and uses `AWS_ENDPOINT_URL_EC2` if it is set. Retries are disabled:
+ * `patiently` does them, and reports why.
+ */
+export function openApi(region: string): Ec2Api {
+  const credentials = environmentKeys()
+  // The AWS CLI reads both names (`aws configure list`), the AWS SDK only the first.
+  const { AWS_DEFAULT_PROFILE } = process.env
+  if (AWS_DEFAULT_PROFILE && !process.env.AWS_PROFILE) process.env.AWS_PROFILE = AWS_DEFAULT_PROFILE
+  const profile = process.env.AWS_PROFILE
+  if (credentials === undefined || !profile) return clientOf(region)
+  // The AWS SDK would prefer the profile, the AWS CLI prefers the keys.
+  let agreed: Promise<void> | undefined
+  return clientOf(region, async () => {
+    agreed ??= refuseTwoAccounts(region, credentials, profile)
+    await agreed
+    return credentials
+  })
+}
+
+type Credentials = Exclude<EC2ClientConfig['credentials'], undefined>
+
+function clientOf(region: string, credentials?: Credentials, more: Pick<EC2ClientConfig, 'logger'> = {}): Ec2Api {
+  // This project decides which versions of Node it supports.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
+  const options = {
+    region,
+    maxAttempts: 1,
+    requestHandler: {
+      connectionTimeout: connectMilliseconds,
+      requestTimeout: answerMilliseconds,
+      httpsAgent: trusting(),
+    },
+    ...(credentials ? { credentials } : {}),
+    // Passed on to the code that reads the profile.
+    mfaCodeProvider: async (serial: string) => {
+      throw needsCode(region, serial)
+    },
+    ...more,
+  }
+  let client: EC2Client | undefined
+  const method = (call: CallName) => async (input: never) => {
+    const sdk = await loadSdk()
+    const agent = client ? undefined : await createProxyAgent({ ...options.requestHandler.httpsAgent, keepAlive: true })
+    const requestHandler = { ...options.requestHandler, ...(agent && { httpAgent: agent, httpsAgent: agent }) }
+    // `clientConfig` is for the clients that fetch credentials, such as that of SSO.
+    client ??= new sdk.EC2Client({ ...options, requestHandler, ...(agent && { clientConfig: { requestHandler } }) })
+    const Command: new (input: never) => unknown = sdk[`${actionOf(call)}Command`]
+    return client.send(new Command(input) as never)
+  }
+  return Object.fromEntries(calls.map(call => [call, method(call)])) as unknown as Ec2Api
+}
+
+type Sdk = typeof import('./sdk.ts')
+let loadedSdk: Promise<Sdk> | undefined
+
+function loadSdk(): Promise<Sdk> {
+  const entry = 'providers/ec2/sdk.ts'
+  // Unused commands can be dropped only from the package's ES modules.
+  const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
+  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
+    // A run that waits for AWS gains nothing from a quick start, and the SDK would grow the heap for good.
+    endStart()
+    return load(bundle, entry)
+  })
+  return loadedSdk
+}
+
+/** Also trusts the certificates in `AWS_CA_BUNDLE`, as the AWS CLI does: a proxy that inspects TLS has its own. */
+function trusting(): AgentOptions {
+  const { AWS_CA_BUNDLE: bundle, NODE_EXTRA_CA_CERTS: extra } = process.env
+  if (!bundle) return {}
+  try {
+    return { ca: [...rootCertificates, readFileSync(bundle, 'utf8'), ...(extra ? [readFileSync(extra, 'utf8')] : [])] }
+  } catch (error) {
+    throw new AndamioError({
+      code: 'ec2-not-reached',
+      message: 'Cannot read the CA certificates for AWS',
+      place: 'AWS_CA_BUNDLE',
+      cause: (error as Error).message,
+      next: 'Correct AWS_CA_BUNDLE in the environment, or unset it.',
+    })
+  }
+}
+
+function environmentKeys() {
+  const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_CREDENTIAL_EXPIRATION } = process.env
+  if (!AWS_ACCESS_KEY_ID || !AWS_SECRET_ACCESS_KEY) return undefined
+  return {
+    accessKeyId: AWS_ACCESS_KEY_ID,
+    secretAccessKey: AWS_SECRET_ACCESS_KEY,
+    ...(AWS_SESSION_TOKEN ? { sessionToken: AWS_SESSION_TOKEN } : {}),
+    ...(AWS_CREDENTIAL_EXPIRATION ? { expiration: new Date(AWS_CREDENTIAL_EXPIRATION) } : {}),
+  }
+}
+
+/**
+ * Throws `ec2-credentials-refused` if the keys in the environment and the profile belong to two accounts: a lab made in
+ * one would be looked for, and made again, in the other. If either account cannot be found out, the keys are used.
+ */
+async function refuseTwoAccounts(region: string, keys: Credentials, profile: string): Promise<void> {
+  const accountOf = (client: Ec2Api) => ownerOf(client).catch(() => undefined)
+  const [ofKeys, ofProfile] = await Promise.all([
+    accountOf(clientOf(region, keys)),
+    // The SDK would print a long warning about the two on stderr.
+    accountOf(clientOf(region, undefined, { logger: silent })),
+  ])
+  if (ofKeys === undefined || ofProfile === undefined || ofKeys === ofProfile) return
+  throw new AndamioError({
+    code: 'ec2-credentials-refused',
+    message: 'The environment names two accounts of AWS',
+    place: `EC2 in ${region}`,
+    cause: `AWS_ACCESS_KEY_ID belongs to account ${ofKeys}, and AWS_PROFILE (${profile}) to account ${ofProfile}`,
+    next: 'Take one of them out of the environment: `unset AWS_PROFILE`, or `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN`.',
+  })
+}
+
+const nothing = () => undefined
+const silent = { trace: nothing, debug: nothing, info: nothing, warn: nothing, error: nothing }
+
+/** Finds the caller's account: each network has a group `default`, which always belongs to that account. */
+export async function ownerOf(api: Pick<Ec2Api, 'describeSecurityGroups'>): Promise<string | undefined> {
+  const Filters = [{ Name: 'group-name', Values: ['default'] }]
+  const { SecurityGroups = [] } = await api.describeSecurityGroups({ Filters, MaxResults: 5 })
+  return SecurityGroups[0]?.OwnerId
+}
+
+function needsCode(region: string, serial: string): AndamioError {
+  const profile = process.env.AWS_PROFILE || 'default'
+  return new AndamioError({
+    code: 'ec2-no-credentials',
+    message: `Profile ${profile} of AWS asks for a code (MFA)`,
+    place: `EC2 in ${region}`,
+    cause: `its MFA device is ${serial}`,
+    next: `Let the AWS CLI ask for the code, then run the same command again: eval "$(aws configure export-credentials --profile ${profile} --format env)"`,
+  })
+}

@@ -1,0 +1,232 @@
+import type { Instance, Volume } from '@aws-sdk/client-ec2'
+import { type AndamioError, usageError } from '../../engine/errors.ts'
+import { counted } from '../../engine/report/text.ts'
+import type { Bill, BilledDisk, BilledHost, Words } from '../../engine/provider/provider.ts'
+import { type Account, placeOf } from './account.ts'
+import { type Ec2Lab, mine } from './lab.ts'
+import { gibibytes, type HostSpec, whatOf } from './launch.ts'
+import { dearestOf, type Estimate, estimate, hoursOfMonth, pricesOf } from './prices.ts'
+import { goesByItself, idTag, isAlive, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
+
+/** The part of a host's definition that determines its cost. */
+type PricedSpec = Pick<HostSpec, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>
+
+export interface ForeseenCost {
+  /** If AWS has capacity for the first type of each host. */
+  readonly desired: Estimate
+  /** If each host gets the most expensive type that it may have. */
+  readonly most: Estimate
+  /** The same with the highest prices of the region, in USD per hour. */
+  readonly upperBound: number
+  /** Hours after which the hosts shut themselves down. */
+  readonly hours: number | undefined
+  /** Hosts that are only stopped then, and the cost of their disks from then on, in USD per hour. */
+  readonly stopping: { readonly hosts: readonly string[]; readonly hourly: number }
+}
+
+export function foreseenCost(region: string, hosts: readonly PricedSpec[]): ForeseenCost {
+  const dearest = hosts.map(host => ({ ...host, type: dearestOf([host.type, ...host.otherTypes]) }))
+  // A type without a price is never the most expensive one, but AWS may still give it.
+  const others = hosts.flatMap(({ otherTypes, ...host }) => otherTypes.map(type => ({ ...host, type })))
+  const desired = estimate(region, hosts)
+  const unpriced = [...new Set([...desired.unpriced, ...estimate(region, others).unpriced])]
+  // A stopped instance releases its public address.
+  const stopped = hosts.flatMap(host => (host.expiry?.atEnd === 'stop' ? [{ ...host, publicAddress: false }] : []))
+  return {
+    desired,
+    most: { hourly: estimate(region, dearest).hourly, unpriced },
+    upperBound: estimate(region, dearest, { upperBound: true }).hourly,
+    hours: hosts[0]?.expiry?.hours,
+    stopping: {
+      hosts: stopped.map(({ name }) => name),
+      hourly: estimate(region, stopped, { disksAlone: true }).hourly,
+    },
+  }
+}
+
+/** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types are available (prices of ...)`. */
+export function describeCost({ desired, most, hours }: ForeseenCost): string {
+  const other =
+    most.hourly > desired.hourly ? `, up to ${spent(most.hourly, hours)} if only other types are available` : ''
+  const rest =
+    most.unpriced.length === 0 ? '' : `, and what ${most.unpriced.join(' and ')} cost: they are not in the table`
+  return `about ${spent(desired.hourly, hours)}${other}${rest} (prices of ${pricesOf}, without traffic)`
+}
+
+/** Ends the sentence with how long the lab costs that, and what it costs afterwards. */
+export function describeExpiry({ hours, stopping }: ForeseenCost): string {
+  if (hours === undefined) return 'until it is removed.'
+  const end = 'then its hosts end by themselves, each by a timer of its own.'
+  if (stopping.hosts.length === 0) return end
+  const [only, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
+  const kept = `${disks} ${monthly(stopping.hourly)} until it is removed`
+  return `${end} ${stopping.hosts.join(' and ')} only ${only}: ${kept}.`
+}
+
+const monthly = (hourly: number): string => `${Math.round(hourly * hoursOfMonth)} USD a month`
+
+const spent = (hourly: number, hours: number | undefined): string => {
+  const whole =
+    hours === undefined ? monthly(hourly) : `${(hourly * hours).toFixed(2)} USD in ${counted(hours, 'hour')}`
+  return `${hourly.toFixed(2)} USD an hour, ${whole}`
+}
+
+/** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
+export function requireWithinBudget(cost: ForeseenCost, most: number | undefined, file: string): void {
+  if (most === undefined || (cost.upperBound <= most && cost.most.unpriced.length === 0)) return
+  const bound = `the upper bound for this region is ${cost.upperBound.toFixed(3)}`
+  throw overBudget(
+    `they cost ${describeCost(cost)}; ${bound}, and the inventory allows ${most.toFixed(2)} USD an hour`,
+    file,
+  )
+}
+
+const overBudget = (cause: string, place: string): AndamioError =>
+  usageError({
+    code: 'ec2-too-dear',
+    message: 'These hosts cost more than the inventory allows',
+    place,
+    cause,
+    next: 'Take fewer or smaller hosts (`type`, `otherTypes`), or raise `mostPerHour` under `ec2`.',
+  })
+
+/**
+ * `make 2 instances (cp, nfs) in account 123456789012 at AWS, eu-west-1, for about 0.06 USD an hour`: the hosts that
+ * this run starts to pay for. Undefined if none will be created or started.
+ */
+export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
+  const there = mine(lab, await lab.account.instances.now()).filter(isAlive)
+  const seen = (spec: HostSpec) => there.find(({ host }) => host === spec.name)
+  const toMake = specs.filter(spec => !seen(spec))
+  const toStart = specs.filter(spec => {
+    const one = seen(spec)
+    return one !== undefined && isStopped(one)
+  })
+  if (toMake.length + toStart.length === 0) return undefined
+  const started = toStart.map(spec => ({ ...spec, type: seen(spec)?.type ?? spec.type, otherTypes: [] }))
+  const { desired, most } = foreseenCost(lab.account.region, [...toMake, ...started])
+  const upTo = most.hourly > desired.hourly ? `, up to ${most.hourly.toFixed(2)}` : ''
+  const unpriced = most.unpriced.length === 0 ? '' : `, besides ${most.unpriced.join(' and ')} of unknown price`
+  const what = [
+    ...(toMake.length === 0 ? [] : [`make ${listed(toMake)}`]),
+    ...(toStart.length === 0 ? [] : [`start ${listed(toStart)}`]),
+  ]
+  const price = `about ${desired.hourly.toFixed(2)} USD an hour${upTo}${unpriced}`
+  return `${what.join(' and ')} in ${await placeOf(lab)}, for ${price}`
+}
+
+const listed = (specs: readonly HostSpec[]): string =>
+  `${counted(specs.length, 'instance')} (${specs.map(({ name }) => name).join(', ')})`
+
+/**
+ * The lab's instances, as last seen or launched since, with their cost and how to remove them, and requested instances
+ * that may still appear. Undefined if there are none.
+ */
+export function stillThere(
+  { account, journal, name }: Pick<Ec2Lab, 'account' | 'journal' | 'name'>,
+  specs: readonly HostSpec[],
+  down: string,
+): Words | undefined {
+  const there = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
+  const awaited = specs.flatMap(({ name }) =>
+    journal.mayCome(whatOf(name)) && there.every(({ host }) => host !== name) ? [name] : [],
+  )
+  if (there.length + awaited.length === 0) return undefined
+  const stopped = there.filter(isStopped)
+  const run = there.filter(one => !isStopped(one))
+  const specOf = (host: string) => specs.find(({ name }) => name === host)
+  const priced = ({ host, type, publicAddress }: SeenInstance) => ({
+    ...{ type, disk: specOf(host)?.disk ?? gibibytes(undefined) },
+    publicAddress: publicAddress !== undefined || (specOf(host)?.publicAddress ?? false),
+  })
+  const { hourly, unpriced } = estimate(account.region, run.map(priced))
+  const disks = estimate(
+    account.region,
+    stopped.map(one => ({ ...priced(one), publicAddress: false })),
+    { disksAlone: true },
+  )
+  const usdPerHour = hourly + disks.hourly
+  const price = run.length === 0 ? spent(usdPerHour, undefined) : `${usdPerHour.toFixed(2)} USD an hour`
+  const sentences = [
+    ...(run.length === 0
+      ? []
+      : [
+          `${counted(run.length, 'instance')} of the lab ${name} ${be(run, 'runs', 'run')} in ${account.region}: ${namesAndIds(run)}.`,
+        ]),
+    ...(stopped.length === 0
+      ? []
+      : [`${namesAndIds(stopped)} ${be(stopped)} stopped, and ${be(stopped, 'its disk', 'their disks')} kept.`]),
+    ...(awaited.length === 0
+      ? []
+      : [`${awaited.join(', ')} ${be(awaited, 'was', 'were')} asked for and may still come.`]),
+    ...(there.length === 0 ? [] : [`That costs about ${price}${besides(unpriced)}.`]),
+    ...(run.some(({ expires }) => expires) ? ['Of these, only those that up has logged in to end by themselves.'] : []),
+    `To remove it all: ${down}`,
+  ]
+  return {
+    text: sentences.join(' '),
+    data: {
+      instances: there.map(({ id, host, state }) => ({ id, host, state })),
+      ...{ awaited, usdPerHour, unpriced, remove: down },
+    },
+  }
+}
+
+const be = (things: readonly unknown[], one = 'is', more = 'are'): string => (things.length === 1 ? one : more)
+const besides = (unpriced: readonly string[]): string =>
+  unpriced.length === 0 ? '' : `, besides ${unpriced.join(' and ')}, whose price is not known here`
+const namesAndIds = (instances: readonly SeenInstance[]): string =>
+  instances.map(({ host, id }) => `${host} ${id}`).join(', ')
+
+/** All labs in the account and region, with their approximate cost. */
+export async function billOf(account: Account): Promise<Bill> {
+  const { region } = account
+  const Filters = [{ Name: 'tag-key', Values: [labTag] }]
+  const [instances, volumes] = await Promise.all([
+    account.pages('describeInstances', (api, next) => api.describeInstances({ Filters, ...next })),
+    account.pages('describeVolumes', (api, next) => api.describeVolumes({ Filters, ...next })),
+  ])
+  const alive = instances
+    .flatMap(({ Reservations = [] }) => Reservations.flatMap(({ Instances = [] }) => Instances))
+    .map((instance: Instance) => ({ lab: labOf(instance), seen: seenInstance(instance) }))
+    .filter(({ seen }) => isAlive(seen))
+  const there = new Set(alive.map(({ seen }) => seen.id))
+  const left: Volume[] = []
+  const disks = new Map<string, number>()
+  for (const volume of volumes.flatMap(({ Volumes = [] }) => Volumes)) {
+    const holder = volume.Attachments?.find(({ InstanceId = '' }) => there.has(InstanceId))?.InstanceId
+    if (holder !== undefined) disks.set(holder, (disks.get(holder) ?? 0) + (volume.Size ?? 0))
+    else if (!goesByItself(volume.State, volume.Attachments ?? [], id => !there.has(id))) left.push(volume)
+  }
+  return {
+    hosts: alive.map(({ lab, seen }) => billed(region, lab, seen, disks.get(seen.id) ?? 0)),
+    disks: left.map(volume => billedDisk(region, volume)),
+  }
+}
+
+const labOf = ({ Tags }: Instance): string => readTags(Tags)[labTag] ?? ''
+
+function billed(region: string, lab: string, seen: SeenInstance, disk: number): BilledHost {
+  const { host, state, type, launched, expires, publicAddress } = seen
+  // A stopped instance costs only its disk.
+  const runs = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])
+  const { hourly, unpriced } = isStopped(seen) ? diskAlone(region, disk) : runs
+  return {
+    ...{ lab, id: seen.lab ?? 'none', host, state, type },
+    ...(launched === undefined ? {} : { since: launched }),
+    ...(expires === undefined ? {} : { expires }),
+    ...(unpriced.length > 0 ? {} : { usdPerHour: hourly }),
+  }
+}
+
+function billedDisk(region: string, { VolumeId = '', Size = 0, CreateTime, Tags }: Volume): BilledDisk {
+  const tags = readTags(Tags)
+  return {
+    ...{ lab: tags[labTag] ?? '', id: tags[idTag] ?? 'none', disk: VolumeId, gibibytes: Size },
+    ...(CreateTime === undefined ? {} : { since: CreateTime.toISOString() }),
+    usdPerHour: diskAlone(region, Size).hourly,
+  }
+}
+
+const diskAlone = (region: string, disk: number) =>
+  estimate(region, [{ type: 'none', disk, publicAddress: false }], { disksAlone: true })

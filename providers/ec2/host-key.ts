@@ -1,0 +1,264 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { fingerprint } from '../../engine/connection/host-key.ts'
+import { makeKeyPair } from '../../engine/connection/ssh-keys.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { HostWriter } from '../../engine/resource/host.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
+import type { HostLayout } from '../../engine/state/layout.ts'
+import type { Account } from './account.ts'
+import { type Ec2Lab, make, marks, mine, mustShow, ours, prefix } from './lab.ts'
+import { removeAll } from './removal.ts'
+import { fingerprintTag, type SeenKey, tagged } from './seen.ts'
+import { isService } from './service-error.ts'
+
+/** A host's first key, delivered in its user data, and its entry in known_hosts. */
+interface DeliveredKey {
+  readonly private: string
+  readonly public: string
+}
+
+/** Makes a key pair for a new instance. From now on this key alone identifies the host. */
+export function deliverNewKey(host: string, layout: HostLayout): void {
+  const { private: secret, public: shown } = makeKeyPair(`andamio ${host}`)
+  writeFileAtomically(layout.hostKey, secret)
+  knowHostBy(host, layout, [shown])
+  // Write the public half last: its presence shows that the pair is complete.
+  writeFileAtomically(`${layout.hostKey}.pub`, `${shown}\n`)
+}
+
+export const deliveredKey = (layout: HostLayout): DeliveredKey | undefined =>
+  existsSync(`${layout.hostKey}.pub`) && existsSync(layout.hostKey)
+    ? { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) }
+    : undefined
+
+/** `ssh-ed25519 AAAA...` of the key in the user data, without its comment; undefined if none is known. */
+const deliveredPublic = (layout: HostLayout): string | undefined =>
+  existsSync(`${layout.hostKey}.pub`) ? withoutComment(readPublicKey(layout.hostKey)) : undefined
+
+/** Deletes the private half, which is not needed here once the host has its own key. */
+const forgetPrivate = (layout: HostLayout): Promise<void> => rm(layout.hostKey, { force: true })
+
+export function knowHostBy(host: string, layout: HostLayout, keys: readonly string[]): void {
+  writeFileAtomically(layout.knownHosts, keys.map(key => `${host} ${withoutComment(key)}\n`).join(''))
+}
+
+/** Host keys in the host's known_hosts. */
+export function knownKeys(host: string, layout: HostLayout): readonly string[] {
+  if (!existsSync(layout.knownHosts)) return []
+  return readFileSync(layout.knownHosts, 'utf8')
+    .split('\n')
+    .flatMap(line => (line.startsWith(`${host} `) ? [line.slice(host.length + 1)] : []))
+}
+
+export const withoutComment = (key: string): string => key.trim().split(' ').slice(0, 2).join(' ')
+
+/** Console output of an instance so far; '' if AWS shows none yet. */
+export async function consoleOf(account: Account, InstanceId: string): Promise<string> {
+  const ask = (Latest: boolean) =>
+    account.call('getConsoleOutput', api => api.getConsoleOutput({ InstanceId, ...(Latest ? { Latest } : {}) }))
+  // Older instance types keep only the output of the boot.
+  const { Output = '' } = await ask(true).catch(error => {
+    if (isService(error, 'UnsupportedOperation', 'InvalidParameterValue', 'InvalidParameterCombination'))
+      return ask(false)
+    throw error
+  })
+  return Buffer.from(Output, 'base64').toString('utf8').replaceAll('\r', '')
+}
+
+/** Console output appears at AWS some minutes late. */
+const limitSeconds = 900
+const [firstPause, longestPause] = [5, 20]
+
+/** Whether a host's key is known before the first login. The key exists from the first boot on. */
+export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'>, host: string): boolean =>
+  hostKeys === 'delivered' || knownKeys(host, layout.host(host)).length > 0
+
+/**
+ * Reads the host's self-made key from its console output, which AWS shows to everyone who may see the instance. Does
+ * nothing if the key is known already. Throws `ec2-no-host-key`.
+ */
+export async function knowByConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
+  if (isKnown(lab, name)) return
+  const { clock } = lab.account
+  const deadline = clock.now() + limitSeconds * 1000
+  for (let pause = firstPause; ; pause = Math.min(pause * 1.5, longestPause)) {
+    const said = await consoleOf(lab.account, id)
+    const key = keyIn(said)
+    if (key !== undefined) return knowHostBy(name, lab.layout.host(name), [key])
+    if (clock.now() > deadline) throw noKey(lab, name, id, said)
+    const wait = { type: 'wait', host: name, limitSeconds, seconds: 0 } as const
+    lab.emit({ ...wait, what: 'its console output at AWS, which has its host key' })
+    await clock.sleep(pause * 1000, lab.signal)
+  }
+}
+
+/** Takes the first block of keys in cloud-init's format: so early in the boot no other program can print one. */
+export function keyIn(console: string): string | undefined {
+  const [, block = ''] =
+    /-----BEGIN SSH HOST KEY KEYS-----([\s\S]*?)-----END SSH HOST KEY KEYS-----/.exec(console) ?? []
+  const [key, blob = ''] = /ssh-ed25519 (AAAAC3NzaC1lZDI1NTE5AAAA[\w+/]{44}={0,2})(?![\w+/=])/.exec(block) ?? []
+  // The key type and 32 bytes. Other console output in between would change the length.
+  return Buffer.from(blob, 'base64').length === 51 ? key : undefined
+}
+
+const noKey = (lab: Ec2Lab, host: string, id: string, said: string): AndamioError =>
+  new AndamioError({
+    code: 'ec2-no-host-key',
+    message: `No host key in the console output of ${host}`,
+    place: `EC2 in ${lab.account.region}, ${id}`,
+    cause:
+      said.trim() === ''
+        ? `AWS has shown no console output for ${limitSeconds / 60} minutes`
+        : 'cloud-init has not printed one',
+    stderr: said.trim().split('\n').slice(-12),
+    next: 'Check that the image has cloud-init and that it prints host keys (keys-to-console). Or leave out `hostKeys`: then each host gets a key from here.',
+  })
+
+type OwnKeyState = {
+  readonly fingerprint: string
+  /** It is the key from the user data, where others can read it. */
+  readonly delivered: boolean
+  /** This is the only key in known_hosts. */
+  readonly settled: boolean
+}
+
+const path = '/etc/ssh/ssh_host_ed25519_key'
+const next = `${path}.new`
+
+/**
+ * A key that the host has made itself. It replaces the one from the user data, which served for the first login and
+ * which everyone who may see the instance can read. If the run is killed, the host stays known: by both keys until it
+ * shows the new one.
+ */
+export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeyState> {
+  return {
+    kind: 'own-host-key',
+    id: host,
+    probe: {
+      of: 'host',
+      keys: [],
+      script: () => sh`cat ${`${path}.pub`}`,
+      parse: output => {
+        const key = withoutComment(output)
+        const known = knownKeys(host, layout)
+        return present({
+          fingerprint: fingerprint(Buffer.from(key.split(' ')[1] ?? '', 'base64')),
+          delivered: key === deliveredPublic(layout),
+          settled: known.length === 1 && known[0] === key,
+        })
+      },
+    },
+    diff(is) {
+      if (is.is === 'absent' || is.state.delivered) {
+        const before = is.is === 'absent' ? null : is.state.fingerprint
+        return [{ attribute: 'fingerprint', before, after: { late: 'a new key, made on the host' } }]
+      }
+      return is.state.settled ? [] : [{ attribute: 'known by it alone', before: false, after: true }]
+    },
+    async apply(on, is) {
+      const there = is.is === 'present' && !is.state.delivered
+      const key = there ? await readKey(on) : await makeKey(on, host, layout)
+      await on.run(shows(key), { what: 'have sshd show the host key' })
+      knowHostBy(host, layout, [key])
+      await forgetPrivate(layout)
+    },
+  }
+}
+
+const readKey = async (on: HostWriter): Promise<string> =>
+  withoutComment(await on.run(sh`cat ${`${path}.pub`}`, { what: 'read the host key' }))
+
+async function makeKey(on: HostWriter, host: string, layout: HostLayout): Promise<string> {
+  const made = withoutComment(await on.run(makeScript, { what: 'make a host key' }))
+  knowHostBy(host, layout, [...knownKeys(host, layout), made])
+  // Move the public half last: until it is in place the key counts as the old one, and another is made. Sync before and
+  // after, so that a power failure cannot leave the host without a key.
+  const move = sh`sync -d ${next} ${`${next}.pub`}
+mv -f ${next} ${path}
+mv -f ${`${next}.pub`} ${`${path}.pub`}
+sync -d /etc/ssh`
+  await on.run(move, { what: 'put the host key in place' })
+  return made
+}
+
+const makeScript = sh`umask 077
+rm -f ${next} ${`${next}.pub`}
+ssh-keygen -q -t ed25519 -N '' -C '' -f ${next}
+cat ${`${next}.pub`}`
+
+/** Checks on the host which key sshd shows. Only then the old one is forgotten. */
+const shows = (key: string): string => sh`wanted=${key}
+systemctl reload-or-try-restart ssh.service
+tries=0
+until ssh-keyscan -T 2 -t ed25519 127.0.0.1 2>/dev/null | cut -d ' ' -f 2,3 | grep -qxF "$wanted"; do
+  tries=$((tries + 1))
+  [ $tries -lt 20 ] || ${raw("{ echo 'sshd does not show the new key' >&2; exit 1; }")}
+  sleep 0.5
+done`
+
+/** `SHA256:...` of the key pair at this path; undefined if there is none. */
+const fingerprintOf = (path: string): string | undefined =>
+  existsSync(`${path}.pub`) ? fingerprint(Buffer.from(readPublicKey(path).split(' ')[1] ?? '', 'base64')) : undefined
+
+type KeyPairState = { readonly names: readonly string[]; readonly fingerprint: string; readonly desired: string }
+
+const what = 'key pair'
+
+/** The public half of the operator's key, which new hosts get from AWS. */
+export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
+  const path = lab.layout.loginKey
+  return {
+    kind: 'ec2-key-pair',
+    id: lab.name,
+    probe: onOperator(async () => look(lab, ours(lab, await lab.account.keys.now()))),
+    diff(is) {
+      if (is.is === 'absent')
+        return [{ attribute: 'fingerprint', before: null, after: { late: 'that of the login key' } }]
+      const { fingerprint: before, desired: after } = is.state
+      return before === after ? [] : [{ attribute: 'fingerprint', before, after }]
+    },
+    async apply(_on, is) {
+      const { account } = lab
+      // A key pair cannot be changed. Existing hosts keep the old key.
+      if (is.is === 'present') for (const KeyName of is.state.names) await remove(lab, KeyName)
+      const fingerprint = fingerprintOf(path) ?? 'none'
+      const KeyName = prefix(lab)
+      const PublicKeyMaterial = Buffer.from(readPublicKey(path))
+      const TagSpecifications = tagged(marks(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
+      const spec = { KeyName, PublicKeyMaterial, TagSpecifications }
+      await make(lab, what, 'importKeyPair', api => api.importKeyPair(spec), 'InvalidKeyPair.Duplicate')
+      await mustShow(lab, account.keys, keys => keys.some(key => key.fingerprint === fingerprint), what)
+    },
+  }
+}
+
+export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
+  return {
+    kind: 'ec2-key-pair',
+    id: lab.name,
+    probe: onOperator(async () => look(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayCome(what))),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]),
+    apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
+  }
+}
+
+function look(lab: Ec2Lab, keys: readonly SeenKey[], mayCome = false): Answer<KeyPairState> {
+  if (keys.length === 0 && !mayCome) return absent
+  const [key] = keys
+  return present({
+    names: keys.map(({ name }) => name),
+    fingerprint: key ? (key.fingerprint ?? 'unknown') : 'asked for, not seen yet',
+    desired: fingerprintOf(lab.layout.loginKey) ?? 'none',
+  })
+}
+
+const remove = async (lab: Ec2Lab, KeyName: string): Promise<unknown> =>
+  lab.account.call('deleteKeyPair', api => api.deleteKeyPair({ KeyName })).catch(unlessGone)
+
+function unlessGone(error: unknown): void {
+  if (!isService(error, /^InvalidKeyPair\.NotFound$/)) throw error
+}

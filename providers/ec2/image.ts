@@ -1,0 +1,144 @@
+import type { Image } from '@aws-sdk/client-ec2'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Json } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { pristineAnswer } from '../local/pristine.ts'
+import { isHostEnd } from './expiry.ts'
+import { type Ec2Lab, mustShow, ours } from './lab.ts'
+import { everyHost, imageTag, type SeenGroup, tagList } from './seen.ts'
+import { isService } from './service-error.ts'
+
+/**
+ * Canonical's account in the AWS partition of a region, from its guide "Find Ubuntu images on AWS". Account numbers are
+ * valid in one partition only.
+ */
+const canonicalIn = (region: string): string =>
+  region.startsWith('cn-') ? '837727238323' : region.startsWith('us-gov-') ? '513442679011' : '099720109477'
+
+/** Graviton types have a `g` after their generation: `t4g`, `c7gn`. The first of them was `a1`. */
+export const architectureOf = (type: string): 'amd64' | 'arm64' =>
+  /^(a1\.|[a-z]+\d+[a-z]*g[a-z]*[.-])/.test(type) ? 'arm64' : 'amd64'
+
+/** All types of an inventory have the same one. */
+export const labArchitecture = ({ types }: Ec2Lab) => architectureOf(types[0]?.[0] ?? '')
+
+const inEc2 = { amd64: 'x86_64', arm64: 'arm64' } as const
+
+/**
+ * The image of the lab's hosts, found once and kept in a tag. Otherwise every new image would make all hosts outdated.
+ */
+export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
+  const desired = lab.image
+  return {
+    kind: 'ec2-image',
+    id: lab.name,
+    probe: onOperator(async () => {
+      const image = pinned(lab, await lab.account.groups.now())
+      return image === undefined ? absent : present(image)
+    }),
+    diff(is) {
+      const before = is.is === 'present' ? is.state : null
+      if (before !== null && (desired === undefined || before === desired)) return []
+      return [{ attribute: 'image', before, after: desired ?? { late: 'the newest Ubuntu 24.04' } }]
+    },
+    async apply() {
+      const { account } = lab
+      const { ImageId = '' } = desired === undefined ? await newestImage(lab) : await imageOf(lab, desired)
+      const isAnchor = ({ group }: SeenGroup) => group === everyHost
+      await mustShow(lab, account.groups, groups => groups.some(isAnchor), `security group ${everyHost}`)
+      const anchor = ours(lab, await account.groups.now()).find(isAnchor)
+      if (!anchor) throw new Error('there is no security group of all hosts, whose tag holds the image')
+      const tags = { Resources: [anchor.id], Tags: tagList({ [imageTag]: ImageId }) }
+      await account.call('createTags', api => api.createTags(tags))
+      await mustShow(lab, account.groups, groups => pinned(lab, groups) === ImageId, 'tag of the image')
+    },
+  }
+}
+
+export const pinned = (lab: Ec2Lab, groups: Awaited<ReturnType<Ec2Lab['account']['groups']['now']>>) =>
+  ours(lab, groups).find(({ group }) => group === everyHost)?.image
+
+/** Returns the image for new hosts, whether it is pinned yet or not. Requested once per run. */
+export async function imageToTake(lab: Ec2Lab): Promise<Image> {
+  const known = lab.image ?? pinned(lab, await lab.account.groups.now())
+  return known === undefined ? newestImage(lab) : imageOf(lab, known)
+}
+
+const newestImage = (lab: Ec2Lab): Promise<Image> => lab.once('newest image', () => findNewest(lab))
+export const imageOf = (lab: Ec2Lab, id: string): Promise<Image> => lab.once(id, () => describeImage(lab, id))
+
+async function findNewest(lab: Ec2Lab): Promise<Image> {
+  const { account } = lab
+  const architecture = labArchitecture(lab)
+  const newest = `ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${architecture}-server-*`
+  const spec = {
+    Owners: [canonicalIn(account.region)],
+    Filters: [
+      { Name: 'name', Values: [newest] },
+      { Name: 'architecture', Values: [inEc2[architecture]] },
+      { Name: 'state', Values: ['available'] },
+    ],
+  }
+  const { Images = [] } = await account.call('describeImages', api => api.describeImages(spec))
+  const [latest] = [...Images].sort((one, other) => (other.CreationDate ?? '').localeCompare(one.CreationDate ?? ''))
+  if (latest) return latest
+  throw noImage(
+    account.region,
+    `Canonical has no image called ${newest}`,
+    'Name an image of yours as `image` under `ec2` in the inventory. If the account has a list of allowed images (Allowed AMIs), images of others are hidden.',
+  )
+}
+
+async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
+  const { region } = lab.account
+  const { Images = [] } = await lab.account
+    .call('describeImages', api => api.describeImages({ ImageIds: [image] }))
+    .catch(error => {
+      if (isService(error, /^InvalidAMIID\.(NotFound|Unavailable)$/)) return { Images: [] }
+      throw error
+    })
+  const [found] = Images
+  if (!found)
+    throw noImage(region, `there is no image ${image}, or it is no longer there`, await anotherImage(lab, image))
+  const architecture = inEc2[labArchitecture(lab)]
+  if ((found.Architecture ?? architecture) === architecture) return found
+  const cause = `${image} is for ${found.Architecture}, and the lab's hosts are ${architecture}`
+  throw noImage(region, cause, await anotherImage(lab, image))
+}
+
+/**
+ * Advice for a missing image. A lab keeps its image when the inventory names none, so the user has to name another one.
+ */
+async function anotherImage(lab: Ec2Lab, image: string): Promise<string> {
+  if (pinned(lab, await lab.account.groups.now()) !== image)
+    return 'Images have an id for each region: correct `image` under `ec2` in the inventory, or leave it out.'
+  const latest = await newestImage(lab).catch(() => undefined)
+  const such = latest?.ImageId === undefined ? '' : `, such as ${latest.ImageId}, the newest Ubuntu 24.04`
+  return `The lab was made from this image. For its new hosts name another one as \`image\` under \`ec2\` in the inventory${such}; those that are there stay as they are.`
+}
+
+const noImage = (region: string, cause: string, next: string): AndamioError =>
+  new AndamioError({
+    code: 'ec2-image-unknown',
+    message: 'There is no such image in this region',
+    place: `EC2 in ${region}`,
+    cause,
+    next,
+  })
+
+/** Kinds that answer alike on the first boot of Debian 12, where the answers were recorded, and of Ubuntu 24.04. */
+const sameOnUbuntu = ['apt-repository', 'assertion', 'command', 'hostname', 'nfs-export', 'swap']
+
+/**
+ * Predicts the answers of an instance that does not exist yet. No answers of Ubuntu's image were recorded: what the
+ * image of the local hosts lacks is missing there too, and a few kinds answer alike. The rest (loaded modules, kernel
+ * settings, /etc/hosts) stays unknown until the host exists.
+ */
+export function pristineInstance(host: string, kind: string, id: string, ownImage = false): Answer<Json> | undefined {
+  // A new host shows the delivered key and has no expiry timer.
+  if (kind === 'own-host-key' || isHostEnd(id)) return absent
+  // Nothing is known about an image of the user, and Ubuntu's has this package in a version of its own.
+  if (ownImage || id === 'open-iscsi') return undefined
+  const answer = pristineAnswer(host, kind, id)
+  return answer?.is === 'absent' || sameOnUbuntu.includes(kind) ? answer : undefined
+}

@@ -1,0 +1,245 @@
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit, Failure } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import type { LabLayout } from '../../engine/state/layout.ts'
+import { orphanAdvice } from '../../engine/provider/provider.ts'
+import type { Account, Reading } from './account.ts'
+import type { CallName, Ec2Api } from './api.ts'
+import { type Journal, visibilitySeconds } from './journal.ts'
+import { idTag, isAlive, labTag, type Marked, type Tags } from './seen.ts'
+import { isService, ServiceError } from './service-error.ts'
+
+/** A lab on EC2, as its resources see it. */
+export interface Ec2Lab {
+  readonly name: string
+  readonly account: Account
+  readonly journal: Journal
+  readonly layout: LabLayout
+  readonly emit: Emit
+  readonly signal?: AbortSignal | undefined
+  readonly table: readonly OpenPort[]
+  /** Hosts by group. */
+  readonly groups: ReadonlyMap<string, readonly string[]>
+  networks(): Promise<Networks>
+  /** Sends a request once per run; later callers get the same answer. */
+  once<T>(what: string, ask: () => Promise<T>): Promise<T>
+  readonly network: NetworkSpec
+  /** Id of the hosts' network. */
+  vpc(): Promise<string>
+  /** Zone for the first subnet of the lab's own network; undefined: AWS chooses. */
+  zone(): Promise<string | undefined>
+  /** Allowed types of each host, the preferred one first. */
+  readonly types: readonly (readonly string[])[]
+  /** Types that the account's free plan has refused in a dry run. */
+  readonly ineligibleTypes: Set<string>
+  /** For missing hosts that are spread over zones: the planned zone, then those to try if it has no capacity. */
+  readonly zonesOf: Map<string, readonly string[]>
+  /** Hosts created in this run. They are still unchanged. */
+  readonly fresh: Set<string>
+  /** Hosts whose expiry was changed in this run: their own timers are outdated. */
+  readonly endMoved: Set<string>
+  /** Image id from the inventory, in place of the newest image. */
+  readonly image?: string | undefined
+  readonly login: Login
+  readonly hostKeys: 'delivered' | 'console'
+  /** Waits for the first answer of a host's SSH server; false after the limit. */
+  answers(host: string, endpoint: SshEndpoint, limitSeconds: number, signal?: AbortSignal): Promise<boolean>
+}
+
+export interface Login {
+  readonly user: string
+  /** Jump hosts, outermost first. With them, hosts are reached at their private addresses. */
+  readonly jump: readonly SshEndpoint[]
+}
+
+interface NetworkSpec {
+  readonly vpc?: string | undefined
+  readonly subnet?: string | undefined
+  /** Address range of the lab's own network and its first subnet: IPv4, such as 10.60.0.0/24. */
+  readonly own?: string | undefined
+  /** From the inventory. That subnet is in the first. */
+  readonly zones: readonly string[]
+}
+
+/** Determines the tags and names of everything in a lab. */
+export interface Identity {
+  readonly name: string
+  readonly journal: Pick<Journal, 'id'>
+}
+
+/** Tags for everything that is made for a lab. The lab must have an id. */
+export function marks({ name, journal }: Identity, more: Tags = {}): Tags {
+  const { id } = journal
+  if (id === undefined) throw new Error(`lab ${name} has no id yet`)
+  return { Name: ['andamio', name].join('-'), ...more, [labTag]: name, [idTag]: id }
+}
+
+/** Prefix for names that must be unique in an account. */
+export const prefix = ({ name, journal }: Identity): string => `andamio-${name}-${journal.id}`
+
+/**
+ * Explains why something is not ours to change: it belongs to another lab of this name, or someone has set our tag by
+ * hand. Undefined if all is ours.
+ */
+export function foreign(
+  { name, journal, account }: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
+  things: readonly Marked[],
+): string | undefined {
+  const other = things.find(({ lab }) => lab === undefined || lab !== journal.id)
+  if (!other) return undefined
+  if (other.lab === undefined)
+    return (
+      `${other.id} in ${account.region} carries the tag ${labTag}=${name} and no ${idTag}, so it does not belong to a lab; ` +
+      `to keep it, remove its tag ${labTag}; otherwise delete it by hand`
+    )
+  const ours = journal.id === undefined ? 'this machine knows no lab of this name' : `ours is ${journal.id}`
+  return `the account has another lab ${name} in ${account.region}: ${other.id} belongs to lab id ${other.lab}, and ${ours}`
+}
+
+/**
+ * Returns the things of this lab. Throws if one belongs to another lab: the resource then answers `unknown`, and
+ * nothing is changed.
+ */
+export function ours<T extends Marked>(
+  lab: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
+  things: readonly T[],
+): readonly T[] {
+  const why = foreign(lab, things)
+  if (why !== undefined) throw new Error(why)
+  return things
+}
+
+/** Things with this lab's id. Only these are ever removed; things that only have its name stay. */
+export const mine = <T extends Marked>(
+  { journal: { id } }: Pick<Ec2Lab, 'journal'>,
+  things: readonly T[],
+): readonly T[] => (id === undefined ? [] : things.filter(({ lab }) => lab === id))
+
+/**
+ * The id that distinguishes this lab from others of its name in the same account. None is chosen while the name is
+ * taken.
+ */
+export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
+  kind: 'ec2-lab-id',
+  id: lab.name,
+  probe: onOperator(() => look(lab)),
+  diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'chosen at creation' } }]),
+  apply: async () => lab.journal.begin(),
+})
+
+/** What carries the lab's name in this account and region, whatever its id. */
+export async function listNamed({ account, network }: Ec2Lab): Promise<readonly Marked[]> {
+  const things = await Promise.all([
+    account.instances.now().then(seen => seen.filter(isAlive)),
+    account.groups.now(),
+    account.keys.now(),
+    network.own === undefined ? [] : account.network.vpcs.now(),
+  ])
+  return things.flat()
+}
+
+async function look(lab: Ec2Lab): Promise<Answer<string>> {
+  if (lab.journal.id !== undefined) return present(lab.journal.id)
+  const why = foreign(lab, await listNamed(lab))
+  return why === undefined ? absent : unknown(why)
+}
+
+/**
+ * Returns `lab-name-taken` if the account has a lab of this name in this region and nothing of ours: the two would be
+ * confused. If both have something, each resource reports it.
+ */
+export async function labOfAnother(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<Failure | undefined> {
+  const { account, journal, name } = lab
+  const [instances, groups, keys] = await Promise.all([
+    account.instances.now(),
+    account.groups.now(),
+    account.keys.now(),
+  ])
+  const things = [...instances.filter(isAlive), ...groups, ...keys]
+  // Things without a lab id belong to no lab.
+  const theirs = things.find(one => one.lab !== undefined && one.lab !== journal.id)
+  if (theirs === undefined || mine(lab, things).length > 0) return undefined
+  const known = journal.id === undefined ? 'knows none of this name' : `knows ${journal.id}, of which nothing is there`
+  return {
+    code: 'lab-name-taken',
+    message: `The account has a lab ${name} in ${account.region}, which was not made from this state folder`,
+    place: `EC2 in ${account.region}, ${theirs.id}`,
+    cause: `${theirs.id} carries ${idTag}=${theirs.lab}, and ${journal.file} ${known}`,
+    next:
+      'Run the same command where the other was made (another user, another XDG_STATE_HOME), or give this lab another ' +
+      `name in its inventory. ${orphanAdvice}`,
+  }
+}
+
+/**
+ * Makes something that must exist only once, and records the request first. `already` is EC2's error code if it exists:
+ * from an earlier run, and not listed yet. Without that code, each request would make another one.
+ */
+export async function make(
+  { account, journal }: Ec2Lab,
+  what: string,
+  call: CallName,
+  send: (api: Ec2Api) => Promise<unknown>,
+  already?: string,
+): Promise<void> {
+  try {
+    await account.call(
+      call,
+      api => {
+        // Update the time with every attempt: what is sent late appears late.
+        journal.ask(what)
+        return send(api)
+      },
+      { once: already === undefined },
+    )
+  } catch (error) {
+    if (already !== undefined && isService(error, already)) return
+    // If AWS refuses, nothing was made. Without an answer, something may have been.
+    if (error instanceof ServiceError && error.answered) journal.settled(what)
+    throw error
+  }
+}
+
+/** Waits until EC2 lists what was made, which may take a while. Throws `ec2-not-shown`. */
+export async function mustShow<S>(
+  lab: Ec2Lab,
+  reading: Reading<S>,
+  shows: (seen: S) => boolean,
+  what: string,
+): Promise<void> {
+  const wait = { who: lab.name, what: `the ${what} to be seen`, limitSeconds: visibilitySeconds }
+  if (await lab.account.poll(reading, seen => (shows(seen) ? true : undefined), wait)) return lab.journal.settled(what)
+  throw new AndamioError({
+    code: 'ec2-not-shown',
+    message: `EC2 has made the ${what} of lab ${lab.name} but does not list it`,
+    place: `EC2 in ${lab.account.region}`,
+    cause: `it did not appear within ${visibilitySeconds} s`,
+    next: 'Run the same command again; what was made is found then. If the problem remains, check whether AWS has an outage (health.aws.amazon.com).',
+  })
+}
+
+/** Sources that may reach a port: hosts of a group, the operator's network, or the network of the lab's clients. */
+export type From = { readonly group: string } | 'operators' | 'clients'
+
+/** One entry in the table of open ports. All other ports are closed. */
+export interface OpenPort {
+  /** Hosts in this group, or `all`. */
+  readonly to: string
+  readonly from: From
+  readonly protocol: 'tcp' | 'udp'
+  /** First and last port. */
+  readonly ports: readonly [number, number]
+  readonly what: string
+}
+
+/** Groups with a security group of their own: those that the table names as source or target. */
+export function groupsOf(table: readonly OpenPort[], hosts: ReadonlyMap<string, readonly string[]>): readonly string[] {
+  const named = table.flatMap(({ to, from }) => (typeof from === 'object' ? [to, from.group] : [to]))
+  return [...new Set(['all', ...named])].filter(group => group === 'all' || (hosts.get(group) ?? []).length > 0)
+}
+
+export interface Networks {
+  readonly operators: string
+  readonly clients: string
+}

@@ -1,0 +1,169 @@
+import { expect, test } from 'vitest'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import { labHere } from '../testing/lab-here.ts'
+import type { Ec2Api } from './api.ts'
+import { deliverNewKey } from './host-key.ts'
+import { Journal } from './journal.ts'
+import { notHere, whatOf } from './launch.ts'
+import { ec2Provider } from './provider.ts'
+import type { Clock } from './retry.ts'
+import { groupTag, idTag, imageTag, labTag, tagList } from './seen.ts'
+import { serviceError } from './service-error.ts'
+import { type RefusalCode, refused } from './testing/answers.ts'
+
+const place = { type: 't3.small', zone: 'eu-west-1a' }
+const asThrown = (code: RefusalCode, ...names: string[]) =>
+  serviceError(refused(code, ...names), 'runInstances', 'eu-west-1')
+
+test('another placement is tried if AWS lacks capacity or does not support this one', () => {
+  const full = asThrown('InsufficientInstanceCapacity', place.type, place.zone)
+  expect(notHere(full, place)).toBe('AWS has no capacity for t3.small in eu-west-1a')
+  const noAddress = asThrown('InsufficientFreeAddressesInSubnet')
+  expect(notHere(noAddress, place)).toBe('eu-west-1a has no free address')
+  expect(notHere(asThrown('Unsupported', place.type, place.zone), { type: 't3.small', zone: undefined })).toMatch(
+    /^AWS refuses t3\.small: Your requested instance type \(t3\.small\) is not supported .*[^.]$/,
+  )
+  expect(notHere(asThrown('VcpuLimitExceeded'), place)).toBeUndefined()
+  expect(notHere(new Error('Unsupported'), place)).toBeUndefined()
+})
+
+const state = useEmptyFolder()
+
+/** A clock that advances only when something sleeps. */
+function clock(): Clock {
+  let now = Date.parse('2026-11-21T12:00:00Z')
+  return {
+    now: () => now,
+    sleep: async milliseconds => {
+      now += milliseconds
+    },
+  }
+}
+
+type Spec = Readonly<Record<string, unknown>>
+
+/** A lab with a security group, an image and a key pair. Returns its resources and the requests. */
+function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, settings: object = {}) {
+  const time = clock()
+  const journal = new Journal(state, time)
+  journal.begin()
+  const marks = { [labTag]: 'test', [idTag]: journal.id ?? '' }
+  const group = { GroupId: 'sg-1', VpcId: 'vpc-1', Tags: tagList({ ...marks, [groupTag]: 'all', [imageTag]: 'ami-1' }) }
+  const calls: (readonly [name: string, spec: Spec])[] = []
+  const all: typeof answers = {
+    describeInstances: () => ({}),
+    describeSecurityGroups: () => ({ SecurityGroups: [group] }),
+    describeImages: () => ({ Images: [{ ImageId: 'ami-1' }] }),
+    describeVpcs: () => ({ Vpcs: [{ VpcId: 'vpc-1', Tags: tagList(marks) }] }),
+    ...answers,
+  }
+  const api = Object.entries(all).map(([name, answer]) => [
+    name,
+    async (spec: Spec) => {
+      calls.push([name, spec])
+      const result = answer(spec)
+      if (result instanceof Error) throw result
+      return result
+    },
+  ])
+  const provider = ec2Provider(labHere('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state), {
+    ...{ table: [], clock: time },
+    open: () => Object.fromEntries(api) as Ec2Api,
+  })
+  const { shared, hosts } = provider.create()
+  const resource = (kind: string): AnyResource => {
+    const found = [...shared, ...(hosts.get('cp') ?? [])].find(one => one.kind === kind)
+    if (!found) throw new Error(`there is no ${kind}`)
+    return found
+  }
+  const requestsOf = (name: string) => calls.flatMap(([called, spec]) => (called === name ? spec : []))
+  return {
+    journal,
+    time,
+    marks,
+    requestsOf,
+    apply: (kind: string) => resource(kind).apply(undefined as never, { is: 'absent' }),
+  }
+}
+
+test('if the instance of an earlier request has ended, a new one is requested with another token', async () => {
+  const ended = { InstanceId: 'i-1', State: { Name: 'terminated' } }
+  const tokens = new Set<unknown>()
+  const { journal, requestsOf, apply } = labWith({
+    runInstances: ({ ClientToken }) => {
+      tokens.add(ClientToken)
+      return tokens.size === 1 ? refused('IdempotentInstanceTerminated') : { Instances: [{ InstanceId: 'i-2' }] }
+    },
+    describeInstances: () => ({ Reservations: [{ Instances: [ended] }] }),
+  })
+  // A run was killed after its request.
+  deliverNewKey('cp', labLayout(state).host('cp'))
+  journal.askNew(whatOf('cp'))
+  await apply('ec2-instance')
+  expect(requestsOf('runInstances')).toHaveLength(2)
+  expect(tokens.size).toBe(2)
+})
+
+test('a call that does not know a new resource yet is repeated', async () => {
+  let unknown = 3
+  const { requestsOf, apply } = labWith({
+    runInstances: () =>
+      unknown-- > 0 ? refused('InvalidGroup.NotFound', 'sg-1') : { Instances: [{ InstanceId: 'i-1' }] },
+  })
+  await apply('ec2-instance')
+  expect(requestsOf('runInstances')).toHaveLength(4)
+
+  const never = labWith({ runInstances: () => refused('InvalidKeyPair.NotFound', 'andamio-test') })
+  await expect(never.apply('ec2-instance')).rejects.toMatchObject({ failure: { code: 'ec2-not-shown' } })
+})
+
+test('a missing subnet is waited for if the lab made it, and refused if the inventory names it', async () => {
+  const runInstances = () => refused('InvalidSubnetID.NotFound', 'subnet-1')
+  const made: ReturnType<typeof labWith> = labWith(
+    {
+      runInstances,
+      describeSubnets: () => ({ Subnets: [{ SubnetId: 'subnet-1', VpcId: 'vpc-1', Tags: tagList(made.marks) }] }),
+    },
+    { network: '10.60.0.0/24' },
+  )
+  await expect(made.apply('ec2-instance')).rejects.toMatchObject({ failure: { code: 'ec2-not-shown' } })
+  const named = labWith({ runInstances }, { subnet: 'subnet-1' })
+  await expect(named.apply('ec2-instance')).rejects.toMatchObject({ failure: { code: 'ec2-subnet-elsewhere' } })
+  expect(named.requestsOf('runInstances')).toHaveLength(1)
+})
+
+test('the subnet of the own network of the lab is created in a zone that has the types', async () => {
+  const Subnets: object[] = []
+  const lab: ReturnType<typeof labWith> = labWith(
+    {
+      describeSubnets: () => ({ Subnets }),
+      describeInstanceTypeOfferings: () => ({
+        InstanceTypeOfferings: ['c', 'b'].map(zone => ({ Location: `eu-west-1${zone}`, InstanceType: place.type })),
+      }),
+      createSubnet: () => {
+        Subnets.push({ SubnetId: 'subnet-1', VpcId: 'vpc-1', Tags: tagList(lab.marks) })
+        return {}
+      },
+    },
+    { network: '10.60.0.0/24' },
+  )
+  await lab.apply('ec2-subnet')
+  expect(lab.requestsOf('createSubnet')).toMatchObject([{ CidrBlock: '10.60.0.0/24', AvailabilityZone: 'eu-west-1b' }])
+})
+
+test.each([
+  ['InsufficientInstanceCapacity', { network: '10.60.0.0/24' }, /`otherTypes`/],
+  ['Unsupported', { subnet: 'subnet-1' }, /describe-instance-type-offerings/],
+] as const)('%s: hosts in one subnet get no advice to use another zone', async (code, settings, next) => {
+  const lab: ReturnType<typeof labWith> = labWith(
+    {
+      runInstances: () => refused(code, place.type, place.zone),
+      describeSubnets: () => ({ Subnets: [{ SubnetId: 'subnet-1', VpcId: 'vpc-1', Tags: tagList(lab.marks) }] }),
+    },
+    settings,
+  )
+  const failure = { next: expect.stringMatching(next) }
+  await expect(lab.apply('ec2-instance')).rejects.toMatchObject({ failure })
+})

@@ -1,0 +1,304 @@
+import { createHash } from 'node:crypto'
+import type { Image, Instance, RunInstancesRequest } from '@aws-sdk/client-ec2'
+import { AndamioError } from '../../engine/errors.ts'
+import { type ExpirySpec, expiryFrom, hostEndAtBirth } from './expiry.ts'
+import { deliveredKey, deliverNewKey, knowHostBy } from './host-key.ts'
+import { imageOf, pinned } from './image.ts'
+import { visibilitySeconds } from './journal.ts'
+import { type Ec2Lab, type Identity, marks, mustShow, ours, prefix } from './lab.ts'
+import { ownSubnet } from './network.ts'
+import {
+  atEndTag,
+  diskTag,
+  expiresTag,
+  hostTag,
+  isGone,
+  type SeenGroup,
+  type SeenInstance,
+  seenInstance,
+  tagged,
+} from './seen.ts'
+import { isIneligible, isService, ServiceError } from './service-error.ts'
+
+interface FirstBoot {
+  readonly host: string
+  /**
+   * The host's own key, made here, so that its first answer can be verified. Otherwise the host makes one and prints
+   * it.
+   */
+  readonly hostKey?: { readonly private: string; readonly public: string } | undefined
+  /** When the host shuts itself down: ISO 8601. */
+  readonly expires?: string | undefined
+}
+
+/**
+ * cloud-init configuration for the first boot. Everyone who may see the instance can read it, and so can programs on
+ * the host. So it holds no secret but the host key, which is replaced after the first login.
+ */
+export const userData = ({ host, hostKey, expires }: FirstBoot): string =>
+  // JSON is valid YAML and needs no extra quoting.
+  `#cloud-config\n${JSON.stringify({
+    hostname: host,
+    preserve_hostname: false,
+    // Images may let cloud-init rewrite /etc/hosts at every boot, without the names of the lab's other hosts.
+    manage_etc_hosts: false,
+    ssh_deletekeys: true,
+    ...(hostKey
+      ? { ssh_keys: { ed25519_private: hostKey.private, ed25519_public: hostKey.public } }
+      : { ssh_genkeytypes: ['ed25519'] }),
+    ...(expires === undefined ? {} : hostEndAtBirth(expires)),
+  })}\n`
+
+export const whatOf = (host: string): string => `instance of ${host}`
+
+/** Idempotency token: the same for the same host, generation and placement. At most 64 characters. */
+export const tokenOf = (lab: string, host: string, nonce: string, attempt: number): string =>
+  createHash('sha256').update([lab, host, nonce, attempt].join('/')).digest('hex')
+
+/**
+ * Starts an instance for a host that has none, and returns it. If a killed run has sent the same request, its token is
+ * the same, and AWS returns that instance instead of a second one. Throws `ec2-no-capacity` if no placement has
+ * capacity.
+ */
+export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
+  const { journal } = lab
+  const what = whatOf(spec.name)
+  const layout = lab.layout.host(spec.name)
+  // A request whose result can no longer appear was not carried out: its token is unused.
+  const delivered = lab.hostKeys === 'delivered'
+  for (let fresh = !journal.mayCome(what) || (delivered && !deliveredKey(layout)); ; fresh = true) {
+    // The key belongs to the generation too, and is made first: requests with the same token must be identical.
+    if (fresh && delivered) deliverNewKey(spec.name, layout)
+    if (fresh && !delivered) knowHostBy(spec.name, layout, [])
+    const first = fresh ? journal.askNew(what) : journal.ask(what)
+    const instance = await firstWithRoom(lab, spec, await ingredientsOf(lab, spec, first.since), first.attempt)
+    // The instance of an earlier request has ended since: the host needs a new generation.
+    if (instance && !isGone(instance)) return instance
+    if (fresh) throw ended(lab, spec, instance)
+  }
+}
+
+async function firstWithRoom(
+  lab: Ec2Lab,
+  spec: HostSpec,
+  ingredients: Omit<Ingredients, 'subnet'>,
+  from: number,
+): Promise<SeenInstance | undefined> {
+  const { journal, account, network } = lab
+  const what = whatOf(spec.name)
+  const zones = lab.zonesOf.get(spec.name)
+  const places = zones ? spreadPlacements(spec, zones) : placements(spec, network)
+  // The inventory may have changed and allow fewer placements than last time.
+  for (let attempt = from < places.length ? from : 0; ; attempt++) {
+    const place = places[attempt] as Placement
+    const subnet = network.own === undefined ? network.subnet : await ownSubnet(lab, zones && place.zone)
+    const record = () => journal.next(what, attempt, place.zone)
+    const { nonce } = record()
+    const ClientToken = tokenOf(prefix(lab), spec.name, nonce, attempt)
+    const request = { ...instanceRequest(lab, spec, { ...ingredients, subnet }), ...placed(place), ClientToken }
+    try {
+      return await run(lab, request, record)
+    } catch (error) {
+      if (isService(error, 'IdempotentParameterMismatch')) return await launchedBefore(lab, spec.name, ClientToken)
+      if (isService(error, 'IdempotentInstanceTerminated')) return await endedBefore(lab, ClientToken)
+      const why = notHere(error, place)
+      if (why !== undefined && attempt + 1 < places.length) {
+        const text = `${spec.name}: ${why}; trying ${describePlacement(places[attempt + 1] as Placement)}`
+        lab.emit({ type: 'notice', level: 'warning', text })
+        continue
+      }
+      // If AWS refuses, nothing was made. Without an answer, something may have been.
+      if (error instanceof ServiceError && error.answered) journal.settled(what)
+      throw zones && zones.length > 1 ? error : inItsZone(lab, error)
+    } finally {
+      account.instances.outdated()
+    }
+  }
+}
+
+const describePlacement = ({ type, zone }: Placement): string => `${type}${zone ? ` in ${zone}` : ''}`
+
+/** Explains why another placement may work when this one does not; undefined if that would not help. */
+export function notHere(error: unknown, place: Placement): string | undefined {
+  if (isService(error, /Insufficient\w*Capacity/)) return `AWS has no capacity for ${describePlacement(place)}`
+  if (isService(error, 'InsufficientFreeAddressesInSubnet')) return `${place.zone ?? 'the subnet'} has no free address`
+  if (isIneligible(error)) return `the free plan of this account does not allow ${place.type}`
+  // The zone lacks the type, or the type does not support the image, the disk or a setting. Only AWS knows.
+  if (isService(error, 'Unsupported'))
+    return `AWS refuses ${describePlacement(place)}: ${error.said.replace(/\.$/, '')}`
+  return undefined
+}
+
+/** The same error with advice for hosts that share one subnet: they cannot move to another zone. */
+function inItsZone({ account: { region }, network }: Ec2Lab, error: unknown): unknown {
+  if ((network.subnet ?? network.own) === undefined || !(error instanceof ServiceError)) return error
+  const { failure } = error
+  const offers = `aws ec2 describe-instance-type-offerings --region ${region} --location-type availability-zone`
+  const next = {
+    'ec2-no-capacity':
+      'All hosts are in one subnet, so in one zone: allow other types (`otherTypes` of the host), or run again later.',
+    'ec2-type-unknown': `All hosts are in one subnet, so in one zone. Take a type that AWS has there: ${offers}`,
+  }[failure.code]
+  return next === undefined ? error : new AndamioError({ ...failure, next }, undefined, { cause: error })
+}
+
+export const placed = ({ type, zone }: Placement): Partial<RunInstancesRequest> => ({
+  InstanceType: type as Instance['InstanceType'],
+  ...(zone ? { Placement: { AvailabilityZone: zone } } : {}),
+})
+
+async function run(
+  lab: Ec2Lab,
+  request: RunInstancesRequest,
+  asking: () => unknown,
+): Promise<SeenInstance | undefined> {
+  const { Instances = [] } = await lab.account.call('runInstances', api => {
+    // Update the time with every attempt: what is sent late appears late.
+    asking()
+    return api.runInstances(request)
+  })
+  return Instances[0] && seenInstance(Instances[0])
+}
+
+/** Finds the instance whose token was used with other parameters: a killed run launched it before these changed. */
+async function launchedBefore(lab: Ec2Lab, host: string, token: string): Promise<SeenInstance | undefined> {
+  const wait = { who: host, what: 'an instance that was asked for before', limitSeconds: visibilitySeconds }
+  return lab.account.poll(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
+}
+
+/** Returns the instance of a token as terminated, because EC2's list may still show an older state. */
+async function endedBefore({ account }: Ec2Lab, token: string): Promise<SeenInstance | undefined> {
+  const seen = (await account.instances.now()).find(instance => instance.token === token)
+  return seen && { ...seen, state: 'terminated' }
+}
+
+async function ingredientsOf(lab: Ec2Lab, spec: HostSpec, since: number): Promise<Omit<Ingredients, 'subnet'>> {
+  const { account, layout } = lab
+  const idsIn = (seen: readonly SeenGroup[]) =>
+    spec.groups.flatMap(group => seen.find(known => known.group === group)?.id ?? [])
+  const whole = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
+  await mustShow(lab, account.groups, whole, 'security groups')
+  const seen = ours(lab, await account.groups.now())
+  const image = pinned(lab, seen)
+  if (image === undefined) throw new Error('no image is pinned for the lab')
+  const hostKey = lab.hostKeys === 'delivered' ? deliveredKey(layout.host(spec.name)) : undefined
+  if (!hostKey && lab.hostKeys === 'delivered') throw new Error(`no key was made for ${spec.name}`)
+  return { image: await imageOf(lab, image), groups: idsIn(seen), keyPair: prefix(lab), hostKey, since }
+}
+
+/** Things that an instance depends on. Missing ones do not exist yet; then only a dry run is possible. */
+interface Ingredients {
+  readonly image: Image
+  /** Security groups, by id. */
+  readonly groups: readonly string[]
+  readonly subnet: string | undefined
+  readonly keyPair?: string | undefined
+  readonly hostKey?: FirstBoot['hostKey']
+  /** Time of the first request: a repeated request must be identical. */
+  readonly since: number
+}
+
+/**
+ * Builds the request for a host's instance, without type, zone and token. Policies may depend on any field, so the dry
+ * run uses the same request.
+ */
+export function instanceRequest(
+  lab: Identity,
+  spec: HostSpec,
+  { image, groups, subnet, keyPair, hostKey, since }: Ingredients,
+): RunInstancesRequest {
+  const expires = spec.expiry && expiryFrom(since, spec.expiry.hours)
+  const data = userData({ host: spec.name, hostKey, expires })
+  return {
+    ImageId: image.ImageId,
+    MinCount: 1,
+    MaxCount: 1,
+    ...(keyPair === undefined ? {} : { KeyName: keyPair }),
+    ...networkOf(subnet, [...groups], spec.publicAddress),
+    UserData: Buffer.from(data).toString('base64'),
+    MetadataOptions: { HttpTokens: 'required', HttpPutResponseHopLimit: 1, HttpEndpoint: 'enabled' },
+    BlockDeviceMappings: [
+      {
+        DeviceName: image.RootDeviceName ?? '/dev/sda1',
+        Ebs: { VolumeSize: spec.disk, VolumeType: 'gp3', Encrypted: true, DeleteOnTermination: true },
+      },
+    ],
+    ...(spec.expiry ? { InstanceInitiatedShutdownBehavior: spec.expiry.atEnd } : {}),
+    TagSpecifications: tagged(
+      {
+        ...marks(lab, { Name: `${lab.name}-${spec.name}` }),
+        [hostTag]: spec.name,
+        [diskTag]: String(spec.disk),
+        ...(spec.expiry && expires ? { [expiresTag]: expires, [atEndTag]: spec.expiry.atEnd } : {}),
+      },
+      'instance',
+      'volume',
+      'network-interface',
+    ),
+  }
+}
+
+/** In a subnet of the user, the request decides about the public address, not the subnet's default. */
+function networkOf(subnet: string | undefined, ids: string[], publicAddress: boolean): Partial<RunInstancesRequest> {
+  // Without any, AWS uses the network's default group.
+  const groups = ids.length > 0 ? ids : undefined
+  if (subnet === undefined) return groups ? { SecurityGroupIds: groups } : {}
+  const card = { DeviceIndex: 0, SubnetId: subnet, AssociatePublicIpAddress: publicAddress }
+  return { NetworkInterfaces: [{ ...card, ...(groups ? { Groups: groups } : {}) }] }
+}
+
+const ended = (lab: Ec2Lab, { name }: HostSpec, instance: SeenInstance | undefined): AndamioError =>
+  new AndamioError({
+    code: 'ec2-instance-ended',
+    message: `The instance of ${name} ended as soon as it was made`,
+    place: `EC2 in ${lab.account.region}${instance ? `, ${instance.id}` : ''}`,
+    cause: instance?.reason ?? 'AWS does not say why',
+    next: 'Fix the cause above (a volume quota, an encryption key), then run the same command again.',
+  })
+
+/** A host as the inventory describes it. */
+export interface HostSpec {
+  readonly name: string
+  readonly type: string
+  /** Types to try, in this order, if AWS has no capacity for the first, or the free plan does not allow it. */
+  readonly otherTypes: readonly string[]
+  /** Zones to try, in this order; empty: AWS chooses. */
+  readonly zones: readonly string[]
+  /** The group of several hosts with which it is spread over zones. */
+  readonly spread?: string | undefined
+  /** GiB. */
+  readonly disk: number
+  /** Security groups, by their names in the lab. */
+  readonly groups: readonly string[]
+  /** The host has a public address. Otherwise it is reached through the inventory's jump hosts. */
+  readonly publicAddress: boolean
+  /** Undefined: the host stays until it is removed. */
+  readonly expiry?: ExpirySpec | undefined
+}
+
+/** One combination of type and zone for a host. */
+interface Placement {
+  readonly type: string
+  readonly zone: string | undefined
+}
+
+/** Placements in the order in which they are tried: the preferred type in every zone before any other type. */
+export function placements({ type, otherTypes, zones }: HostSpec, network: Ec2Lab['network']): readonly Placement[] {
+  const allowed = network.own === undefined ? zones : zones.slice(0, 1)
+  return [type, ...otherTypes].flatMap((type): readonly Placement[] =>
+    allowed.length === 0 ? [{ type, zone: undefined }] : allowed.map(zone => ({ type, zone })),
+  )
+}
+
+/** For a host that is spread, the zone matters more than the type. */
+const spreadPlacements = ({ type, otherTypes }: HostSpec, zones: readonly string[]): readonly Placement[] =>
+  zones.flatMap(zone => [type, ...otherTypes].map(type => ({ type, zone })))
+
+const defaultSize = 20
+
+/** Converts `20G` or `20480M` to whole GiB. */
+export function gibibytes(disk: string | undefined): number {
+  if (disk === undefined) return defaultSize
+  const size = Number(disk.slice(0, -1))
+  return disk.endsWith('G') ? size : Math.ceil(size / 1024)
+}

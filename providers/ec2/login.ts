@@ -1,0 +1,106 @@
+import { userInfo } from 'node:os'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { waitForSsh } from '../../engine/connection/first-answer.ts'
+import { connectSsh } from '../../engine/connection/ssh.ts'
+import { SshConfig } from '../../engine/connection/ssh-config.ts'
+import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
+import { readJump } from '../../engine/connection/ssh-jump.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { labEndpoint } from '../shared/keys.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { consoleOf } from './host-key.ts'
+import { mineOf } from './instance.ts'
+import type { Ec2Lab, Login } from './lab.ts'
+import type { HostSpec } from './launch.ts'
+import { isAlive, type SeenInstance } from './seen.ts'
+
+/**
+ * Login for the lab's hosts. Jump hosts are logged in to as ssh does it, with the operator's own configuration and
+ * keys. Without a configured user the local user is taken, never the user of the lab's hosts.
+ */
+export function loginOf(user: string, jump: readonly string[] = []): Login {
+  if (jump.length === 0) return { user, jump: [] }
+  // The inventory has validated them.
+  const hops = jump.map(text => readJump(text) ?? { address: text })
+  return {
+    user,
+    jump: endpointOf({ host: 'a host of the lab', jump: hops }, new SshConfig(), userInfo().username).jump,
+  }
+}
+
+/** Waits for the first answer of a host's SSH server, through its jump hosts. Returns false after the limit. */
+export async function answers(
+  host: string,
+  endpoint: SshEndpoint,
+  limitSeconds: number,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const { address, port, jump } = endpoint
+  if (jump.length === 0) return waitForSsh({ address, port, limitSeconds, stillHope: async () => undefined, signal })
+  try {
+    const options = { patienceSeconds: limitSeconds, ...(signal ? { signal } : {}) }
+    await (await connectSsh(host, endpoint, options)).close()
+    return true
+  } catch (error) {
+    if (error instanceof AndamioError && error.failure.code === 'unreachable') return false
+    throw error
+  }
+}
+
+/** State of the hosts, as the account shows it. */
+export function findHosts(
+  lab: Ec2Lab,
+  hosts: readonly string[],
+  seen: readonly SeenInstance[],
+): ReadonlyMap<string, Found> {
+  const there = seen.filter(isAlive)
+  return new Map(hosts.map(host => [host, findHost(lab, host, mineOf(lab, there, host))]))
+}
+
+function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {
+  if (!found) return { is: 'absent' }
+  if (second) return { is: 'unknown', why: `two instances are ${host}: ${found.id} and ${second.id}` }
+  const { state, address, publicAddress } = found
+  const endpoint = endpointTo(lab, host, found)
+  if (state !== 'running' || address === undefined || endpoint === undefined)
+    return { is: 'stopped', ...(address === undefined ? {} : { address }) }
+  return { is: 'running', address, endpoint, ...(publicAddress && { publicAddress }) }
+}
+
+/** SSH endpoint of a host's instance; undefined while it has no address. */
+export function endpointTo(
+  { layout, login }: Pick<Ec2Lab, 'layout' | 'login'>,
+  host: string,
+  { address, publicAddress }: SeenInstance,
+): SshEndpoint | undefined {
+  const reached = login.jump.length > 0 ? address : (publicAddress ?? address)
+  if (reached === undefined) return undefined
+  return labEndpoint(host, layout.host(host), reached, { ...login, identityFiles: [layout.loginKey] })
+}
+
+const answerSeconds = 300
+
+/** Waits for the first answer of a host's SSH server. Throws `ec2-host-silent` with the end of its console output. */
+export async function firstAnswer(lab: Ec2Lab, { name }: HostSpec, id: string): Promise<void> {
+  const seen = (await lab.account.instances.now()).find(instance => instance.id === id)
+  const endpoint = seen && endpointTo(lab, name, seen)
+  if (endpoint === undefined) return
+  lab.emit({
+    type: 'wait',
+    host: name,
+    what: 'the first answer of its SSH server',
+    limitSeconds: answerSeconds,
+    seconds: 0,
+  })
+  if (await lab.answers(name, endpoint, answerSeconds, lab.signal)) return
+  const { address, port, jump } = endpoint
+  const way = jump.map(hop => `, through ${hop.address}`).join('')
+  throw new AndamioError({
+    code: 'ec2-host-silent',
+    message: `Instance ${id} of ${name} runs, but its SSH server does not answer`,
+    place: `${address}:${port}${way}`,
+    cause: `no answer within ${answerSeconds} s; SSH is open for ${(await lab.networks()).operators}`,
+    stderr: (await consoleOf(lab.account, id)).trim().split('\n').slice(-12),
+    next: 'Check that the public address of this machine is in that network (`operators` under `ec2`) and that the subnet has a route to the internet; then run the same command again.',
+  })
+}

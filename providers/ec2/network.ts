@@ -1,0 +1,304 @@
+import type { CreateVpcRequest } from '@aws-sdk/client-ec2'
+import type { Change } from '../../engine/report/events.ts'
+import {
+  type Answer,
+  type AnyResource,
+  absent,
+  onOperator,
+  present,
+  type Resource,
+  unknown,
+} from '../../engine/resource/resource.ts'
+import { everywhere, type Reading, type SeenPart } from './account.ts'
+import type { CallName, Ec2Api } from './api.ts'
+import { type Ec2Lab, type Identity, make, marks, mine, mustShow, ours } from './lab.ts'
+import { removeAll } from './removal.ts'
+import { tagged, zoneTag } from './seen.ts'
+import { isService } from './service-error.ts'
+
+/** A part of the lab's own network: how it is created and removed. The part that contains it exists before it. */
+interface NetworkPart {
+  readonly kind: string
+  /** Default: the lab's name. */
+  readonly id?: string
+  /** Tells it from the lab's other parts of this kind. */
+  readonly is?: (seen: SeenPart) => boolean
+  /** Settings that a plan shows. */
+  readonly changes?: (lab: Ec2Lab) => readonly Change[]
+  /** For messages, and the key in the journal. */
+  readonly what: string
+  readonly call: CallName
+  /** EC2's error code if the part exists and is not listed yet; undefined if EC2 would make a second one. */
+  readonly already?: string
+  reading(lab: Ec2Lab): Reading<readonly SeenPart[]>
+  /** Id of a part that another reading already shows in use: saves one request per run. */
+  inUse?(lab: Ec2Lab): Promise<string | undefined>
+  make(lab: Ec2Lab): Promise<(api: Ec2Api) => Promise<unknown>>
+  /** Attaches a part to the lab's network. */
+  attach?(lab: Ec2Lab, id: string): Promise<unknown>
+  remove(lab: Ec2Lab, part: SeenPart): Promise<unknown>
+}
+
+const named = (lab: Identity) => marks(lab, { Name: `andamio-${lab.name}` })
+
+/** Id of the network that was made for the lab. Throws if it does not exist yet. */
+export async function ownVpc(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<string> {
+  const [vpc] = ours(lab, await lab.account.network.vpcs.now())
+  if (vpc) return vpc.id
+  throw new Error(`the network of lab ${lab.name} is not there yet`)
+}
+
+/** The subnet of all hosts that are not spread over zones. It has all addresses of the inventory's `network`. */
+export const isFirstSubnet = ({ isAdded }: SeenPart): boolean => !isAdded
+
+/** Id of the lab's subnet in a zone; without a zone, of the first. */
+export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<string> {
+  const is = (seen: SeenPart) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
+  const subnet = ours(lab, await lab.account.network.subnets.now()).find(is)
+  if (subnet) return subnet.id
+  throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} is not there yet`)
+}
+
+/** Used for the real request and for the dry run. */
+export const vpcRequest = (lab: Identity & Pick<Ec2Lab, 'network'>): CreateVpcRequest => ({
+  CidrBlock: lab.network.own,
+  TagSpecifications: tagged(named(lab), 'vpc'),
+})
+
+const vpc: NetworkPart = {
+  kind: 'ec2-vpc',
+  what: 'network',
+  call: 'createVpc',
+  changes: ({ network }) => [{ attribute: 'addresses', before: null, after: network.own ?? null }],
+  reading: ({ account }) => account.network.vpcs,
+  make: async lab => {
+    const spec = vpcRequest(lab)
+    return api => api.createVpc(spec)
+  },
+  remove: ({ account }, { id: VpcId }) => account.call('deleteVpc', api => api.deleteVpc({ VpcId })),
+}
+
+const subnet: NetworkPart = {
+  kind: 'ec2-subnet',
+  what: 'subnet',
+  call: 'createSubnet',
+  already: 'InvalidSubnet.Conflict',
+  is: isFirstSubnet,
+  reading: ({ account }) => account.network.subnets,
+  make: async lab => {
+    const zone = await lab.zone()
+    const place = {
+      ...{ VpcId: await lab.vpc(), CidrBlock: lab.network.own },
+      ...(zone === undefined ? {} : { AvailabilityZone: zone }),
+    }
+    const spec = { ...place, TagSpecifications: tagged(named(lab), 'subnet') }
+    return api => api.createSubnet(spec)
+  },
+  remove: ({ account }, { id: SubnetId }) => account.call('deleteSubnet', api => api.deleteSubnet({ SubnetId })),
+}
+
+const gateway: NetworkPart = {
+  kind: 'ec2-internet-gateway',
+  what: 'internet gateway',
+  call: 'createInternetGateway',
+  reading: ({ account }) => account.network.gateways,
+  // If the default route has a gateway, that gateway exists.
+  inUse: async ({ account }) => (await account.network.routes.now())[0]?.gateway,
+  make: async lab => {
+    const spec = { TagSpecifications: tagged(named(lab), 'internet-gateway') }
+    return api => api.createInternetGateway(spec)
+  },
+  attach: async (lab, InternetGatewayId) => {
+    const VpcId = await lab.vpc()
+    return lab.account.call('attachInternetGateway', api => api.attachInternetGateway({ InternetGatewayId, VpcId }))
+  },
+  async remove({ account }, { id: InternetGatewayId, vpc: VpcId }) {
+    if (VpcId !== undefined)
+      await account
+        .call('detachInternetGateway', api => api.detachInternetGateway({ InternetGatewayId, VpcId }))
+        .catch(unlessDetached)
+    await account.call('deleteInternetGateway', api => api.deleteInternetGateway({ InternetGatewayId }))
+  },
+}
+
+/**
+ * The first subnet fills the network, and subnets cannot shrink, so further ones need a second range. AWS permits
+ * 100.64.0.0/10 beside any first range, and other private networks rarely use it.
+ */
+const addedPrefix = ({ network }: Ec2Lab): string => (network.own?.startsWith('100.64.') ? '100.65' : '100.64')
+
+const addedSubnet = 'subnet in '
+
+/** Its addresses follow from the zone's letter, so AWS refuses to make it twice. */
+function subnetIn(zone: string): NetworkPart {
+  const addresses = (lab: Ec2Lab) => `${addedPrefix(lab)}.${zone.charCodeAt(zone.length - 1) - 'a'.charCodeAt(0)}.0/24`
+  return {
+    ...subnet,
+    id: zone,
+    what: addedSubnet + zone,
+    is: seen => !isFirstSubnet(seen) && seen.zone === zone,
+    changes: lab => [{ attribute: 'addresses', before: null, after: addresses(lab) }],
+    make: async lab => {
+      const TagSpecifications = tagged(marks(lab, { [zoneTag]: zone }), 'subnet')
+      const spec = { VpcId: await lab.vpc(), CidrBlock: addresses(lab), AvailabilityZone: zone, TagSpecifications }
+      return api => api.createSubnet(spec)
+    },
+  }
+}
+
+/** The lab's own network, with a further subnet in each of `zones`. */
+export const ownNetwork = (lab: Ec2Lab, zones: readonly string[]): readonly AnyResource[] => [
+  ...[vpc, subnet, gateway].map(part => networkPart(lab, part)),
+  internetRoute(lab),
+  ...(zones.length === 0 ? [] : [addedRange(lab)]),
+  ...zones.map(zone => networkPart(lab, subnetIn(zone))),
+]
+
+/** Subnets that were requested and may not be listed yet are awaited one by one; all others are removed together. */
+export function noOwnNetwork(lab: Ec2Lab): readonly AnyResource[] {
+  const awaited = lab.journal.awaited.flatMap(what =>
+    what.startsWith(addedSubnet) ? subnetIn(what.slice(addedSubnet.length)) : [],
+  )
+  const others = { ...subnet, is: (seen: SeenPart) => !awaited.some(({ is }) => is?.(seen)) }
+  return [gateway, ...awaited, others, vpc].map(part => noNetworkPart(lab, part))
+}
+
+/** The second address range of the lab's own network. It is deleted with the network. */
+function addedRange(lab: Ec2Lab): Resource<true, undefined> {
+  const { account } = lab
+  const CidrBlock = `${addedPrefix(lab)}.0.0/19`
+  const has = (vpcs: readonly SeenPart[]) => ours(lab, vpcs).some(({ ranges }) => ranges?.includes(CidrBlock))
+  return {
+    kind: 'ec2-vpc-range',
+    id: CidrBlock,
+    probe: onOperator(async () => (has(await account.network.vpcs.now()) ? present(true) : absent)),
+    diff: is => (is.is === 'present' ? [] : [{ attribute: 'in the network', before: false, after: true }]),
+    async apply() {
+      const VpcId = await lab.vpc()
+      await account
+        .call('associateVpcCidrBlock', api => api.associateVpcCidrBlock({ VpcId, CidrBlock }))
+        .catch(error => {
+          // An earlier request has added it, and it is not listed yet.
+          if (!isService(error, 'CidrConflict')) throw error
+        })
+      await mustShow(lab, account.network.vpcs, has, 'second address range')
+    },
+  }
+}
+
+function unlessDetached(error: unknown): void {
+  if (!isService(error, 'Gateway.NotAttached', 'InvalidVpcID.NotFound')) throw error
+}
+
+type PartState = { readonly ids: readonly string[]; readonly attached: boolean }
+
+/** A part of the lab's own network. */
+function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefined> {
+  const { kind, id = lab.name, what, is: matches = () => true } = part
+  const reading = part.reading(lab)
+  const find = async () => ours(lab, await reading.now()).filter(matches)
+  return {
+    kind,
+    id,
+    probe: onOperator(async (): Promise<Answer<PartState>> => {
+      const known = await part.inUse?.(lab)
+      if (known !== undefined) return present({ ids: [known], attached: true })
+      const seen = await find()
+      const [one, second] = seen
+      if (second)
+        return unknown(
+          `the lab has more than one ${what}: ${seen.map(({ id }) => id).join(' and ')}; down removes them`,
+        )
+      return one ? present({ ids: [one.id], attached: one.vpc !== undefined }) : absent
+    }),
+    diff(is) {
+      if (is.is === 'absent')
+        return [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }, ...(part.changes?.(lab) ?? [])]
+      return is.state.attached ? [] : [{ attribute: 'in the network', before: false, after: true }]
+    },
+    async apply() {
+      const [there] = await find()
+      if (!there && !(await lateComer(lab, part))) {
+        const send = await part.make(lab)
+        await make(lab, what, part.call, send, part.already)
+      }
+      await mustShow(lab, reading, seen => seen.some(matches), what)
+      const [made] = await find()
+      if (made?.vpc !== undefined || !part.attach) return
+      await part.attach(lab, made?.id ?? '').catch(unlessAttached)
+      await mustShow(lab, reading, seen => seen.some(({ vpc }) => vpc !== undefined), what)
+    },
+  }
+}
+
+function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefined> {
+  const { kind, id = lab.name, what, is: matches = () => true } = part
+  const reading = part.reading(lab)
+  return {
+    kind,
+    id,
+    probe: onOperator(async () => {
+      const seen = mine(lab, await reading.now()).filter(matches)
+      if (seen.length === 0 && !lab.journal.mayCome(what)) return absent
+      return present({ ids: seen.map(({ id }) => id), attached: true })
+    }),
+    diff: is =>
+      is.is === 'absent'
+        ? []
+        : [{ attribute: 'id', before: is.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
+    apply: () =>
+      removeAll(lab, { what, reading, is: matches, remove: seen => part.remove(lab, seen).catch(unlessGone) }),
+  }
+}
+
+/** Waits for a part that an earlier run has requested: AWS would make a second one. */
+async function lateComer(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
+  const limitSeconds = lab.journal.secondsLeft(part.what)
+  const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
+  return lab.account.poll(part.reading(lab), seen => mine(lab, seen).find(part.is ?? Boolean), wait)
+}
+
+function unlessAttached(error: unknown): void {
+  if (!isService(error, 'Resource.AlreadyAssociated')) throw error
+}
+
+function unlessGone(error: unknown): void {
+  if (!isService(error, /^Invalid(VpcID|SubnetID|InternetGatewayID)\.NotFound$/)) throw error
+}
+
+type RouteState = { readonly gateway: string | null }
+
+/** The default route of the lab's own network. It is deleted with the network. */
+function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
+  const { network } = lab.account
+  return {
+    kind: 'ec2-route',
+    id: everywhere,
+    probe: onOperator(async () => {
+      const [routes] = await network.routes.now()
+      return routes ? present({ gateway: routes.gateway ?? null }) : absent
+    }),
+    diff: is =>
+      is.is === 'present' && is.state.gateway !== null
+        ? []
+        : [{ attribute: 'gateway', before: null, after: { late: "the lab's internet gateway" } }],
+    async apply() {
+      const { account } = lab
+      // While a thing is new, one answer of EC2 may show it and the next one may lack it.
+      await mustShow(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
+      await mustShow(lab, network.routes, seen => seen.length > 0, 'route table')
+      const [gateway] = ours(lab, await network.gateways.now())
+      const [routes] = await network.routes.now()
+      if (!gateway || !routes) throw new Error('there is no internet gateway or no route table')
+      const spec = { RouteTableId: routes.table, DestinationCidrBlock: everywhere, GatewayId: gateway.id }
+      try {
+        await account.call('createRoute', api => api.createRoute(spec))
+      } catch (error) {
+        // The existing route leads to a gateway that was deleted.
+        if (!isService(error, 'RouteAlreadyExists')) throw error
+        await account.call('replaceRoute', api => api.replaceRoute(spec))
+      }
+      await mustShow(lab, network.routes, ([seen]) => seen?.gateway === gateway.id, 'route to the internet')
+    },
+  }
+}

@@ -1,0 +1,376 @@
+import { join } from 'node:path'
+import { withTimeout } from '../../engine/connection/failures.ts'
+import { httpGet } from '../../engine/connection/http-get.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
+import { foldersIn, labLayout } from '../../engine/state/layout.ts'
+import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
+import { Account, placeOf } from './account.ts'
+import { type Ec2Api, openApi } from './api.ts'
+import {
+  billOf,
+  describeCost,
+  describeExpiry,
+  type ForeseenCost,
+  foreseenCost,
+  requireWithinBudget,
+  spending,
+  stillThere,
+} from './cost.ts'
+import { hostEnd, isDue, noHostEnd, warnOfExpiry } from './expiry.ts'
+import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
+import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
+import { instance, inventoryDifferences, noInstance } from './instance.ts'
+import { Journal } from './journal.ts'
+import { type Ec2Lab, groupsOf, labId, labOfAnother, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
+import { gibibytes, type HostSpec } from './launch.ts'
+import { findHosts, loginOf, answers as realAnswers } from './login.ts'
+import { isPrivate } from './needs.ts'
+import { noOwnNetwork, ownNetwork } from './network.ts'
+import { refusals } from './refusals.ts'
+import { whatRemains } from './removal.ts'
+import { type Clock, realClock } from './retry.ts'
+import { running } from './running.ts'
+import { groupRules, noGroupRules, noSecurityGroup, securityGroup } from './security-group.ts'
+import { isAlive, isStopped } from './seen.ts'
+import { planZones, zonesWithoutSubnet } from './spread.ts'
+import { stoppedInstance, terminatedAtExpiry } from './stop.ts'
+import { checkAcademyLimits, dropIneligibleTypes, warnOfAcademyLimit } from './student-accounts.ts'
+import { vpcOf, zoneOf } from './vpc.ts'
+
+/** Hosts on EC2, one instance each. Only tags decide what in an account belongs to the lab. */
+export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider {
+  const settings = context.lab.settings as SettingsOf<'ec2'>
+  const lab = openLab(context, parts)
+  const { account, layout } = lab
+  const groups = groupsOf(lab.table, lab.groups)
+  const specs = context.lab.hosts.map(({ name, groups: own, size }): HostSpec => {
+    const { type, otherTypes = [], disk } = size as SizeOf<'ec2'>
+    const spread = parts.spread?.find(group => own.includes(group) && (lab.groups.get(group) ?? []).length > 1)
+    return {
+      name,
+      type,
+      otherTypes,
+      zones: lab.network.zones.slice(0, lab.network.own === undefined || spread ? undefined : 1),
+      spread,
+      disk: gibibytes(disk),
+      groups: groups.filter(group => own.includes(group)),
+      publicAddress: lab.login.jump.length === 0,
+      expiry: expiryOf(settings, own, parts.keepsData ?? []),
+    }
+  })
+  const names = specs.map(({ name }) => name)
+  const takesPart = ({ name }: HostSpec): boolean => context.lab.selected.includes(name)
+  const warn = (text: string) => context.emit({ type: 'notice', level: 'warning', text })
+  const record = new ImageRecord(join(context.cacheFolder, 'ec2', 'images'))
+  /** The image for new hosts, if it is known. */
+  let newest: string | undefined
+  const imageNow = (): string | undefined =>
+    settings.image ?? (account.groups.last && pinned(lab, account.groups.last)) ?? newest
+
+  /** Selected hosts that do not exist in the account. */
+  const missingHosts = async (): Promise<readonly HostSpec[]> => {
+    const there = new Set((await account.instances.now()).filter(isAlive).map(({ host }) => host))
+    return specs.filter(spec => takesPart(spec) && !there.has(spec.name))
+  }
+
+  /** Limits that EC2's dry runs do not show. */
+  const checkLimits = async (): Promise<void> => {
+    const there = mine(lab, await account.instances.now()).filter(isAlive)
+    const starts = ({ name }: HostSpec) => there.every(one => one.host !== name || isStopped(one))
+    if (settings.academy) await checkAcademyLimits(lab, specs.filter(takesPart).filter(starts))
+    if (settings.academy === undefined && there.length < specs.length)
+      for (const text of warnOfAcademyLimit(settings.region, specs.length)) warn(text)
+    if (parts.unsupported === undefined) return
+    if (there.length === 0) throw new AndamioError(parts.unsupported)
+    warn(`${parts.unsupported.message}. ${parts.unsupported.next}`)
+  }
+
+  const against = (missing: readonly HostSpec[]): Promise<readonly AndamioError[]> =>
+    lab.once('refusals', () => refusals(lab, missing, checkLimits))
+
+  /** Cost of the whole lab. Throws `ec2-too-dear`. */
+  const checkedCost = (): ForeseenCost => {
+    const eligible = specs.map(host => dropIneligibleTypes(lab, host))
+    const cost = foreseenCost(settings.region, eligible)
+    requireWithinBudget(cost, settings.mostPerHour, context.lab.file)
+    return cost
+  }
+
+  const lastSeen = (host: string) => account.instances.last?.find(one => one.host === host && isAlive(one))
+
+  /** Known unless this run will change it first. */
+  const endOf = (host: string): Late<string> =>
+    new Late(`end of ${host}`, () => {
+      const seen = lastSeen(host)
+      const spec = specs.find(({ name }) => name === host)
+      return seen && !isDue(seen.expires, seen.atEnd, spec?.expiry, lab.account.clock.now()) ? seen.expires : undefined
+    })
+
+  /** A new host gets its expiry at its first boot. */
+  const knowsItsEnd = (host: string): boolean =>
+    !lab.endMoved.has(host) && (lab.fresh.has(host) || lastSeen(host) === undefined)
+
+  const endOn = (host: string): readonly AnyResource[] => {
+    if (!settings.hours) return noHostEnd()
+    if (knowsItsEnd(host)) return []
+    const terminates = specs.some(({ name, expiry }) => name === host && expiry?.atEnd === 'terminate')
+    return [...hostEnd(endOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
+  }
+
+  /** Zones in which this run adds a subnet to the lab's own network. */
+  let addedZones: readonly string[] = []
+  let explained = false
+  let announced = false
+  const known = knownImage({
+    record,
+    image: imageNow,
+    fresh: lab.fresh,
+    sure: (host, kind, id) => pristineInstance(host, kind, id, settings.image !== undefined),
+  })
+
+  /** Hosts that exist in the account, have files on this machine, or may still appear. */
+  const everyHost = (): readonly string[] => {
+    const seen = mine(lab, account.instances.last ?? []).flatMap(one => (isAlive(one) ? one.host : []))
+    const kept = [...foldersIn(layout.hosts), ...seen]
+    return [...new Set([...names, ...kept.filter(host => host !== '')])]
+  }
+  const everyGroup = (): readonly string[] => [
+    ...new Set([...groups, ...mine(lab, account.groups.last ?? []).map(({ group }) => group)]),
+  ]
+
+  return {
+    name: 'ec2',
+    async preflight() {
+      const missing = await missingHosts()
+      const [first] = await against(missing)
+      if (first) throw first
+      if (missing.length === 0 || announced) return
+      // If there is no prompt, this is the only message that names the account.
+      announced = true
+      context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
+    },
+    // Several steps ask, and the notices must appear once.
+    foresee: () =>
+      lab.once('foreseen', async () => {
+        for (const text of letInByNobody(settings)) warn(text)
+        const missing = await missingHosts()
+        const failures = (await against(missing)).map(({ failure }) => failure)
+        if (missing.length === 0) return failures
+        const cost = checkedCost()
+        if (failures.length === 0) {
+          await planZones(
+            lab,
+            missing.map(host => dropIneligibleTypes(lab, host)),
+          )
+          addedZones = await zonesWithoutSubnet(lab)
+        }
+        // With an image that was used before, the plan shows more.
+        if (record.some) newest = (await imageToTake(lab).catch(unlessStopped(context.signal)))?.ImageId
+        const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
+        const text = `${where} lab costs ${describePrice(cost)}`
+        const data = { usdPerHour: cost.desired.hourly, usdPerHourAtMost: cost.upperBound }
+        context.emit({ type: 'notice', level: 'info', text, data })
+        return failures
+      }),
+    async spends() {
+      if ((await missingHosts()).length > 0) checkedCost()
+      return spending(lab, specs.filter(takesPart))
+    },
+    place: () => placeOf(lab),
+    isHere: async () => lab.journal.id !== undefined && mine(lab, await listNamed(lab)).length > 0,
+    async recover() {
+      const id = (await listNamed(lab)).find(one => one.lab !== undefined)?.lab
+      if (id !== undefined) lab.journal.begin(id)
+    },
+    async leavesAsIs() {
+      return inventoryDifferences(lab, specs.filter(takesPart), commandFor(context.lab, 'up'))
+    },
+    another: () => labOfAnother(lab),
+    async architecture(host) {
+      const existing = lastSeen(host)
+      return existing ? architectureOf(existing.type) : labArchitecture(lab)
+    },
+    async find(also = []) {
+      const [seen] = await Promise.all([account.instances.now(), account.groups.now()])
+      return findHosts(lab, [...names, ...also], seen)
+    },
+    refresh: () => account.instances.outdated(),
+    expiryWarning: () =>
+      warnOfExpiry(mine(lab, account.instances.last ?? []), context.lab, parts.dataOn ?? {}, account.clock.now()),
+    operatorAddress: () => undefined,
+    create: () => ({
+      shared: [
+        labId(lab),
+        loginKey(lab.name, context.stateFolder),
+        keyPair(lab),
+        ...(lab.network.own === undefined ? [] : ownNetwork(lab, addedZones)),
+        ...groups.map(group => securityGroup(lab, group)),
+        ...groups.map(group => groupRules(lab, group)),
+        pinnedImage(lab),
+      ],
+      hosts: new Map(
+        specs.map((spec): [string, AnyResource[]] => [spec.name, [instance(lab, spec), running(lab, spec)]]),
+      ),
+    }),
+    stop: () => new Map(everyHost().map(host => [host, [stoppedInstance(lab, host)]])),
+    destroy: () => ({
+      hosts: new Map(
+        everyHost().map((host): [string, AnyResource[]] => [
+          host,
+          [noInstance(lab, host), noHostKey(host, context.stateFolder)],
+        ]),
+      ),
+      shared: [
+        ...everyGroup().map(group => noGroupRules(lab, group)),
+        ...everyGroup().map(group => noSecurityGroup(lab, group)),
+        ...noOwnNetwork(lab),
+        noKeyPair(lab),
+        noLoginKey(lab.name, context.stateFolder),
+      ],
+    }),
+    firstLogin: host => [ownHostKey(host, layout.host(host)), ...endOn(host)],
+    remains: () => whatRemains(lab),
+    stillThere: () => stillThere(lab, specs, commandFor(context.lab, 'down')),
+    bill: () => billOf(account),
+    ...known,
+    pristine(host, kind, id) {
+      const answer = known.pristine(host, kind, id)
+      if (answer === undefined && !explained) context.emit({ type: 'notice', level: 'info', text: unmet })
+      explained ||= answer === undefined
+      return answer
+    },
+    estimate: () => `The lab of ${context.lab.file} costs ${describePrice(foreseenCost(settings.region, specs))}`,
+  }
+}
+
+/** Ignores errors here, because the real run reports them. */
+const unlessStopped = (signal: AbortSignal | undefined) => (error: Error) => {
+  if (signal?.aborted) throw error
+  return undefined
+}
+
+/** Hosts that are reached at public addresses never see traffic from a private one. */
+const letInByNobody = ({ jump = [], ...settings }: SettingsOf<'ec2'>): readonly string[] =>
+  (['operators', 'clients'] as const).flatMap(field => {
+    const network = settings[field]
+    if (network === undefined || jump.length > 0 || !isPrivate(network)) return []
+    return [
+      `\`${field}\` under \`ec2\` is ${network}: that is a private range, and hosts on the internet never see traffic from it. ` +
+        'Leave it out, or give the public address; or go through `jump`.',
+    ]
+  })
+
+const describePrice = (cost: ForeseenCost): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
+
+/** Explains why unknown entries in a plan are harmless. */
+const unmet =
+  'No host with this image was set up yet, so some entries are unknown until a host exists. The first up finds them out. From ' +
+  'then on --check knows them (docs/guides/ec2.md, "Limits").'
+
+function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsData: readonly string[]) {
+  return hours === undefined
+    ? undefined
+    : ({ hours, atEnd: own.some(group => keepsData.includes(group)) ? 'stop' : 'terminate' } as const)
+}
+
+/** Amazon's service that returns the address a request comes from. */
+const where = 'https://checkip.amazonaws.com/'
+const limitMilliseconds = 10_000
+
+/** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
+async function operatorNetwork(signal?: AbortSignal): Promise<string> {
+  try {
+    // SSH comes from this machine's address, not from that of its proxy.
+    const response = await httpGet(where, withTimeout(signal, limitMilliseconds), { direct: true })
+    const text = response.body.toString().trim()
+    if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) throw new Error(`${where} answered ${response.status}`)
+    return `${text}/32`
+  } catch (error) {
+    if (signal?.aborted) throw error
+    throw new AndamioError({
+      code: 'ec2-own-address-unknown',
+      message: 'Cannot find out the public address of this machine, which the firewall must allow',
+      place: where,
+      cause: (error as Error).message,
+      next: 'Write it into the inventory: `operators` under `ec2`, such as 203.0.113.7/32.',
+    })
+  }
+}
+
+export interface Ec2Parts {
+  /** All open ports of the lab's hosts. */
+  readonly table: readonly OpenPort[]
+  /** Groups whose hosts hold data: when the lab's time is over they are only stopped. */
+  readonly keepsData?: readonly string[]
+  /** What the disks of each group hold, for the warning before they expire. */
+  readonly dataOn?: Readonly<Record<string, string>>
+  /** Groups whose hosts are spread over zones, if they have more than one. */
+  readonly spread?: readonly string[]
+  /** Something in the inventory that cannot work on EC2: refused for a new lab, a warning for an existing one. */
+  readonly unsupported?: Failure | undefined
+  open?(region: string): Ec2Api
+  readonly clock?: Clock
+  answers?: Ec2Lab['answers']
+}
+
+/** The lab that an inventory describes, in its account. Sends no request yet. */
+function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2Parts): Ec2Lab {
+  const settings = lab.settings as SettingsOf<'ec2'>
+  const { clock = realClock, open = openApi, answers = realAnswers, table } = parts
+  const asked = new Map<string, Promise<unknown>>()
+  const once = <T>(what: string, ask: () => Promise<T>): Promise<T> => {
+    const answer = (asked.get(what) as Promise<T> | undefined) ?? ask()
+    asked.set(what, answer)
+    // After a failure the next caller tries again.
+    answer.catch(() => asked.delete(what))
+    return answer
+  }
+  const ownNetwork = settings.network !== undefined
+  const account = new Account({ lab: lab.name, region: settings.region, clock, emit, signal, ownNetwork, open })
+  const network = { vpc: settings.vpc, subnet: settings.subnet, own: settings.network, zones: settings.zones ?? [] }
+  const journal = new Journal(stateFolder, clock)
+  const opened: Ec2Lab = {
+    name: lab.name,
+    account,
+    journal,
+    layout: labLayout(stateFolder),
+    emit,
+    signal,
+    table,
+    ineligibleTypes: new Set(),
+    zonesOf: new Map(),
+    fresh: new Set(),
+    endMoved: new Set(),
+    groups: lab.groups,
+    network,
+    image: settings.image,
+    hostKeys: settings.hostKeys ?? 'delivered',
+    login: loginOf(settings.user ?? 'ubuntu', settings.jump),
+    answers,
+    types: lab.hosts.map(({ size }) => {
+      const { type, otherTypes = [] } = size as SizeOf<'ec2'>
+      return [type, ...otherTypes]
+    }),
+    vpc: () => once('vpc', () => vpcOf(opened)),
+    zone: () => once('zone', () => zoneOf(opened)),
+    networks: () => once('networks', () => networksOf(settings, signal)),
+    once,
+  }
+  return opened
+}
+
+/** Networks that may connect: those in the inventory, otherwise only this machine. */
+async function networksOf(
+  { operators, clients }: SettingsOf<'ec2'>,
+  signal: AbortSignal | undefined,
+): Promise<Networks> {
+  const own = operators ?? (await operatorNetwork(signal))
+  return { operators: own, clients: clients ?? own }
+}

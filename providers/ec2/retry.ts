@@ -1,0 +1,146 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { AndamioError } from '../../engine/errors.ts'
+import { actionOf, type CallName } from './api.ts'
+
+/** Clock for waits. Tests replace it, so that five minutes pass at once. */
+export interface Clock {
+  /** Milliseconds since 1970. */
+  now(): number
+  sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
+}
+
+export const realClock: Clock = {
+  now: () => Date.now(),
+  sleep: async (milliseconds, signal) => {
+    await sleep(milliseconds, undefined, signal ? { signal } : {})
+  },
+}
+
+interface PatienceParts {
+  readonly clock: Clock
+  readonly region: string
+  readonly signal?: AbortSignal | undefined
+  /** The call is not idempotent: repeat it only if it was certainly not carried out. */
+  readonly once?: boolean
+  /** The call changes nothing. It is sent once even after an interrupt, to see what was done until then. */
+  readonly reads?: boolean
+  /** EC2's codes for an unknown thing, when the lab has made that thing itself. */
+  readonly made?: RegExp | undefined
+  /** Reports each retry with its reason. */
+  waiting(what: string, limitSeconds: number, detail: string): void
+  /** 0 to 1, for the jitter. */
+  random?(): number
+}
+
+const limitSeconds = 300
+const longestPauseSeconds = 20
+
+/** AWS throttles the call and has not carried it out. */
+const throttled =
+  /^(RequestLimitExceeded|Throttl\w*|RequestThrottled\w*|TooManyRequests\w*|EC2ThrottledException|SlowDown|BandwidthLimitExceeded|PriorRequestNotComplete|ConcurrentTagAccess)$/
+/** The call may have been carried out or not. Callers must tolerate a repetition. */
+const transient =
+  /^(InternalError|InternalFailure|ServiceUnavailable|Unavailable|ServiceError|TimeoutError|RequestTimeout\w*|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EAI_AGAIN|NetworkingError)$/
+
+const codesOf = (error: unknown): readonly string[] => {
+  const { name, code } = error as { name?: string; code?: string }
+  return [name ?? '', code ?? '']
+}
+
+const status = (error: unknown): number | undefined =>
+  (error as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode
+
+/** The address that Node connected to, if the error has one. For a name with several addresses, the first. */
+function calledOf(error: unknown): string | undefined {
+  const { address, port, hostname, errors = [] } = error as Called & { errors?: readonly Called[] }
+  if (address !== undefined) return port === undefined ? address : `${address}:${port}`
+  return hostname ?? (errors[0] === undefined ? undefined : calledOf(errors[0]))
+}
+
+interface Called {
+  readonly address?: string
+  readonly port?: number
+  readonly hostname?: string
+}
+
+/** Names of errors that say nothing. */
+const nameless = /^(|Error|AggregateError|TypeError)$/
+
+/** Has status 5xx, but is a definite answer. */
+const answered = /Capacity/
+
+/** Why a call should be repeated; undefined if that would not help. */
+export function passing(error: unknown): string | undefined {
+  const codes = codesOf(error)
+  if (codes.some(code => answered.test(code))) return undefined
+  const code = codes.find(code => !nameless.test(code))
+  if (codes.some(code => throttled.test(code))) return `AWS throttles requests (${code})`
+  if (codes.some(code => transient.test(code)) || (status(error) ?? 0) >= 500)
+    return `no answer (${[code ?? `HTTP ${status(error)}`, calledOf(error) ?? []].flat().join(', ')})`
+  return undefined
+}
+
+/**
+ * Repeats a call, with exponential backoff, while AWS throttles it, does not answer, or does not know yet what the lab
+ * has just made. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
+ */
+export async function patiently<T>(call: CallName, work: () => Promise<T>, parts: PatienceParts): Promise<T> {
+  const { clock, signal, region, once = false, reads = false, made, random = Math.random } = parts
+  const deadline = clock.now() + limitSeconds * 1000
+  for (let attempt = 0; ; attempt++) {
+    if (!reads || attempt > 0) signal?.throwIfAborted()
+    try {
+      return await work()
+    } catch (error) {
+      const unknown = made && codesOf(error).find(code => made.test(code))
+      const why = unknown === undefined ? passing(error) : `not all EC2 servers know yet what was made (${unknown})`
+      if (why === undefined) throw error
+      if (once && unknown === undefined && !codesOf(error).some(code => throttled.test(code)))
+        throw unanswered(actionOf(call), region, why, error)
+      const pause = Math.min(longestPauseSeconds, 2 ** attempt * 0.5) * (0.5 + random() / 2) * 1000
+      if (clock.now() + pause > deadline)
+        throw (unknown === undefined ? busy : notKnown)(actionOf(call), region, why, error)
+      parts.waiting(`EC2 to answer ${actionOf(call)}`, limitSeconds, why)
+      await clock.sleep(pause, signal)
+    }
+  }
+}
+
+const busy = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+  new AndamioError(
+    {
+      code: 'ec2-busy',
+      message: `EC2 has not answered ${action} within ${limitSeconds / 60} minutes`,
+      place: `EC2 in ${region}, ${action}`,
+      cause: why,
+      next: 'Check whether something else in the account sends many requests, or AWS has an outage (health.aws.amazon.com); then run the same command again.',
+    },
+    undefined,
+    { cause },
+  )
+
+const notKnown = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+  new AndamioError(
+    {
+      code: 'ec2-not-shown',
+      message: `EC2 lists a resource of the lab, but does not find it for ${action}`,
+      place: `EC2 in ${region}, ${action}`,
+      cause: `${why}: ${(cause as Error).message}`,
+      next: 'Run the same command again. If that does not help, something was removed from outside: remove the lab with down and create it again.',
+    },
+    undefined,
+    { cause },
+  )
+
+const unanswered = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+  new AndamioError(
+    {
+      code: 'ec2-busy',
+      message: `EC2 has not answered ${action}, which may have been carried out`,
+      place: `EC2 in ${region}, ${action}`,
+      cause: why,
+      next: 'Run the same command again: it first waits for the result of this request, and repeats it only if there is none.',
+    },
+    undefined,
+    { cause },
+  )

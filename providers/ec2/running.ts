@@ -1,0 +1,186 @@
+import { AndamioError } from '../../engine/errors.ts'
+import type { Change } from '../../engine/report/events.ts'
+import { type Answer, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { expiryFrom, isDue } from './expiry.ts'
+import { isKnown, knowByConsole } from './host-key.ts'
+import { alive, lookAt } from './instance.ts'
+import { visibilitySeconds } from './journal.ts'
+import { type Ec2Lab, mustShow, ours } from './lab.ts'
+import { type HostSpec, whatOf } from './launch.ts'
+import { firstAnswer } from './login.ts'
+import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
+import { isService, type ServiceError } from './service-error.ts'
+import { setShutdownBehavior } from './stop.ts'
+
+/** State of an instance that should run. A type, not an interface, because it must be JSON. */
+type RunningState = {
+  readonly id: string
+  readonly state: string
+  /** Security groups by their names in the lab; foreign ones by their ids. */
+  readonly groups: readonly string[]
+  /** `tokens required, hops 1`. */
+  readonly metadata: string
+  /** When the host shuts itself down: ISO 8601; null: never. */
+  readonly expires: string | null
+  /** The expiry differs from the inventory, or is near. */
+  readonly expiryDue: boolean
+  /** This machine knows the host's key. */
+  readonly known: boolean
+}
+
+const stateLimitSeconds = 600
+
+/** A host's instance runs and answers on its SSH port. A stopped instance is started, never replaced. */
+export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, undefined> {
+  return {
+    kind: 'ec2-running',
+    id: spec.name,
+    probe: onOperator(() => look(lab, spec)),
+    diff(is) {
+      const toRun = { attribute: 'running', before: false, after: true }
+      if (is.is === 'absent') return [toRun]
+      const { state, known, expiryDue, expires: before } = is.state
+      const after = spec.expiry ? { late: `in ${spec.expiry.hours} hours` } : null
+      return [
+        ...(state === 'running' ? [] : [toRun]),
+        ...posture(spec, is.state),
+        ...(expiryDue ? [{ attribute: 'expires', before, after }] : []),
+        ...(known ? [] : [{ attribute: 'host key known', before: false, after: true }]),
+      ]
+    },
+    async apply() {
+      const { id } = await theOne(lab, spec)
+      await mustRun(lab, spec, id)
+      await correctPosture(lab, spec, id)
+      await correctExpiry(lab, spec, id)
+      await knowByConsole(lab, spec, id)
+      await firstAnswer(lab, spec, id)
+    },
+  }
+}
+
+/** The host's instance. Throws if it has ended since it was created. */
+async function theOne(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
+  const seen = await lab.account.instances.now()
+  const [there] = alive(lab, seen, spec.name)
+  if (there) return there
+  const ended = seen.findLast(({ lab: id, host }) => id === lab.journal.id && host === spec.name)
+  throw neverRan(lab, spec, ended?.id ?? 'that was made', ended)
+}
+
+/** Waits until the instance runs and has its addresses. Starts a stopped one. Throws if it ends instead. */
+async function mustRun(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
+  const { account } = lab
+  const wait = { who: spec.name, what: `instance ${id} to run`, limitSeconds: visibilitySeconds + stateLimitSeconds }
+  for (;;) {
+    const settled = await account.poll(
+      account.instances,
+      seen => seen.find(one => one.id === id && isSettled(one)),
+      wait,
+    )
+    // The ended instance is listed, so the next run requests a new one.
+    if (settled && isGone(settled)) lab.journal.settled(whatOf(spec.name))
+    if (!settled || isGone(settled)) throw neverRan(lab, spec, id, settled)
+    if (settled.state === 'running') return lab.journal.settled(whatOf(spec.name))
+    // Its old timer must not terminate it before this run has renewed the timer.
+    if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
+    await account
+      .call('startInstances', api => api.startInstances({ InstanceIds: [id] }))
+      .catch(error => {
+        throw isService(error, /Capacity/) ? noRoomToStart(error, id) : error
+      })
+    const started = (seen: readonly SeenInstance[]) => seen.find(one => one.id === id && one.state !== 'stopped')
+    await account.poll(account.instances, started, wait)
+  }
+}
+
+/** A stopped instance keeps its zone and type, so changing the inventory does not help. */
+const noRoomToStart = ({ failure }: ServiceError, id: string): AndamioError =>
+  new AndamioError({
+    ...failure,
+    next: `Run the same command again later; or give ${id} another type while it is stopped: aws ec2 modify-instance-attribute.`,
+  })
+
+const isSettled = (seen: SeenInstance): boolean =>
+  (seen.state === 'running' && seen.address !== undefined) || seen.state === 'stopped' || isGone(seen)
+
+const neverRan = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: SeenInstance | undefined): AndamioError =>
+  new AndamioError({
+    code: 'ec2-instance-ended',
+    message: `Instance ${id} of ${name} does not run`,
+    place: `EC2 in ${lab.account.region}, ${id}`,
+    cause: seen ? `it is ${seen.state}: ${seen.reason ?? 'AWS does not say why'}` : 'AWS does not show it running',
+    next: 'Fix the cause above (a volume quota, an encryption key), then run the same command again.',
+  })
+
+async function look(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<RunningState>> {
+  const groups = await lab.account.groups.now()
+  const nameOf = (id: string) => groups.find(group => group.id === id)?.group ?? id
+  return lookAt(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
+    present({
+      ...{ id, state, groups: groups.map(nameOf).sort(), expires: expires ?? null },
+      metadata: `tokens ${metadata.tokens}, hops ${metadata.hops}`,
+      expiryDue: isDue(expires, atEnd, expiry, lab.account.clock.now()),
+      known: isKnown(lab, name),
+    }),
+  )
+}
+
+/** The metadata service requires a token and is out of reach for pods behind a bridge. */
+const safeMetadata = 'tokens required, hops 1'
+
+/** Security settings of an instance that differ from the required ones. */
+const posture = ({ groups }: HostSpec, is: RunningState): readonly Change[] => {
+  const desired = [...groups].sort()
+  const same = desired.join() === is.groups.join()
+  return [
+    ...(same ? [] : [{ attribute: 'security groups', before: is.groups, after: desired }]),
+    ...(is.metadata === safeMetadata ? [] : [{ attribute: 'metadata', before: is.metadata, after: safeMetadata }]),
+  ]
+}
+
+async function correctPosture(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
+  const { account } = lab
+  const [instances, known] = await Promise.all([account.instances.now(), account.groups.now()])
+  const seen = instances.find(one => one.id === id)
+  if (!seen) return
+  const Groups = spec.groups.flatMap(group => ours(lab, known).find(one => one.group === group)?.id ?? [])
+  const sameGroups = [...Groups].sort().join() === [...seen.groups].sort().join()
+  const safe = seen.metadata.tokens === 'required' && seen.metadata.hops === 1
+  if (!sameGroups)
+    await account.call('modifyInstanceAttribute', api => api.modifyInstanceAttribute({ InstanceId: id, Groups }))
+  if (!safe) {
+    const options = { InstanceId: id, HttpTokens: 'required', HttpPutResponseHopLimit: 1 } as const
+    await account.call('modifyInstanceMetadataOptions', api => api.modifyInstanceMetadataOptions(options))
+  }
+  if (sameGroups && safe) return
+  const corrected = (one: (typeof instances)[number]) =>
+    [...one.groups].sort().join() === [...Groups].sort().join() &&
+    one.metadata.tokens === 'required' &&
+    one.metadata.hops === 1
+  const shows = (now: typeof instances) => now.some(one => one.id === id && corrected(one))
+  await mustShow(lab, account.instances, shows, `security settings of instance ${id}`)
+}
+
+/** Extends a host's time when it is due; removes the expiry if the inventory has none. */
+async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: string): Promise<void> {
+  const { account } = lab
+  const seen = (await account.instances.now()).find(one => one.id === id)
+  if (!seen || !isDue(seen.expires, seen.atEnd, expiry, account.clock.now())) return
+  lab.endMoved.add(host)
+  if (seen.atEnd !== expiry?.atEnd && seen.atEnd !== 'stop') await setShutdownBehavior(lab, id, 'stop')
+  const expires = expiry && expiryFrom(account.clock.now(), expiry.hours)
+  if (expires !== undefined) {
+    const Tags = tagList({ [expiresTag]: expires })
+    await account.call('createTags', api => api.createTags({ Resources: [id], Tags }))
+  } else {
+    const Tags = [{ Key: expiresTag }, { Key: atEndTag }]
+    await account.call('deleteTags', api => api.deleteTags({ Resources: [id], Tags }))
+  }
+  await mustShow(
+    lab,
+    account.instances,
+    now => now.some(one => one.id === id && one.expires === expires),
+    `end of ${id}`,
+  )
+}

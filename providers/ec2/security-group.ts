@@ -1,0 +1,236 @@
+import type { CreateSecurityGroupRequest, IpPermission } from '@aws-sdk/client-ec2'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import {
+  type Ec2Lab,
+  groupsOf,
+  type Identity,
+  make,
+  marks,
+  mine,
+  mustShow,
+  type Networks,
+  type OpenPort,
+  ours,
+  prefix,
+} from './lab.ts'
+import { removeAll } from './removal.ts'
+import { groupTag, type SeenGroup, tagged } from './seen.ts'
+import { isService } from './service-error.ts'
+
+/** One rule as text: `tcp 22 203.0.113.7/32`, `udp 8472 group workers`. Rules are equal if their texts are. */
+type RuleLine = string
+
+/** Rules that a group's hosts need. */
+export function desiredRules(
+  group: string,
+  table: readonly OpenPort[],
+  hosts: ReadonlyMap<string, readonly string[]>,
+  networks: Networks,
+): ReadonlyMap<RuleLine, string> {
+  const there = new Set(groupsOf(table, hosts))
+  return new Map(
+    table
+      .filter(({ to, from }) => to === group && (typeof from === 'string' || there.has(from.group)))
+      .map(({ from, protocol, ports, what }) => [
+        `${protocol} ${formatPorts(ports)} ${typeof from === 'object' ? `group ${from.group}` : networks[from]}`,
+        what,
+      ]),
+  )
+}
+
+const formatPorts = ([first, last]: readonly [number, number]): string =>
+  first === last ? String(first) : `${first}-${last}`
+
+/** Existing rules. `nameOf` maps ids of the lab's own security groups to their names. */
+export function seenRules(
+  permissions: readonly IpPermission[],
+  nameOf: (id: string) => string | undefined,
+): ReadonlyMap<RuleLine, IpPermission> {
+  const rules = new Map<RuleLine, IpPermission>()
+  for (const permission of permissions) {
+    const { IpProtocol = '-1', FromPort, ToPort } = permission
+    const range = { IpProtocol, ...(FromPort === undefined ? {} : { FromPort, ToPort }) }
+    const head = `${IpProtocol === '-1' ? 'all' : IpProtocol} ${FromPort === undefined ? 'all' : formatPorts([FromPort, ToPort ?? FromPort])}`
+    const add = (from: string, source: IpPermission) => rules.set(`${head} ${from}`, { ...range, ...source })
+    for (const { CidrIp = '' } of permission.IpRanges ?? []) add(CidrIp, { IpRanges: [{ CidrIp }] })
+    for (const { CidrIpv6 = '' } of permission.Ipv6Ranges ?? []) add(CidrIpv6, { Ipv6Ranges: [{ CidrIpv6 }] })
+    for (const { PrefixListId = '' } of permission.PrefixListIds ?? [])
+      add(`list ${PrefixListId}`, { PrefixListIds: [{ PrefixListId }] })
+    for (const pair of permission.UserIdGroupPairs ?? [])
+      add(`group ${nameOf(pair.GroupId ?? '') ?? pair.GroupId}`, { UserIdGroupPairs: [pair] })
+  }
+  return rules
+}
+
+/** Converts a rule to EC2's format. */
+export function permissionOf(line: RuleLine, what: string, idOf: (group: string) => string): IpPermission {
+  const [IpProtocol = '', ports = '', ...from] = line.split(' ')
+  const [FromPort = 0, ToPort = FromPort] = ports.split('-').map(Number)
+  const [first = '', second = ''] = from
+  const source =
+    first === 'group'
+      ? { UserIdGroupPairs: [{ GroupId: idOf(second), Description: what }] }
+      : { IpRanges: [{ CidrIp: first, Description: what }] }
+  return { IpProtocol, FromPort, ToPort, ...source }
+}
+
+type GroupState = { readonly ids: readonly string[] }
+
+const whatOf = (group: string): string => `security group ${group}`
+
+/** Used for the real request and for the dry run. */
+export const groupRequest = (lab: Identity, group: string, VpcId: string): CreateSecurityGroupRequest => ({
+  GroupName: `${prefix(lab)}-${group}`,
+  Description: `Hosts of group ${group} in lab ${lab.name}`,
+  VpcId,
+  TagSpecifications: tagged(marks(lab, { Name: `${lab.name}-${group}`, [groupTag]: group }), 'security-group'),
+})
+
+/**
+ * The security group for the hosts of a group. Its rules are a separate resource, because they refer to other groups.
+ */
+export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, undefined> {
+  const what = whatOf(group)
+  return {
+    kind: 'ec2-security-group',
+    id: group,
+    probe: onOperator(async () => look(ours(lab, await lab.account.groups.now()), group)),
+    diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }]),
+    async apply() {
+      const { account } = lab
+      const spec = groupRequest(lab, group, await lab.vpc())
+      await make(lab, what, 'createSecurityGroup', api => api.createSecurityGroup(spec), 'InvalidGroup.Duplicate')
+      await mustShow(lab, account.groups, groups => groups.some(seen => seen.group === group), what)
+    },
+  }
+}
+
+export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState, undefined> {
+  const what = whatOf(group)
+  return {
+    kind: 'ec2-security-group',
+    id: group,
+    probe: onOperator(async () => look(mine(lab, await lab.account.groups.now()), group, lab.journal.mayCome(what))),
+    diff: is =>
+      is.is === 'absent'
+        ? []
+        : [{ attribute: 'id', before: is.state.ids[0] ?? 'asked for, not seen yet', after: null }],
+    apply: () =>
+      removeAll(lab, {
+        what,
+        reading: lab.account.groups,
+        is: seen => seen.group === group,
+        remove: ({ id: GroupId }) =>
+          lab.account.call('deleteSecurityGroup', api => api.deleteSecurityGroup({ GroupId })).catch(unlessGone),
+      }),
+  }
+}
+
+const idsOf = (groups: readonly SeenGroup[], group: string): readonly string[] | undefined => {
+  const ids = groups.filter(seen => seen.group === group).map(({ id }) => id)
+  return ids.length > 0 ? ids : undefined
+}
+
+function look(groups: readonly SeenGroup[], group: string, mayCome = false): Answer<GroupState> {
+  const ids = idsOf(groups, group)
+  if (!ids && !mayCome) return absent
+  return present({ ids: ids ?? [] })
+}
+
+function unlessGone(error: unknown): void {
+  if (!isService(error, 'InvalidGroup.NotFound', 'InvalidGroupId.Malformed')) throw error
+}
+
+type RulesState = { readonly open: readonly string[]; readonly desired: readonly string[] }
+
+/** The rules of a group's hosts: exactly those in the table. */
+export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, undefined> {
+  return {
+    kind: 'ec2-rules',
+    id: group,
+    probe: onOperator(async () => {
+      const groups = ours(lab, await lab.account.groups.now())
+      const desired = [...(await specOf(lab, group)).keys()]
+      return present({ open: [...openIn(groups, group).keys()], desired })
+    }),
+    diff(is) {
+      if (is.is === 'absent') return []
+      const { open, desired } = is.state
+      return [
+        ...desired.filter(line => !open.includes(line)).map(attribute => ({ attribute, before: null, after: 'open' })),
+        ...open.filter(line => !desired.includes(line)).map(attribute => ({ attribute, before: 'open', after: null })),
+      ]
+    },
+    async apply() {
+      const { account } = lab
+      const groups = ours(lab, await account.groups.now())
+      const GroupId = idOf(groups, group)
+      const open = openIn(groups, group)
+      const desired = await specOf(lab, group)
+      const missing = [...desired].filter(([line]) => !open.has(line))
+      // One call per rule: AWS accepts all rules of a list or none, and one that exists already would make it refuse
+      // the others.
+      for (const [line, what] of missing) {
+        const IpPermissions = [permissionOf(line, what, name => idOf(groups, name))]
+        await account
+          .call('authorizeSecurityGroupIngress', api => api.authorizeSecurityGroupIngress({ GroupId, IpPermissions }))
+          .catch(error => {
+            if (!isService(error, 'InvalidPermission.Duplicate')) throw error
+          })
+      }
+      await revoke(
+        lab,
+        GroupId,
+        [...open].flatMap(([line, permission]) => (desired.has(line) ? [] : [permission])),
+      )
+      const asDesired = (seen: readonly SeenGroup[]): boolean => {
+        const now = openIn(seen, group)
+        return now.size === desired.size && [...desired.keys()].every(line => now.has(line))
+      }
+      await mustShow(lab, account.groups, asDesired, `rules of security group ${group}`)
+    },
+  }
+}
+
+/** Removes all rules: a security group that another group's rule names cannot be deleted. */
+export function noGroupRules(lab: Ec2Lab, group: string): Resource<RulesState, undefined> {
+  return {
+    ...groupRules(lab, group),
+    probe: onOperator(async (): Promise<Answer<RulesState>> => {
+      const open = [...openIn(mine(lab, await lab.account.groups.now()), group).keys()]
+      return open.length === 0 ? absent : present({ open, desired: [] })
+    }),
+    async apply() {
+      const groups = mine(lab, await lab.account.groups.now())
+      for (const { id } of groups.filter(seen => seen.group === group))
+        await revoke(lab, id, [...openIn(groups, group).values()])
+      await mustShow(lab, lab.account.groups, seen => openIn(mine(lab, seen), group).size === 0, `rules of ${group}`)
+    },
+  }
+}
+
+async function revoke(lab: Ec2Lab, GroupId: string, IpPermissions: IpPermission[]): Promise<void> {
+  if (IpPermissions.length === 0) return
+  await lab.account
+    .call('revokeSecurityGroupIngress', api => api.revokeSecurityGroupIngress({ GroupId, IpPermissions }))
+    .catch(error => {
+      if (!isService(error, 'InvalidPermission.NotFound', 'InvalidGroup.NotFound')) throw error
+    })
+}
+
+const specOf = async (lab: Ec2Lab, group: string): Promise<ReadonlyMap<string, string>> =>
+  desiredRules(group, lab.table, lab.groups, await lab.networks())
+
+function openIn(groups: readonly SeenGroup[], group: string) {
+  const nameOf = (id: string) => groups.find(seen => seen.id === id)?.group
+  return seenRules(
+    groups.filter(seen => seen.group === group).flatMap(seen => seen.permissions),
+    nameOf,
+  )
+}
+
+function idOf(groups: readonly SeenGroup[], group: string): string {
+  const found = groups.find(seen => seen.group === group)
+  if (!found) throw new Error(`there is no security group ${group}`)
+  return found.id
+}

@@ -1,0 +1,255 @@
+import { AndamioError } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { actionOf, type CallName } from './api.ts'
+
+/** An error answer of EC2, with a readable message. `service` is EC2's own error code. */
+export class ServiceError extends AndamioError {
+  readonly service: string
+  /** EC2's message, in one line. */
+  readonly said: string
+  /** EC2 itself refused: the call was not carried out. */
+  readonly answered: boolean
+  /** Every further call would fail too, so a probe ends with this error and does not answer `unknown`. */
+  readonly fatal: boolean
+
+  constructor(service: string, said: string, failure: Failure, cause: unknown) {
+    super(failure, undefined, { cause })
+    this.service = service
+    this.said = said
+    this.fatal = /credentials/.test(failure.code)
+    this.answered = (cause as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode !== undefined
+  }
+}
+
+export const isService = (error: unknown, ...codes: readonly (string | RegExp)[]): error is ServiceError =>
+  error instanceof ServiceError &&
+  codes.some(code => (typeof code === 'string' ? code === error.service : code.test(error.service)))
+
+/** The account is on AWS's free plan, which does not allow the instance type. */
+export const isIneligible = (error: unknown): boolean =>
+  error instanceof ServiceError && error.failure.code === 'ec2-free-plan'
+
+export const academyRegions = ['us-east-1', 'us-west-2']
+
+const renewAcademySession =
+  'In the Learner Lab, press "Start Lab", and copy "AWS Details > AWS CLI" into ~/.aws/credentials.'
+
+const denied = /^(UnauthorizedOperation|AccessDenied(Exception)?|Client\.UnauthorizedOperation)$/
+
+interface Kind {
+  readonly codes: RegExp
+  /** Needed if the code alone is ambiguous. */
+  readonly says?: RegExp
+  readonly make: (said: Said) => Failure
+}
+
+interface Said {
+  readonly action: string
+  readonly region: string
+  readonly service: string
+  readonly message: string
+}
+
+const place = ({ region, action }: Said): string => `EC2 in ${region}, ${action}`
+
+/** The SDK reports a missing profile in the same way as missing credentials. */
+const describeProfile = (profile: string | undefined): string =>
+  profile ? `; AWS_PROFILE is ${profile}: is it in ~/.aws/config or ~/.aws/credentials?` : ''
+
+/** Keys in the environment hide a profile that would work. */
+const whichKeys = (): string =>
+  process.env.AWS_ACCESS_KEY_ID && process.env.AWS_PROFILE
+    ? ' AWS_ACCESS_KEY_ID comes before AWS_PROFILE: unset it, and the profile is used.'
+    : ''
+
+/** From specific to general. The last one matches everything. */
+const kinds: readonly Kind[] = [
+  {
+    codes: /^CredentialsProviderError$|^CredentialsError$/,
+    make: said => ({
+      code: 'ec2-no-credentials',
+      message: 'There are no credentials for AWS',
+      place: place(said),
+      cause: `${said.message}${describeProfile(process.env.AWS_PROFILE)}`,
+      next: 'Configure them as for the AWS CLI: `aws configure`, `aws sso login`, AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
+    }),
+  },
+  {
+    codes: /^(ExpiredToken(Exception)?|RequestExpired|TokenRefreshRequired|InvalidSession)$/,
+    make: said => ({
+      code: 'ec2-credentials-expired',
+      message: 'The credentials for AWS have expired',
+      place: place(said),
+      cause: said.message,
+      next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${whichKeys()}`,
+    }),
+  },
+  {
+    codes:
+      /^(AuthFailure|InvalidClientTokenId|UnrecognizedClientException|SignatureDoesNotMatch|InvalidAccessKeyId|OptInRequired|MissingAuthenticationToken|IncompleteSignature)$/,
+    make: said => ({
+      code: 'ec2-credentials-refused',
+      message: 'AWS does not accept the credentials',
+      place: place(said),
+      cause: said.message,
+      next: `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${whichKeys()}`,
+    }),
+  },
+  {
+    codes: /^(PendingVerification|Blocked)$/,
+    make: said => ({
+      code: 'ec2-credentials-refused',
+      message: 'AWS does not let this account create anything here yet',
+      place: place(said),
+      cause: said.message,
+      next: 'Wait for the mail in which AWS says that the account is verified, or ask its support; then run the same command again.',
+    }),
+  },
+  {
+    // Academy revokes a session's credentials with this policy.
+    codes: denied,
+    says: /policy\/voc-cancel-cred/,
+    make: said => ({
+      code: 'ec2-credentials-expired',
+      message: 'The AWS Academy session has ended',
+      place: place(said),
+      cause: said.message,
+      next: `${renewAcademySession} Then run the same command again: it continues.${whichKeys()}`,
+    }),
+  },
+  {
+    // The role of Academy's students, who cannot change its policy. Not every denial names the policy.
+    codes: denied,
+    says: /assumed-role\/voclabs\//,
+    make: said => ({
+      code: 'ec2-not-permitted',
+      message: `AWS Academy does not permit ec2:${said.action} in ${said.region}`,
+      place: place(said),
+      cause: said.message,
+      next: academyRegions.includes(said.region)
+        ? `The session may have ended. ${renewAcademySession} If it is running, compare your inventory with inventory/academy.yaml.`
+        : `Academy allows only ${academyRegions.join(' and ')}: give --inventory academy, or change \`region\` under \`ec2\`.`,
+    }),
+  },
+  {
+    codes: /^InvalidParameterCombination$/,
+    says: /not eligible for Free Tier/i,
+    make: said => ({
+      code: 'ec2-free-plan',
+      message: 'The free plan of this AWS account does not allow an instance type of the lab',
+      place: place(said),
+      cause: said.message,
+      next: 'Give every host one of these as `type` or in `otherTypes`: t3.micro (1 GiB), t3.small (2 GiB), c7i-flex.large (4 GiB), m7i-flex.large (8 GiB). Or upgrade the account to the paid plan.',
+    }),
+  },
+  {
+    codes: denied,
+    make: said => ({
+      code: 'ec2-not-permitted',
+      message: `These credentials do not permit ec2:${said.action}`,
+      place: place(said),
+      cause: said.message,
+      next: 'Add it to their policy; docs/guides/ec2.md lists all permissions that a lab needs.',
+    }),
+  },
+  {
+    codes: /^(VcpuLimitExceeded|InstanceLimitExceeded|\w*LimitExceeded|MaxSpotInstanceCountExceeded)$/,
+    make: said => ({
+      code: 'ec2-quota',
+      message: 'A quota of the account is reached',
+      place: place(said),
+      cause: said.message,
+      next: 'Remove what is not needed in this region, request a higher quota (Service Quotas in the console), or use fewer or smaller hosts. down removes what was created so far.',
+    }),
+  },
+  {
+    codes: /^(Insufficient\w*Capacity|InsufficientCapacity\w*|Server\.InsufficientInstanceCapacity)$/,
+    make: said => ({
+      code: 'ec2-no-capacity',
+      message: 'No EC2 capacity for this instance type',
+      place: place(said),
+      cause: said.message,
+      next: 'Allow more in the inventory: `zones` under `ec2`, or `otherTypes` of the host. Or run again later.',
+    }),
+  },
+  {
+    codes: /^(InvalidAMIID\.\w+|InvalidImageID\.?\w*)$/,
+    make: said => ({
+      code: 'ec2-image-unknown',
+      message: 'There is no such image in this region',
+      place: place(said),
+      cause: said.message,
+      next: 'Images have an id for each region: name one of this region as `image` under `ec2` in the inventory.',
+    }),
+  },
+  {
+    codes: /^InvalidSubnetI[Dd]\.\w+$/,
+    make: said => ({
+      code: 'ec2-subnet-elsewhere',
+      message: 'There is no such subnet in this region',
+      place: place(said),
+      cause: said.message,
+      next: 'Subnets are of one region: correct `subnet` or `region` under `ec2` in the inventory.',
+    }),
+  },
+  {
+    codes: /^InsufficientFreeAddressesInSubnet$/,
+    make: said => ({
+      code: 'subnet-small',
+      message: 'The subnet has no room for another host',
+      place: place(said),
+      cause: said.message,
+      next: 'Name another `subnet` under `ec2` in the inventory, or free addresses in this one: stopped instances keep theirs.',
+    }),
+  },
+  {
+    codes: /^(getaddrinfo|ENOTFOUND|EAI_AGAIN|ERR_PROXY_TUNNEL)$/,
+    make: said => ({
+      code: 'ec2-not-reached',
+      message: `Cannot reach EC2 in ${said.region}`,
+      place: place(said),
+      cause: said.message,
+      next: 'Check that `region` in the inventory exists (such as eu-west-1), and that this machine reaches the internet directly or by HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT.',
+    }),
+  },
+  {
+    codes: /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_\w+|CERT_\w+|ERR_TLS_\w+)$/,
+    make: said => ({
+      code: 'ec2-not-reached',
+      message: `The certificate of EC2 in ${said.region} is not trusted`,
+      place: place(said),
+      cause: said.message,
+      next: 'If a proxy in your network inspects TLS, name the file with its certificate in AWS_CA_BUNDLE, as for the AWS CLI.',
+    }),
+  },
+  {
+    codes: /^(InvalidParameterValue|InvalidInstanceType|Unsupported)$/,
+    says: /instance ?type/i,
+    make: said => ({
+      code: 'ec2-type-unknown',
+      message: 'This instance type does not exist here',
+      place: place(said),
+      cause: said.message,
+      next: 'Correct `type` in the inventory, or `zones`: not every zone has every type (aws ec2 describe-instance-type-offerings).',
+    }),
+  },
+  {
+    codes: /.*/,
+    make: said => ({
+      code: 'ec2-refused',
+      message: `EC2 did not carry out ${said.action}`,
+      place: place(said),
+      cause: `${said.service}: ${said.message}`,
+      next: 'Fix the cause above, then run the same command again. It finds existing resources by their tags.',
+    }),
+  },
+]
+
+export function serviceError(error: unknown, call: CallName, region: string): ServiceError {
+  const { name, message, code } = error as { name?: string; message?: string; code?: string }
+  const service = (name === 'Error' || name === 'TypeError' ? code : name) ?? code ?? 'Error'
+  // Messages may have several lines.
+  const said = (message ?? String(error)).replace(/\s+/g, ' ')
+  const kind = kinds.find(({ codes, says }) => codes.test(service) && (says?.test(said) ?? true)) as Kind
+  return new ServiceError(service, said, kind.make({ action: actionOf(call), region, service, message: said }), error)
+}

@@ -1,0 +1,119 @@
+/** Spreads the hosts of a group over availability zones, so that the loss of one zone takes few of them. */
+import { AndamioError } from '../../engine/errors.ts'
+import { type Ec2Lab, mine } from './lab.ts'
+import { type HostSpec, whatOf } from './launch.ts'
+import { isFirstSubnet } from './network.ts'
+import { isAlive } from './seen.ts'
+import { isStandardZone, type Offers, offersOf } from './vpc.ts'
+
+/**
+ * Chooses the zones of the missing hosts that are to be spread, and keeps them in `lab.zonesOf`. Existing hosts never
+ * move. Sends no request if none of these hosts is missing, or if the inventory allows only one zone.
+ */
+export async function planZones(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
+  if (lab.network.zones.length === 1) return
+  for (const group of new Set(missing.flatMap(({ spread }) => spread ?? []))) {
+    const specs = missing.filter(({ spread }) => spread === group)
+    const warning = await planGroup(lab, group, specs)
+    if (warning) lab.emit({ type: 'notice', level: 'warning', text: warning })
+  }
+}
+
+/** Returns a warning if the loss of one zone would take most of the group. */
+async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[]): Promise<string | undefined> {
+  const members = lab.groups.get(group) ?? []
+  const notSpread = `The hosts of ${group} are not spread over zones`
+  if (lab.network.subnet !== undefined) return `${notSpread}: \`subnet\` under \`ec2\` lies in one.`
+  const offers = await offersOf(lab)
+  const { usable, ready } = await listZones(lab, offers)
+  if (usable.length === 0) return `${notSpread}, because none is known. Name them: \`zones\` under \`ec2\`.`
+
+  const taken = await zonesTaken(lab, members)
+  const countIn = (zone: string): number => [...taken.values()].filter(one => one === zone).length
+  const ranked = (spec: HostSpec): readonly string[] =>
+    offering(usable, spec, offers).toSorted(
+      (one, other) => countIn(one) - countIn(other) || Number(ready.includes(other)) - Number(ready.includes(one)),
+    )
+  for (const spec of missing) {
+    const [zone] = ranked(spec)
+    if (zone !== undefined && !taken.has(spec.name)) taken.set(spec.name, zone)
+  }
+  for (const spec of missing) {
+    const zone = taken.get(spec.name)
+    // No subnet is made for a zone that is only a fallback.
+    const others = ranked(spec).filter(other => other !== zone && (ready.includes(other) || countIn(other) > 0))
+    if (zone !== undefined) lab.zonesOf.set(spec.name, [zone, ...others])
+  }
+
+  const crowded = [...taken.values()].find(zone => countIn(zone) > members.length / 2)
+  return crowded && `${countIn(crowded)} of the ${members.length} hosts of ${group} will be in one zone, ${crowded}.`
+}
+
+/**
+ * The zone of each member that exists, or that a killed run has requested and EC2 does not list yet. Hosts that have
+ * left the inventory do not count, so their successors take their zones.
+ */
+async function zonesTaken(lab: Ec2Lab, members: readonly string[]): Promise<Map<string, string>> {
+  const { account, journal } = lab
+  const instances = mine(lab, await account.instances.now()).filter(isAlive)
+  return new Map(
+    members.flatMap(name => {
+      const requested = journal.mayCome(whatOf(name)) ? journal.pending(whatOf(name))?.zone : undefined
+      const zone = instances.find(({ host }) => host === name)?.zone ?? requested
+      return zone === undefined ? [] : [[name, zone] as const]
+    }),
+  )
+}
+
+interface Zones {
+  /** In order of preference. */
+  readonly usable: readonly string[]
+  /** Those that need no further subnet. */
+  readonly ready: readonly string[]
+}
+
+async function listZones(lab: Ec2Lab, offers: Offers | undefined): Promise<Zones> {
+  const { account, network } = lab
+  const typesIn = (zone: string): number => offers?.get(zone)?.size ?? 0
+  const orNamed = (zones: readonly string[]): readonly string[] =>
+    network.zones.length > 0
+      ? network.zones
+      : zones
+          .filter(zone => isStandardZone(account.region, zone))
+          .sort((one, other) => typesIn(other) - typesIn(one) || one.localeCompare(other))
+  if (network.own === undefined) {
+    const usable = orNamed(network.zones.length > 0 ? [] : await zonesOfDefaultNetwork(lab))
+    return { usable, ready: usable }
+  }
+  const subnets = mine(lab, await account.network.subnets.now())
+  const first = subnets.find(isFirstSubnet)?.zone ?? (await lab.zone())
+  const others = orNamed([...(offers?.keys() ?? [])]).filter(zone => zone !== first)
+  if (first === undefined || (offers === undefined && others.length === 0)) return { usable: [], ready: [] }
+  return { usable: [first, ...others], ready: [first, ...subnets.flatMap(({ zone }) => zone ?? [])] }
+}
+
+/** None if these credentials do not permit the request. */
+async function zonesOfDefaultNetwork({ account }: Ec2Lab): Promise<readonly string[]> {
+  const Filters = [{ Name: 'default-for-az', Values: ['true'] }]
+  try {
+    const pages = await account.pages('describeSubnets', (api, next) => api.describeSubnets({ Filters, ...next }))
+    return pages.flatMap(({ Subnets = [] }) => Subnets.flatMap(({ AvailabilityZone }) => AvailabilityZone ?? []))
+  } catch (error) {
+    if (error instanceof AndamioError && error.failure.code === 'ec2-not-permitted') return []
+    throw error
+  }
+}
+
+/** The zones with the first of the host's types that any of them has, because the price is estimated by that type. */
+function offering(zones: readonly string[], { type, otherTypes }: HostSpec, offers: Offers | undefined) {
+  if (offers === undefined) return zones
+  const byType = [type, ...otherTypes].map(one => zones.filter(zone => offers.get(zone)?.has(one)))
+  return byType.find(some => some.length > 0) ?? []
+}
+
+/** The planned zones of the lab's own network that have no subnet yet. */
+export async function zonesWithoutSubnet(lab: Ec2Lab): Promise<readonly string[]> {
+  if (lab.network.own === undefined || lab.zonesOf.size === 0) return []
+  const { ready } = await listZones(lab, await offersOf(lab))
+  return [...new Set([...lab.zonesOf.values()].flat())].filter(zone => !ready.includes(zone)).sort()
+}

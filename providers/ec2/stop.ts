@@ -1,0 +1,76 @@
+import { AndamioError } from '../../engine/errors.ts'
+import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import type { ExpirySpec } from './expiry.ts'
+import { lookAt, mineOf } from './instance.ts'
+import { type Ec2Lab, mustShow } from './lab.ts'
+import { atEndTag, isAlive, isStopped, type SeenInstance, tagList } from './seen.ts'
+
+const stopLimitSeconds = 600
+
+/**
+ * A host's instance is stopped. This goes through the API, because a host with `hours` that powers itself off is
+ * terminated. It needs no SSH, so it works from any address.
+ */
+export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly string[], undefined> {
+  const { account } = lab
+  const active = (seen: readonly SeenInstance[]) =>
+    mineOf(lab, seen, host).filter(one => isAlive(one) && one.state !== 'stopped')
+
+  async function waitUntilNone(what: string, states: readonly string[]): Promise<void> {
+    const none = (seen: readonly SeenInstance[]) =>
+      !active(seen).some(({ state }) => states.includes(state)) || undefined
+    const wait = { who: host, what: `its instance to ${what}`, limitSeconds: stopLimitSeconds }
+    if (await account.poll(account.instances, none, wait)) return
+    throw new AndamioError({
+      code: 'ec2-instance-stays',
+      message: `The instance of ${host} did not ${what} within ${stopLimitSeconds / 60} minutes`,
+      place: `EC2 in ${account.region}`,
+      next: 'Run the same command again. If that does not help, use "Force stop" in the AWS console.',
+    })
+  }
+
+  return {
+    kind: 'ec2-running',
+    id: host,
+    probe: onOperator(async () => present(active(await account.instances.now()).map(({ id }) => id))),
+    diff: is =>
+      is.is === 'present' && is.state.length > 0 ? [{ attribute: 'running', before: true, after: false }] : [],
+    async apply() {
+      // EC2 refuses to stop an instance that is still starting.
+      await waitUntilNone('finish starting', ['pending'])
+      const InstanceIds = active(await account.instances.now()).flatMap(one => (isStopped(one) ? [] : one.id))
+      if (InstanceIds.length > 0) await account.call('stopInstances', api => api.stopInstances({ InstanceIds }))
+      await waitUntilNone('stop', ['pending', 'running', 'stopping'])
+    },
+  }
+}
+
+/** Sets what AWS does with an instance that powers itself off, and the tag that records it. */
+export async function setShutdownBehavior(lab: Ec2Lab, id: string, Value: ExpirySpec['atEnd']): Promise<void> {
+  const { account } = lab
+  await account.call('modifyInstanceAttribute', api =>
+    api.modifyInstanceAttribute({ InstanceId: id, InstanceInitiatedShutdownBehavior: { Value } }),
+  )
+  await account.call('createTags', api => api.createTags({ Resources: [id], Tags: tagList({ [atEndTag]: Value }) }))
+  const shows = (seen: readonly SeenInstance[]) => seen.some(one => one.id === id && one.atEnd === Value)
+  await mustShow(lab, account.instances, shows, `shutdown behavior of ${id}`)
+}
+
+/**
+ * An existing instance is terminated when its timer powers it off. A stopped host boots with its old timer, which may be
+ * about to fire. So it is started with the behavior `stop`, and this resource comes after the timer was renewed.
+ */
+export const terminatedAtExpiry = (lab: Ec2Lab, host: string): Resource<{ id: string; atEnd: string }, undefined> => ({
+  kind: 'ec2-shutdown-behavior',
+  id: host,
+  probe: onOperator(() =>
+    lookAt(lab, host, seen => present({ id: seen.id, atEnd: isStopped(seen) ? 'stop' : (seen.atEnd ?? 'stop') })),
+  ),
+  diff: is =>
+    is.is === 'present' && is.state.atEnd !== 'terminate'
+      ? [{ attribute: 'at expiry', before: is.state.atEnd, after: 'terminate' }]
+      : [],
+  async apply(_, is) {
+    if (is.is === 'present') await setShutdownBehavior(lab, is.state.id, 'terminate')
+  },
+})

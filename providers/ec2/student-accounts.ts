@@ -1,0 +1,60 @@
+// The limits of AWS Academy ("Service usage and other restrictions" in the Learner Lab's readme) and of AWS's free plan.
+import { AndamioError } from '../../engine/errors.ts'
+import type { Account } from './account.ts'
+import type { Ec2Lab } from './lab.ts'
+import type { HostSpec } from './launch.ts'
+import { academyRegions } from './service-error.ts'
+
+const academy = { maxInstances: 9, maxDiskGib: 100, sizes: /\.(nano|micro|small|medium|large)$/ }
+
+/**
+ * Throws `ec2-academy-limit` if creating or starting these hosts would exceed a limit of AWS Academy. A dry run does not
+ * show that: Academy accepts the request, and terminates instances afterwards.
+ */
+export async function checkAcademyLimits({ account }: Ec2Lab, starting: readonly HostSpec[]): Promise<void> {
+  if (starting.length === 0) return
+  const problems = starting.flatMap(({ name, type, otherTypes, disk }) => [
+    ...[type, ...otherTypes]
+      .filter(one => !academy.sizes.test(one))
+      .map(one => `${name} may be ${one}, and the largest size allowed is large`),
+    ...(disk > academy.maxDiskGib ? [`${name} has a disk of ${disk} GiB, and ${academy.maxDiskGib} are allowed`] : []),
+  ])
+  const running = await listRunning(account)
+  const total = running.length + starting.length
+  if (total > academy.maxInstances) {
+    const already = running.length === 0 ? '' : ` (running now: ${running.join(', ')})`
+    problems.push(`${total} instances would run in this region, and ${academy.maxInstances} are allowed${already}`)
+  }
+  if (problems.length === 0) return
+  throw new AndamioError({
+    code: 'ec2-academy-limit',
+    message: 'The lab exceeds the limits of AWS Academy, which would terminate instances or close the account',
+    place: `EC2 in ${account.region}`,
+    cause: problems.join('; '),
+    next: 'Use fewer or smaller hosts in the inventory, or stop other instances of the account.',
+  })
+}
+
+/** Ids of all running instances in the region, of any lab or of none. */
+async function listRunning(account: Account): Promise<readonly string[]> {
+  const Filters = [{ Name: 'instance-state-name', Values: ['pending', 'running'] }]
+  const pages = await account.pages('describeInstances', (api, next) => api.describeInstances({ Filters, ...next }))
+  return pages
+    .flatMap(({ Reservations = [] }) => Reservations)
+    .flatMap(({ Instances = [] }) => Instances.map(({ InstanceId = '' }) => InstanceId))
+}
+
+/** For inventories without `academy`: EC2 does not tell whether an account belongs to Academy. */
+export function warnOfAcademyLimit(region: string, hosts: number): readonly string[] {
+  if (!academyRegions.includes(region) || hosts <= academy.maxInstances) return []
+  return [
+    `The lab has ${hosts} hosts. If this is an AWS Academy account, instances beyond ${academy.maxInstances} are ` +
+      'terminated, and 20 close the account. Otherwise write `academy: false` under `ec2`.',
+  ]
+}
+
+/** The host without the types that the account's free plan has refused, unless it has refused them all. */
+export function dropIneligibleTypes({ ineligibleTypes }: Ec2Lab, host: HostSpec): HostSpec {
+  const [type, ...otherTypes] = [host.type, ...host.otherTypes].filter(one => !ineligibleTypes.has(one))
+  return type === undefined ? host : { ...host, type, otherTypes }
+}

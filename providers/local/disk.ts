@@ -1,0 +1,75 @@
+import { mkdir, stat } from 'node:fs/promises'
+import { type Eventual, Late } from '../../engine/resource/late.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import type { HostLayout } from '../../engine/state/layout.ts'
+import { runHere } from './command.ts'
+
+/** Size that the host sees. The file is sparse. */
+export type DiskState = { readonly bytes: number }
+
+export interface DiskSpec {
+  readonly host: string
+  readonly layout: HostLayout
+  readonly image: Eventual<string>
+  /** `20G`: the copy is enlarged to this size if the image is smaller. */
+  readonly size?: string
+}
+
+/** A host's disk: a copy of the base image, made once and never replaced. */
+export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<DiskState, undefined> {
+  return {
+    kind: 'host-disk',
+    id: host,
+    probe: onOperator(() => look(layout.disk)),
+    diff: is =>
+      is.is === 'present' ? [] : [{ attribute: 'content', before: null, after: { late: 'a copy of the base image' } }],
+    async apply() {
+      await mkdir(layout.folder, { recursive: true, mode: 0o700 })
+      const from = image instanceof Late ? image.now() : image
+      const script = sh`umask 077
+${raw(alone(layout))}
+rm -f -- ${layout.disk}.new*
+if [ -e ${layout.disk} ]; then exit 0; fi
+copy=${layout.disk}.new.$$
+cp --sparse=always --reflink=auto ${from} "$copy"
+${raw(size ? sh`truncate --size=${`>${size}`} "$copy"` : '')}
+mv "$copy" ${layout.disk}`
+      await runHere(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + waitSeconds })
+    },
+  }
+}
+
+export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState, undefined> {
+  return {
+    kind: 'host-disk',
+    id: host,
+    probe: onOperator(() => look(layout.disk)),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'bytes', before: is.state.bytes, after: null }]),
+    async apply() {
+      const script = sh`${raw(alone(layout))}
+rm -f -- ${layout.disk} ${layout.disk}.new*`
+      await runHere(`removing the disk of ${host}`, script, { timeoutSeconds: 60 + waitSeconds })
+    },
+  }
+}
+
+/** Copying takes a minute at most. The limit is for disks that hang. */
+const waitSeconds = 300
+
+/**
+ * Shell code that locks this host's folder against other copies and removals of the disk. After a run is killed its
+ * copy continues, and could replace a newer disk that a host already uses. So the next run waits for it and uses the
+ * result. The lock is on the folder, because a lock file would need removal too.
+ */
+const alone = ({ folder }: HostLayout): string => sh`exec 9<${folder}
+flock -w ${waitSeconds} 9 || { echo ${`an earlier copy in ${folder} has not ended`} >&2; exit 75; }`
+
+async function look(path: string): Promise<Answer<DiskState>> {
+  try {
+    return present({ bytes: (await stat(path)).size })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return absent
+    throw error
+  }
+}

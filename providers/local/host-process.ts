@@ -1,0 +1,195 @@
+import { spawn } from 'node:child_process'
+import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
+import { readdir, readFile, rm, stat } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
+import { AndamioError } from '../../engine/errors.ts'
+import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import type { HostLayout } from '../../engine/state/layout.ts'
+import { hardwareAddress, hostLinks, labNames } from './names.ts'
+
+/** Guest memory is a file. On a real disk every page would be written there. */
+export const memoryFolder = '/dev/shm'
+
+/**
+ * Three times the processor time of other processes. With autogroup, Linux only counts the value of the session's
+ * group; without it, that of the process. A container may permit neither: then the host runs without it.
+ */
+const moreWeight = `
+{ echo -5 >/proc/self/autogroup; } 2>/dev/null || :
+renice -n -5 -p $$ >/dev/null 2>&1 || :
+`
+
+/** Stays outside the host's session, which a crashing kernel kills as a whole, and logs how the host has ended. */
+const supervise = `setsid sh -eu -c "$BOOT"
+status=$?
+printf '\\nandamio: exit status %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
+
+const exitCauses: Readonly<Record<string, string>> = {
+  134: 'SIGABRT, after a kernel panic',
+  135: `SIGBUS, as when ${memoryFolder} is full`,
+  137: 'SIGKILL, as from the OOM killer',
+}
+
+/** Describes the end of a host that neither andamio has stopped nor a reboot of this machine. */
+export async function describeExit(layout: HostLayout): Promise<string | undefined> {
+  if (!(await recordedProcess(layout))) return undefined
+  const log = await readFile(layout.console, 'utf8').catch(() => '')
+  const [, status, time] = /^andamio: exit status (\d+) at (\S+)$/m.exec(log) ?? []
+  if (status === undefined) return undefined
+  const cause = /Kernel panic.*/.exec(log)?.[0] ?? exitCauses[status]
+  return `it ended at ${time} with status ${status}${cause ? ` (${cause})` : ''}; see ${layout.console}`
+}
+
+/**
+ * Starts a host that survives this run: in its own session, in the lab's namespace. The program records its identity
+ * before it becomes the host, so that no running host is ever unrecorded.
+ */
+export function startHost(kernel: string, machine: Machine, layout: HostLayout): void {
+  const { namespace } = labNames(machine.lab)
+  const script = sh`
+unset BOOT
+umask 077
+${raw(machine.urgent ? moreWeight : '')}
+read -r boot </proc/sys/kernel/random/boot_id
+read -r stat </proc/$$/stat
+set -- \${stat##*) }
+shift 19
+printf '{"pid":%d,"startTime":"%s","bootId":"%s"}\n' $$ "$1" "$boot" >process.json.new
+mv process.json.new process.json
+exec ip netns exec ${namespace} ${kernel} ${kernelArguments(machine)}
+`
+  if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
+  const console = openSync(layout.console, 'a', 0o600)
+  const child = spawn('sh', ['-c', supervise], {
+    cwd: layout.folder,
+    detached: true,
+    stdio: ['ignore', console, console],
+    env: {
+      PATH: `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`,
+      TMPDIR: memoryFolder,
+      HOME: layout.folder,
+      BOOT: script,
+    },
+  })
+  closeSync(console)
+  child.unref()
+}
+
+/** Identity of the host's process, running or not; undefined if none was ever started. */
+export async function recordedProcess(layout: HostLayout): Promise<ProcessIdentity | undefined> {
+  try {
+    return JSON.parse(await readFile(layout.process, 'utf8')) as ProcessIdentity
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+export async function hostRuns(layout: HostLayout): Promise<boolean> {
+  const recorded = await recordedProcess(layout)
+  return recorded !== undefined && (await isAlive(recorded))
+}
+
+/**
+ * Kills the host's process and its children at once, like a power failure: its disk is not needed any more. Only the
+ * recorded process and its session are affected. `clear` removes things that only a running host needs. The record is
+ * deleted last, so that after an interruption the next run does all of it again.
+ */
+export async function endHost(
+  lab: string,
+  host: string,
+  layout: HostLayout,
+  clear: () => Promise<unknown> = async () => undefined,
+): Promise<void> {
+  const recorded = await recordedProcess(layout)
+  if (recorded) {
+    if (await isAlive(recorded)) process.kill(-recorded.pid, 'SIGKILL')
+    const deadline = performance.now() + 10_000
+    const { namespace } = labNames(lab)
+    while (true) {
+      const left = await membersOf(recorded, namespace)
+      if (left.length === 0) break
+      if (performance.now() > deadline) throw wouldNotEnd(host, left)
+      for (const pid of left) killIfThere(pid)
+      await pause(20)
+    }
+  }
+  await clear()
+  await rm(layout.process, { force: true })
+}
+
+/**
+ * Living processes in the session of the host's process. They must also be in the lab's namespace: once all have ended,
+ * Linux may reuse the session's number.
+ */
+async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string): Promise<number[]> {
+  if ((await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() !== bootId) return []
+  return (await listProcesses(namespace)).filter(one => one.session === session).map(({ pid }) => pid)
+}
+
+/** Living processes in a network namespace. */
+export async function listProcesses(namespace: string): Promise<{ pid: number; session: number }[]> {
+  const inside = await stat(`/run/netns/${namespace}`).catch(() => undefined)
+  if (!inside) return []
+  const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
+  const members = pids.map(async pid => {
+    const line = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
+    const [state = 'X', , , session] = fieldsFromState(line)
+    if ('ZX'.includes(state)) return []
+    const own = await stat(`/proc/${pid}/ns/net`).catch(() => undefined)
+    return own?.ino === inside.ino && own.dev === inside.dev ? [{ pid: Number(pid), session: Number(session) }] : []
+  })
+  return (await Promise.all(members)).flat()
+}
+
+function killIfThere(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+  }
+}
+
+const wouldNotEnd = (host: string, pids: readonly number[]): AndamioError =>
+  new AndamioError({
+    code: 'host-would-not-end',
+    message: `Processes of host ${host} did not end within 10 s of SIGKILL`,
+    place: `this machine, processes ${pids.join(', ')}`,
+    cause: 'they are blocked in the kernel, probably by disk I/O',
+    next: 'See what they wait for: ps -o pid,stat,wchan,args. Then run the same command again.',
+  })
+
+export interface Machine {
+  readonly lab: string
+  readonly host: string
+  /** Memory size in the kernel's format: `2G`. */
+  readonly memory: string
+  readonly cpus: number
+  /** Other hosts wait for this one: on a busy machine it gets a larger share of the processors. */
+  readonly urgent?: boolean
+}
+
+/**
+ * The kernel's command line, run in the host's folder. Paths are relative, because an absolute path may contain
+ * characters that are special in the kernel's syntax.
+ */
+export function kernelArguments({ lab, host, memory, cpus }: Machine): string[] {
+  return [
+    `mem=${memory}`,
+    `ncpus=${cpus}`,
+    'ubd0=disk.img',
+    'ubd1r=seed.tar',
+    'root=/dev/ubda',
+    'rw',
+    // Use a raw socket on one end of the cable: the tap transport panics a kernel with several processors.
+    `vec0:transport=raw,ifname=${hostLinks(host).card},depth=64,mac=${hardwareAddress(lab, host)}`,
+    // Several times faster than the older way to intercept system calls. Fails if it is not available.
+    'seccomp=on',
+    'con=null',
+    'con0=null,fd:1',
+    'quiet',
+    'uml_dir=.',
+    `umid=${lab}-${host}`,
+  ]
+}

@@ -1,0 +1,43 @@
+import { mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { ownIdentity } from '../../engine/process/identity.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import { writeRecord } from '../../engine/state/subnet.ts'
+import { findHost } from './host.ts'
+
+const folder = useEmptyFolder()
+const lab = labLayout(folder)
+
+it('finds nothing if nothing was created', async () => {
+  expect(await findHost('cp', labLayout(join(folder, 'none')))).toEqual({ is: 'absent' })
+})
+
+it('reports a host with only a disk as stopped, and one with a process as running, with its SSH endpoint', async () => {
+  const cp = lab.host('cp')
+  await mkdir(cp.folder, { recursive: true })
+  await writeFile(cp.disk, '')
+  writeRecord(lab.network, { subnet: '10.55.0.0/24', addresses: { cp: '10.55.0.10' } })
+  expect(await findHost('cp', lab)).toEqual({ is: 'stopped', address: '10.55.0.10' })
+
+  await writeFile(cp.process, JSON.stringify(await ownIdentity()))
+  expect(await findHost('cp', lab)).toMatchObject({
+    is: 'running',
+    address: '10.55.0.10',
+    endpoint: { user: 'debian', hostKeyAlias: 'cp', knownHostsFile: cp.knownHosts, identityFiles: [lab.loginKey] },
+  })
+
+  await writeFile(cp.process, JSON.stringify({ ...(await ownIdentity()), startTime: '1' }))
+  expect(await findHost('cp', lab)).toEqual({ is: 'stopped', address: '10.55.0.10' })
+  // The network was made for the whole lab, but this host does not exist yet.
+  writeRecord(lab.network, { subnet: '10.55.0.0/24', addresses: { worker1: '10.55.0.11' } })
+  expect(await findHost('worker1', lab)).toEqual({ is: 'absent', address: '10.55.0.11' })
+})
+
+it('does not report unreadable things as absent', async () => {
+  const cp = lab.host('cp')
+  await mkdir(cp.folder, { recursive: true })
+  await writeFile(lab.network, '{ half')
+  expect(await findHost('cp', lab)).toMatchObject({ is: 'unknown' })
+})

@@ -1,0 +1,215 @@
+import { access, readFile } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
+import { waitForSsh } from '../../engine/connection/first-answer.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
+import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { readRecord } from '../../engine/state/subnet.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
+import { runHere } from './command.ts'
+import { describeExit, endHost, hostRuns, type Machine, recordedProcess, startHost } from './host-process.ts'
+import { hostLinks, labNames } from './names.ts'
+import { offloadsOff } from './network.ts'
+import { loginUser, makeSeed } from './seed.ts'
+
+type HostState = { readonly running: boolean }
+
+export interface HostSpec extends Machine {
+  readonly stateFolder: string
+  /** Path of the kernel program; known only after the mirror has built it. */
+  readonly kernel: string | (() => Promise<string>)
+  readonly release: DebianRelease
+  /** Command that recreates the host, for the error message if it does not boot. */
+  readonly recreate: string
+  readonly emit: Emit
+  readonly signal?: AbortSignal | undefined
+  /** For hosts with cloud-init. */
+  readonly userData?: () => Promise<string>
+}
+
+/** Several hosts that boot at once on a busy machine take minutes. A host that has died is noticed at once. */
+const bootLimitSeconds = 600
+const sshPort = 22
+
+/** A host that runs and answers on its SSH port. */
+export function localHost(spec: HostSpec): Resource<HostState, undefined> {
+  const lab = labLayout(spec.stateFolder)
+  const layout = lab.host(spec.host)
+  return {
+    kind: 'local-host',
+    id: spec.host,
+    probe: onOperator(() => look(lab, spec.host)),
+    diff: is => (is.is === 'present' && is.state.running ? [] : [{ attribute: 'running', before: false, after: true }]),
+    async apply() {
+      const kernel = typeof spec.kernel === 'string' ? spec.kernel : await spec.kernel()
+      const network = readRecord(lab.network)
+      const address = network?.addresses[spec.host]
+      if (!network || !address) throw new Error(`${spec.host} must not start before its network exists`)
+      // Clean up after an interrupted start.
+      await endHost(spec.lab, spec.host, layout)
+      writeFileAtomically(
+        layout.seed,
+        await makeSeed({
+          host: spec.host,
+          address,
+          subnet: network.subnet,
+          release: spec.release,
+          kernel,
+          hostKey: { private: readPrivateKey(layout.hostKey), public: `${readPublicKey(layout.hostKey)}\n` },
+          login: `${readPublicKey(lab.loginKey)}\n`,
+          ...(spec.userData ? { userData: await spec.userData() } : {}),
+        }),
+      )
+      await runHere(`plugging in ${spec.host}`, plugIn(spec))
+      startHost(kernel, spec, layout)
+      await untilItAnswers(spec, address, lab)
+    },
+  }
+}
+
+/** systemd waits 90 s for processes that ignore SIGTERM, and as long again for mounts. */
+const shutdownLimitSeconds = 300
+
+type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'>
+
+/** A host that is shut down. Like a hypervisor, this cuts the power of a host that does not react. */
+export function stoppedLocalHost(options: StopOptions): Resource<HostState, undefined> {
+  const { host, emit, signal } = options
+  const lab = labLayout(options.stateFolder)
+  return {
+    kind: 'local-host',
+    id: host,
+    probe: onOperator(() => look(lab, host)),
+    diff: is => (is.is === 'present' && is.state.running ? [{ attribute: 'running', before: true, after: false }] : []),
+    async apply() {
+      await shutDown(options, lab).catch((error: Error) => {
+        signal?.throwIfAborted()
+        emit({ type: 'notice', level: 'warning', text: `Cutting the power of ${host}: ${error.message}` })
+      })
+      await endHost(options.lab, host, lab.host(host), () => runHere(`unplugging ${host}`, unplug(options)))
+    },
+  }
+}
+
+async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Promise<void> {
+  const found = await findHost(host, lab)
+  if (found.is !== 'running') return
+  const { connectSsh } = await import('../../engine/connection/ssh.ts')
+  const connection = await connectSsh(host, found.endpoint, { patienceSeconds: 30, ...(signal && { signal }) })
+  // The connection may end before the answer arrives.
+  await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
+  await connection.close()
+  emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
+  const deadline = performance.now() + shutdownLimitSeconds * 1000
+  while (await hostRuns(lab.host(host))) {
+    if (performance.now() > deadline) throw new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
+    await pause(250, undefined, { signal })
+  }
+}
+
+/** Cuts the host's power. Its disk is a separate resource. */
+export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>): Resource<HostState, undefined> {
+  const lab = labLayout(spec.stateFolder)
+  return {
+    kind: 'local-host',
+    id: spec.host,
+    probe: onOperator(() => look(lab, spec.host)),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'running', before: is.state.running, after: null }]),
+    async apply() {
+      // Only after it has ended: a running host without its cable would look alive but not answer.
+      const clear = () => runHere(`unplugging ${spec.host}`, unplug(spec))
+      await endHost(spec.lab, spec.host, lab.host(spec.host), clear)
+    },
+  }
+}
+
+async function look(lab: LabLayout, host: string): Promise<Answer<HostState>> {
+  const layout = lab.host(host)
+  if (!(await recordedProcess(layout))) return absent
+  return present({ running: await hostRuns(layout) })
+}
+
+/** Connects the host's network card to the switch with a new cable. An old one is deleted first. */
+function plugIn({ lab, host }: Machine): string {
+  const { namespace } = labNames(lab)
+  const { card, port } = hostLinks(host)
+  return sh`
+${raw(unplug({ lab, host }))}
+ip -n ${namespace} link add ${card} type veth peer name ${port}
+${offloadsOff([card, port], namespace)}
+ip -n ${namespace} link set ${port} master switch up
+ip -n ${namespace} link set ${card} up
+`
+}
+
+function unplug({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
+  const { namespace } = labNames(lab)
+  const { card } = hostLinks(host)
+  return sh`if ip -n ${namespace} link show ${card} >/dev/null 2>&1; then ip -n ${namespace} link delete ${card}; fi`
+}
+
+async function untilItAnswers(spec: HostSpec, address: string, lab: LabLayout): Promise<void> {
+  const { host, emit, signal } = spec
+  const layout = lab.host(host)
+  const began = performance.now()
+  const seconds = () => Math.round((performance.now() - began) / 100) / 10
+  const wait = { host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds }
+  emit({ type: 'wait', ...wait, seconds: 0 })
+  const stillHope = async () => {
+    // The host writes its own record within milliseconds. Until then its state is unknown.
+    if (seconds() > 2 && !(await hostRuns(layout)))
+      throw await didNotBoot(spec, layout.console, 'its process has ended')
+  }
+  if (await waitForSsh({ address, port: sshPort, limitSeconds: bootLimitSeconds, stillHope, signal })) return
+  throw await didNotBoot(spec, layout.console, `no answer from ${address}:${sshPort} within ${bootLimitSeconds} s`)
+}
+
+async function didNotBoot({ host, recreate }: HostSpec, console: string, cause: string): Promise<AndamioError> {
+  const text = await readFile(console, 'utf8').catch(() => '')
+  return new AndamioError({
+    code: 'host-did-not-boot',
+    message: `Host ${host} was started but did not boot`,
+    place: console,
+    cause,
+    stderr: text.trim().split('\n').slice(-12),
+    next: `Read the console log named above. To recreate the host: ${recreate}`,
+  })
+}
+
+/** State of a host, read from a few small files: needs no root and no installed program. */
+export async function findHost(name: string, lab: LabLayout): Promise<Found> {
+  const layout = lab.host(name)
+  try {
+    const address = readRecord(lab.network)?.addresses[name]
+    if (address && (await hostRuns(layout))) {
+      return {
+        is: 'running',
+        address,
+        endpoint: labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] }),
+      }
+    }
+    const why = await describeExit(layout)
+    return {
+      is: (await exists(layout.disk)) ? 'stopped' : 'absent',
+      ...(address ? { address } : {}),
+      ...(why && { why }),
+    }
+  } catch (error) {
+    return { is: 'unknown', why: (error as Error).message }
+  }
+}
+
+async function exists(path: string): Promise<boolean> {
+  try {
+    await access(path)
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    throw error
+  }
+}

@@ -1,0 +1,97 @@
+import { access, readlink } from 'node:fs/promises'
+import { networkInterfaces } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import { identify } from '../../engine/process/identity.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
+import { readRecord, writeRecord } from '../../engine/state/subnet.ts'
+import { orphanAdvice } from '../../engine/provider/provider.ts'
+import { listProcesses } from './host-process.ts'
+import { labNames, type NetworkSpec } from './names.ts'
+
+/** Files in which the kernel shows networks to every user; tests use other paths. */
+export interface NetworkPlaces {
+  readonly namespaces: string
+  readonly links: string
+}
+
+const places: NetworkPlaces = { namespaces: '/run/netns', links: '/sys/class/net' }
+
+/** Which of the lab's two visible parts exist. */
+export async function visibleParts(lab: string, { namespaces, links }: NetworkPlaces = places) {
+  const names = labNames(lab)
+  const [namespace, uplink] = await Promise.all([
+    exists(join(namespaces, names.namespace)),
+    exists(join(links, names.uplink)),
+  ])
+  return { namespace, uplink }
+}
+
+/**
+ * Returns `lab-name-taken` if this machine has a lab of this name from another state folder. The record is written
+ * before anything else is made and is deleted last. Reads only files that every user may read.
+ */
+export async function labOfAnother(
+  { lab, record }: Pick<NetworkSpec, 'lab' | 'record'>,
+  uid = process.getuid?.(),
+  where: NetworkPlaces = places,
+): Promise<Failure | undefined> {
+  if (readRecord(record)) return undefined
+  const { namespace, uplink } = await visibleParts(lab, where)
+  if (!namespace && !uplink) return undefined
+  return {
+    code: 'lab-name-taken',
+    message: `This machine has a lab ${lab}, which was not made from this state folder`,
+    place: `network namespace ${labNames(lab).namespace}`,
+    ...(uid === 0 ? ofAnyone : ofRoot),
+  }
+}
+
+const ofAnyone = {
+  cause: 'it belongs to another user or to another XDG_STATE_HOME, or that folder is lost',
+  next: `Give this lab another name in its inventory, or run the same command with the user and state folder of the other lab. ${orphanAdvice}`,
+}
+
+const ofRoot = {
+  cause: 'local labs belong to root, and this user cannot read them',
+  next: 'Run the same command with sudo. For a second lab, give this one another name in its inventory.',
+}
+
+/** Names of the local labs of all users that have a network since this machine's boot. */
+export const listLocalLabs = (): readonly string[] =>
+  foldersIn(places.namespaces).flatMap(namespace => /^andamio-(.+)$/.exec(namespace)?.[1] ?? [])
+
+/** A host leads a session in the lab's namespace, and runs in its folder. Linux marks one that has been deleted. */
+async function findRunningHosts(lab: string): Promise<{ name: string; pid: number; isDeleted: boolean }[]> {
+  const leaders = (await listProcesses(labNames(lab).namespace)).filter(({ pid, session }) => pid === session)
+  const hosts = leaders.map(async ({ pid }) => {
+    const link = await readlink(`/proc/${pid}/cwd`).catch(() => '')
+    const folder = link.replace(/ \(deleted\)$/, '')
+    return basename(dirname(folder)) === 'hosts' ? [{ name: basename(folder), pid, isDeleted: folder !== link }] : []
+  })
+  return (await Promise.all(hosts)).flat()
+}
+
+export async function isOrphaned(lab: string): Promise<boolean> {
+  const hosts = await findRunningHosts(lab)
+  return hosts.length > 0 && hosts.every(host => host.isDeleted)
+}
+
+/** Writes the records of the lab's network and running hosts, from what the kernel shows. */
+export async function recoverRecords(lab: string, layout: LabLayout): Promise<void> {
+  const { namespace, uplink } = await visibleParts(lab)
+  if (process.getuid?.() !== 0 || (!namespace && !uplink)) return
+  const [card] = networkInterfaces()[labNames(lab).uplink] ?? []
+  writeRecord(layout.network, { subnet: card?.cidr ?? 'unknown', addresses: {} })
+  for (const { name, pid } of await findRunningHosts(lab)) {
+    const identity = await identify(pid)
+    if (identity) writeFileAtomically(layout.host(name).process, JSON.stringify(identity))
+  }
+}
+
+const exists = (path: string): Promise<boolean> =>
+  access(path).then(
+    () => true,
+    () => false,
+  )

@@ -1,0 +1,214 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { access, chmod, constants, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { unlessAborted } from '../../engine/connection/failures.ts'
+import { AndamioError, exitCode } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { inBytes } from '../../engine/state/layout.ts'
+import type { NetworkSpec } from './names.ts'
+
+/** Shared state of all labs on this machine. Empty after a reboot, like the settings that it remembers. */
+export const sharedFolder = '/run/andamio'
+
+/** Changing routes and rules takes a second, but much longer on a busy machine. */
+const limit = 300
+
+export interface LockSpec {
+  readonly folder?: string
+  readonly limitSeconds?: number
+  /** Ends the wait for the lock, but not the work that holds it. */
+  readonly signal?: AbortSignal | undefined
+  /** Called if the lock is not free at once. */
+  readonly waiting?: ((what: string, limitSeconds: number) => void) | undefined
+}
+
+/**
+ * Runs `work` under a lock on what all labs share: routes, forwarding. The kernel holds the lock for a child process
+ * that ends with this one, so a killed run leaves no lock. Throws `machine-locked`, exit 75.
+ */
+export async function withMachineLock<T>(
+  work: () => Promise<T>,
+  { folder = sharedFolder, limitSeconds = limit, signal, waiting }: LockSpec = {},
+): Promise<T> {
+  const lock = ['-w', String(limitSeconds), await prepareLock(folder), 'sh', '-c', 'echo held; cat']
+  // In its own session: an interrupt from the terminal must not release the lock before the work is finished.
+  const holder = spawn('flock', lock, { detached: true, stdio: ['pipe', 'pipe', 'ignore'] })
+  const ended = once(holder, 'close').then(() => undefined)
+  const report = setTimeout(() => waiting?.('another lab to change the network of this machine', limitSeconds), 1000)
+  try {
+    const held = await unlessAborted(signal, Promise.race([once(holder.stdout, 'data'), ended]), () => undefined)
+    if (!held) throw lockNotHad(folder, limitSeconds)
+    clearTimeout(report)
+    return await work()
+  } catch (error) {
+    // While flock waits it does not notice that its input has ended, so kill it. If it has got the lock by now, its
+    // shell ends with its input.
+    holder.kill()
+    throw error
+  } finally {
+    clearTimeout(report)
+    holder.stdin.end()
+    await ended
+  }
+}
+
+/** Every user may read the folder, so that a check without root has no unknowns. Only its owner may open the lock. */
+async function prepareLock(folder: string): Promise<string> {
+  const file = join(folder, 'lock')
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  await writeFile(file, '', { flag: 'a' })
+  await chmod(file, 0o600)
+  await chmod(folder, 0o755)
+  return file
+}
+
+const lockNotHad = (folder: string, limitSeconds: number): AndamioError =>
+  new AndamioError(
+    {
+      code: 'machine-locked',
+      message: 'Timed out waiting for another lab to change the network of this machine',
+      place: join(folder, 'lock'),
+      cause: `the lock was not free within ${limitSeconds} s`,
+      next: `See who holds it with: fuser -v ${join(folder, 'lock')}`,
+    },
+    exitCode.locked,
+  )
+
+/** A kernel setting of this machine that all labs share: raised for the first lab, restored after the last one. */
+export interface MachineSetting {
+  /** Name for sysctl(8). */
+  readonly name: string
+  /** The setting's file. */
+  readonly file: string
+  /** Folder with a file for each lab that needs the setting, and its original value. */
+  readonly ledger: string
+}
+
+/** Forwards packets between the labs and other networks. */
+export const forwarding: MachineSetting = {
+  name: 'net.ipv4.ip_forward',
+  file: '/proc/sys/net/ipv4/ip_forward',
+  ledger: join(sharedFolder, 'forwarding'),
+}
+
+/**
+ * Limit of memory mappings per process. A host is one process here, with a mapping for each page that is not next to
+ * its neighbour. At the limit it hangs: a control plane reaches Linux's default of 65,530 with a few hundred objects.
+ */
+export const mappings: MachineSetting = {
+  name: 'vm.max_map_count',
+  file: '/proc/sys/vm/max_map_count',
+  ledger: join(sharedFolder, 'max-map-count'),
+}
+
+const pageBytes = 4096
+const leastMappings = 2 ** 20
+
+/** One mapping for each page of the largest host: the maximum that a program can need. */
+export const mappingsFor = (hosts: readonly { readonly memory: string }[]): number =>
+  Math.max(leastMappings, ...hosts.map(({ memory }) => Math.ceil(inBytes(memory) / pageBytes)))
+
+/** Not a valid name for a lab. */
+const before = '.before'
+
+export const currentValue = async ({ file }: MachineSetting): Promise<number> => Number(await readFile(file, 'utf8'))
+
+/** Raises the setting if it is too low, and records the lab as a user. The caller holds the machine's lock. */
+export async function raiseSetting(lab: string, wanted: number, setting: MachineSetting): Promise<void> {
+  const { file, ledger } = setting
+  await mkdir(ledger, { recursive: true })
+  const old = await currentValue(setting)
+  // The first lab saves the original value. `wx`: a run that was killed here has saved it already.
+  await writeFile(join(ledger, before), String(old), { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EEXIST') throw error
+  })
+  await writeFile(join(ledger, lab), '')
+  if (old < wanted) await writeFile(file, String(wanted))
+}
+
+/** Restores the setting after the last lab. The caller holds the machine's lock. */
+export async function releaseSetting(lab: string, { file, ledger }: MachineSetting): Promise<void> {
+  await rm(join(ledger, lab), { force: true })
+  const left = await readdir(ledger).catch(() => [])
+  if (left.length !== 1 || left[0] !== before) return
+  const old = (await readFile(join(ledger, before), 'utf8')).trim()
+  if (/^\d+$/.test(old)) await writeFile(file, old)
+  await rm(ledger, { recursive: true })
+}
+
+/**
+ * Explains why local hosts cannot run here: a setting is too low and, as in many containers, cannot be changed. Reads
+ * only.
+ */
+export async function lackOfSetting(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
+  // Other users cannot have local hosts at all. Another check reports that.
+  if (process.platform !== 'linux' || process.getuid?.() !== 0) return undefined
+  const value = await currentValue(setting)
+  if (value >= wanted) return undefined
+  const may = await access(setting.file, constants.W_OK).then(
+    () => true,
+    () => false,
+  )
+  if (may) return undefined
+  return {
+    code: 'local-hosts-impossible',
+    message: 'Local hosts cannot run on this machine',
+    place: setting.file,
+    cause: `${setting.name} is ${value}, they need ${wanted}, and this machine does not permit changing it`,
+    next: `In a container, set it on the machine that runs the container: sysctl -w ${setting.name}=${wanted}`,
+  }
+}
+
+type SettingState = { readonly value: number; readonly labs: readonly string[]; readonly before: number | null }
+type Spec = Pick<NetworkSpec, 'lab' | 'signal' | 'waiting'>
+
+/** The setting, raised for as long as the lab exists. */
+export function machineSetting(spec: Spec, wanted: number, setting: MachineSetting): Resource<SettingState, undefined> {
+  return {
+    kind: 'machine-setting',
+    id: setting.name,
+    probe: onOperator(() => look(setting)),
+    diff(is) {
+      if (is.is === 'absent') return [{ attribute: 'value', before: null, after: wanted }]
+      const { value, labs, before } = is.state
+      if (value < wanted) return [{ attribute: 'value', before: value, after: wanted }]
+      // If the value was high enough before any lab, nothing has to be recorded.
+      if (before === null || before >= wanted || labs.includes(spec.lab)) return []
+      return [{ attribute: `kept for ${spec.lab}`, before: false, after: true }]
+    },
+    apply: () => withMachineLock(() => raiseSetting(spec.lab, wanted, setting), spec),
+  }
+}
+
+/** Releases the setting. Its original value is restored if no other lab needs it. */
+export function noMachineSetting(spec: Spec, setting: MachineSetting): Resource<SettingState, undefined> {
+  return {
+    kind: 'machine-setting',
+    id: setting.name,
+    probe: onOperator(() => look(setting)),
+    diff(is) {
+      if (is.is === 'absent' || !is.state.labs.includes(spec.lab)) return []
+      const { value, labs, before } = is.state
+      if (labs.length > 1) return [{ attribute: `kept for ${spec.lab}`, before: true, after: null }]
+      return [{ attribute: 'value', before: value, after: before }]
+    },
+    apply: () => withMachineLock(() => releaseSetting(spec.lab, setting), spec),
+  }
+}
+
+async function look(setting: MachineSetting): Promise<Answer<SettingState>> {
+  // There is nothing to read on other systems than Linux; `foresee` refuses those machines.
+  if (process.platform !== 'linux') return absent
+  const value = await currentValue(setting)
+  try {
+    const labs = (await readdir(setting.ledger)).filter(name => name !== before)
+    return present({ value, labs, before: Number(await readFile(join(setting.ledger, before), 'utf8')) })
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code === 'ENOENT') return present({ value, labs: [], before: null })
+    if (code === 'EACCES') return unknown(`only root may read which labs need ${setting.name}`)
+    throw error
+  }
+}

@@ -1,0 +1,311 @@
+import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
+import type { Change, Failure } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import {
+  addressIn,
+  allot,
+  type Cidr,
+  diffSubnet,
+  findSubnetConflict,
+  freeSubnet,
+  operatorNumber,
+  overlaps,
+  readRecord,
+  removeRecord,
+  subnetsOfOthers,
+  switchNumber,
+  writeRecord,
+} from '../../engine/state/subnet.ts'
+import { runHere } from './command.ts'
+import { labOfAnother, visibleParts } from './lab-of-another.ts'
+import { currentValue, forwarding, raiseSetting, releaseSetting, withMachineLock } from './machine-setting.ts'
+import { type LabNames, labNames, type NetworkSpec } from './names.ts'
+
+export type NetworkState = {
+  readonly subnet: string
+  readonly addresses: Readonly<Record<string, string>>
+  readonly namespace: boolean
+  readonly uplink: boolean
+  readonly firewall: boolean
+  readonly forwarding: boolean
+}
+
+const parts = ['namespace', 'uplink', 'firewall', 'forwarding'] as const
+
+/**
+ * The lab's network: a switch in its own namespace, the operator's cable to it, a route to other networks, and an
+ * address for each host.
+ */
+export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+  return {
+    kind: 'lab-network',
+    id: spec.lab,
+    probe: onOperator(() => look(spec)),
+    diff(is) {
+      const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
+      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
+      const { state } = is
+      const missing: Change[] = parts
+        .filter(part => !state[part])
+        .map(attribute => ({ attribute, before: false, after: true }))
+      const unnamed = spec.hosts.filter(
+        ({ name, address }) => !state.addresses[name] || (address && state.addresses[name] !== address),
+      )
+      return [
+        ...diffSubnet(state.subnet, spec.subnet),
+        ...missing,
+        ...unnamed.map(({ name, address }) => ({
+          attribute: `address of ${name}`,
+          before: state.addresses[name] ?? null,
+          after: address ?? { late: 'the next free address' },
+        })),
+      ]
+    },
+    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, spec.subnet) : undefined),
+    apply: () =>
+      withMachineLock(async () => {
+        const record = readRecord(spec.record)
+        const subnet = await subnetFor(spec)
+        writeRecord(spec.record, { subnet, addresses: allot(subnet, spec.hosts, record?.addresses ?? {}) })
+        await raiseSetting(spec.lab, 1, forwarding)
+        await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet))
+      }, spec),
+  }
+}
+
+/** Removes the network. */
+export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+  return {
+    kind: 'lab-network',
+    id: spec.lab,
+    probe: onOperator(() => look(spec)),
+    // Without our record it belongs to another operator's lab of the same name and must stay.
+    diff: is =>
+      is.is === 'absent' || is.state.subnet === ''
+        ? []
+        : [{ attribute: 'subnet', before: is.state.subnet, after: null }],
+    apply: () =>
+      withMachineLock(async () => {
+        await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
+        await releaseSetting(spec.lab, forwarding)
+        removeRecord(spec.record)
+      }, spec),
+  }
+}
+
+/** The lab's subnet, kept or chosen. Throws `lab-name-taken` or `subnet-taken`, or a usage error of the inventory. */
+async function subnetFor(spec: NetworkSpec): Promise<string> {
+  const record = readRecord(spec.record)
+  if (!record) {
+    const another = await labOfAnother(spec)
+    if (another) throw new AndamioError(another)
+    return chooseSubnet(spec)
+  }
+  await refuseTakenSubnet(spec.lab, record.subnet)
+  return record.subnet
+}
+
+/**
+ * Returns reasons why the network cannot be created on this machine now. Throws errors in the inventory itself. Reads
+ * only.
+ */
+export async function lackOfNetwork(spec: NetworkSpec): Promise<Failure | undefined> {
+  // Other systems than Linux cannot have it at all. Another check reports that.
+  if (process.platform !== 'linux') return undefined
+  try {
+    await subnetFor(spec)
+    return undefined
+  } catch (error) {
+    if (!(error instanceof AndamioError) || error.exit === exitCode.usage) throw error
+    return error.failure
+  }
+}
+
+/** Checks what the kernel shows to every user. Only the firewall needs root, and is read only if the network exists. */
+async function look({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
+  const { firewallTable } = labNames(lab)
+  const known = readRecord(record)
+  const seen = await visibleParts(lab)
+  if (!known && !seen.namespace && !seen.uplink) return absent
+  if (process.getuid?.() !== 0) return unknown('only root may read the firewall of this machine')
+  const firewall = await runHere(
+    'reading the firewall',
+    sh`nft list table ip ${firewallTable} >/dev/null 2>&1 && echo yes || :`,
+  )
+  return present({
+    subnet: known?.subnet ?? '',
+    addresses: known?.addresses ?? {},
+    ...seen,
+    firewall: firewall !== '',
+    forwarding: (await currentValue(forwarding)) > 0,
+  })
+}
+
+/** Subnet for a lab that has none yet: the inventory's, otherwise a free one. */
+export async function chooseSubnet(spec: NetworkSpec): Promise<Cidr> {
+  validateSpec(spec)
+  const { lab, record, subnet } = spec
+  const taken = [...(await routesOfOthers(lab)), ...(await subnetsOfOthers(record))]
+  const chosen = subnet ?? freeSubnet(taken)
+  if (!chosen) throw subnetTaken(lab, 'every subnet that a lab may take')
+  if (taken.some(other => overlaps(chosen, other))) throw subnetTaken(lab, chosen)
+  return chosen
+}
+
+/**
+ * Throws if something else now uses the lab's subnet. The hosts store their addresses on disk, so it cannot move. A
+ * wider route, such as a VPN's, is harmless, because the lab's own is more specific.
+ */
+async function refuseTakenSubnet(lab: string, subnet: Cidr): Promise<void> {
+  const near = (await routesOfOthers(lab)).filter(other => Number(other.split('/')[1] ?? 32) >= 24)
+  if (near.some(other => overlaps(subnet, other))) throw subnetTaken(lab, subnet)
+}
+
+/** Addresses are only valid in their network, and a network smaller than ours has too few of them. */
+function validateSpec({ hosts, subnet }: NetworkSpec): void {
+  const stray = hosts.find(({ address }) => address && !(subnet && overlaps(subnet, address)))
+  if (stray) {
+    const message = `host ${stray.name} asks for ${stray.address}, which is not in the subnet of the inventory`
+    throw usageError({
+      code: 'address-outside',
+      message,
+      next: 'Set local: { subnet: ... } to a network that contains it.',
+    })
+  }
+  if (subnet && Number(subnet.split('/')[1]) > 24)
+    throw usageError({
+      code: 'subnet-small',
+      message: `subnet ${subnet} is too small`,
+      next: 'Give it a /24 or wider.',
+    })
+}
+
+/** Networks that this machine routes to, without the lab's own and the default route. */
+async function routesOfOthers(lab: string): Promise<Cidr[]> {
+  const { uplink } = labNames(lab)
+  // A machine without `ip` has no lab. A run that creates one installs it first.
+  const script = 'if command -v ip >/dev/null; then ip -j -4 route show table all; fi'
+  const list = JSON.parse((await runHere('reading the routes', script)) || '[]') as Route[]
+  return list.filter(({ dev, dst }) => dev !== uplink && /^[0-9.]+(\/[1-9]\d*)?$/.test(dst)).map(({ dst }) => dst)
+}
+
+interface Route {
+  readonly dst: string
+  readonly dev?: string
+}
+
+const subnetTaken = (lab: string, subnet: string): AndamioError =>
+  new AndamioError({
+    code: 'subnet-taken',
+    message: `Lab ${lab} cannot create its network: ${subnet} is in use on this machine`,
+    cause: 'a route of this machine, or another lab, covers it',
+    next: '`ip route` shows what uses it. Set another one with local: { subnet: ... }, after `down` if the lab has hosts.',
+  })
+
+/**
+ * Creates the lab's network. Run again, it completes what is missing. The lab's namespace holds a switch (a bridge) and
+ * one cable (a veth pair) per host. One more cable leads to the operator, whose end is the gateway. So the lab is one
+ * hop away from this machine, and none of it is visible in other namespaces.
+ */
+export function makeNetwork(names: LabNames, subnet: string): string {
+  const { namespace, uplink, tag } = names
+  return sh`
+[ -e ${`/run/netns/${namespace}`} ] || ip netns add ${namespace}
+ip netns exec ${namespace} sysctl -qw net.ipv6.conf.all.disable_ipv6=1 net.ipv6.conf.default.disable_ipv6=1
+ip -n ${namespace} link set lo up
+ip -n ${namespace} link show switch >/dev/null 2>&1 || ip -n ${namespace} link add switch type bridge forward_delay 0
+ip -n ${namespace} addr replace ${withPrefix(subnet, switchNumber)} dev switch
+ip -n ${namespace} link set switch up
+ip link show ${uplink} >/dev/null 2>&1 || ip link add ${uplink} type veth peer name uplink netns ${namespace}
+ip link set ${uplink} alias ${tag}
+sysctl -qw ${`net.ipv6.conf.${uplink}.disable_ipv6=1`}
+ip addr replace ${withPrefix(subnet, operatorNumber)} dev ${uplink}
+ip link set ${uplink} up
+ip -n ${namespace} link set uplink master switch up
+ip -n ${namespace} route replace default via ${addressIn(subnet, operatorNumber)}
+${offloadsOff([uplink])}
+${offloadsOff(['uplink', 'switch'], namespace)}
+nft -f - <<'rules'
+${raw(firewall(names, subnet))}
+rules
+${letThrough(names)}
+`
+}
+
+/** Removes the network, in an order that allows a second run to continue after an interruption. */
+export function removeNetwork(names: LabNames): string {
+  const { namespace, uplink, firewallTable, tag } = names
+  return sh`
+${forget(names)}
+if command -v nft >/dev/null; then
+  nft delete table ip ${firewallTable} 2>/dev/null || ! nft list table ip ${firewallTable} >/dev/null 2>&1
+fi
+if ip link show ${uplink} 2>/dev/null | grep -qx ${`    alias ${tag}`}; then ip link delete ${uplink}; fi
+if [ -e ${`/run/netns/${namespace}`} ]; then ip netns delete ${namespace}; fi
+`
+}
+
+/**
+ * Turns off checksum and segmentation offload: a host reads raw frames from its cable and cannot handle unfinished
+ * checksums or oversized segments.
+ */
+export function offloadsOff(links: readonly string[], namespace?: string) {
+  const inside = namespace ? sh`ip netns exec ${namespace} ` : ''
+  return raw(
+    links.map(link => `${inside}${sh`ethtool -K ${link} tx off rx off tso off gso off gro off >/dev/null`}`).join('\n'),
+  )
+}
+
+/** One table of our own, replaced in one transaction. The inventory has validated the names in it. */
+function firewall({ uplink, firewallTable }: LabNames, subnet: string): string {
+  return `table ip ${firewallTable} {}
+delete table ip ${firewallTable}
+table ip ${firewallTable} {
+  chain leave {
+    type nat hook postrouting priority srcnat; policy accept;
+    ip saddr ${subnet} oifname != "${uplink}" masquerade
+  }
+  chain fit {
+    type filter hook forward priority mangle; policy accept;
+    iifname "${uplink}" tcp flags syn tcp option maxseg size set rt mtu
+    oifname "${uplink}" tcp flags syn tcp option maxseg size set rt mtu
+  }
+}`
+}
+
+/** Waits for iptables' lock, which others hold briefly. Status 4 means that it is still locked, so nothing is known. */
+const iptables = raw('iptables -w 10')
+
+/**
+ * Adds rules to iptables if it drops unknown traffic, as it does with container engines: a table of our own cannot
+ * override that.
+ */
+function letThrough({ uplink, tag }: LabNames) {
+  return raw(sh`
+if command -v iptables >/dev/null; then
+  rules=$(${iptables} -S FORWARD) || [ $? -ne 4 ]
+  if printf '%s\n' "$rules" | grep -qxe '-P FORWARD DROP'; then
+    for direction in -i -o; do
+      ${iptables} -C FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT 2>/dev/null ||
+        ${iptables} -I FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT
+    done
+  fi
+fi`)
+}
+
+/** Repeats until no rule is left. Any error of iptables other than the lock means that there is none. */
+function forget({ uplink, tag }: LabNames) {
+  return raw(sh`
+if command -v iptables >/dev/null; then
+  for direction in -i -o; do
+    status=0
+    while [ $status -eq 0 ]; do
+      said=$(${iptables} -D FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT 2>&1) || status=$?
+    done
+    if [ $status -eq 4 ]; then printf '%s\n' "$said" >&2; exit 4; fi
+  done
+fi`)
+}
+
+const withPrefix = (subnet: string, number: number): string => `${addressIn(subnet, number)}/${subnet.split('/')[1]}`

@@ -1,0 +1,115 @@
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
+import { promisify } from 'node:util'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { identify } from '../../engine/process/identity.ts'
+import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
+
+suiteNeeds('linux')
+
+it.each([
+  [{ platform: 'darwin', arch: 'arm64', uid: 501 }, 'need Linux, and this is darwin'],
+  [{ platform: 'linux', arch: 'arm64', uid: 0 }, 'need an x86-64 CPU, and this one is arm64'],
+  [{ platform: 'linux', arch: 'x64', uid: 1000 }, 'need root'],
+])('explains why %o cannot run local hosts', (machine, why) => expect(cannotBe(machine)).toContain(why))
+
+it('accepts root on Linux x86-64', () => {
+  expect(cannotBe({ platform: 'linux', arch: 'x64', uid: 0 })).toBeUndefined()
+})
+
+const gib = 2 ** 30
+
+it('reads sizes as the kernel does', () => {
+  expect(inBytes('512M')).toBe(gib / 2)
+  expect(inBytes('3G')).toBe(3 * gib)
+  expect(gigabytes(1.5 * gib)).toBe('1.5 GiB')
+})
+
+it('finds room for five hosts on a machine with 8 GiB, and for none if one resource is short', () => {
+  const hosts = ['3G', '2G', '2G', '2G', '1G'].map(inBytes)
+  const room = { memoryFile: 7 * gib, memory: 7 * gib, disk: 20 * gib }
+  expect(shortOf(hosts, room)).toEqual([])
+  expect(shortOf(hosts, { ...room, memoryFile: 2 * gib }).map(({ what }) => what)).toEqual(['room for memory files'])
+  expect(shortOf(hosts, { ...room, memory: gib, disk: gib }).map(({ what }) => what)).toEqual(['memory', 'disk'])
+})
+
+it('works on this machine before the folders exist', async () => {
+  const nowhere = '/nowhere/of/this/lab'
+  expect(await lackOfRoom([{ memory: '1M' }], nowhere)).toBeUndefined()
+  expect(await lackOfRoom([{ memory: '999999G' }], nowhere)).toMatchObject({
+    code: 'no-room',
+    cause: expect.stringMatching(/room for memory files: .* needed; memory: /),
+  })
+})
+
+it('requires nothing if every host exists already', () => {
+  expect(shortOf([], { memoryFile: 0, memory: 0, disk: 0 })).toEqual([])
+})
+
+const folder = useEmptyFolder()
+const layout = labLayout(folder).host('w')
+let child: ChildProcess | undefined
+
+beforeEach(async () => {
+  await mkdir(layout.folder, { recursive: true })
+  await writeFile(layout.disk, '')
+  await truncate(layout.disk, 16 * 2 ** 30)
+})
+afterEach(() => {
+  child?.kill('SIGKILL')
+  child = undefined
+})
+
+/** A process with the command line of a host's kernel. */
+async function starts(...words: readonly string[]): Promise<void> {
+  const shell = spawn('sh', ['-c', 'echo; read -r _', 'linux', ...words], { stdio: ['pipe', 'pipe', 'ignore'] })
+  child = shell
+  // Its command line is empty until the exec has ended.
+  await once(shell.stdout, 'data')
+  await writeFile(layout.process, JSON.stringify(await identify(child.pid ?? 0)))
+}
+
+const differs = (memory: string, cpus: number, disk?: string, release: 'bookworm' | 'trixie' = 'bookworm') =>
+  sizeDiffers({ name: 'w', memory, cpus, disk, release, restart: 'off, up', recreate: 'down, up' }, layout)
+
+it('reports nothing if a host matches the inventory, in any spelling', async () => {
+  await starts('mem=2G', 'ncpus=1', 'root=/dev/ubda')
+  expect(await differs('2048M', 1)).toEqual([])
+  expect(await differs('2G', 1, '16G')).toEqual([])
+})
+
+it('reports which changes a running host gets at its next start, and which it never gets', async () => {
+  await starts('mem=2G', 'ncpus=1')
+  const memory =
+    /^w was started with memory: 2G, cpus: 1; the inventory's memory: 3G, cpus: 1 apply from its next start\. To apply them now: off, up$/
+  expect(await differs('3G', 1)).toEqual([expect.stringMatching(memory)])
+  expect(await differs('2G', 2)).toEqual([expect.stringContaining('cpus: 2 apply')])
+  expect(await differs('2G', 1, '20G')).toEqual([
+    expect.stringMatching(
+      /^w has a disk of 16\.0 GiB, .* inventory's is 20G\. To recreate the host, without its data: down, up$/,
+    ),
+  ])
+  expect(await differs('3G', 1, '20G')).toHaveLength(2)
+})
+
+it.runIf(needs('mkfs.ext4'))('reports that a host keeps the release on its disk', async () => {
+  expect(await differs('2G', 1, undefined, 'trixie')).toEqual([
+    "w runs Debian 12; the inventory's is 13. To recreate the host, without its data: down, up",
+  ])
+  await truncate(layout.disk, 0)
+  await truncate(layout.disk, 16 * 2 ** 20)
+  await promisify(execFile)('mkfs.ext4', ['-q', '-L', 'trixie', layout.disk])
+  expect(await differs('2G', 1, undefined, 'trixie')).toEqual([])
+  expect(await differs('2G', 1)).toEqual([expect.stringContaining("w runs Debian 13; the inventory's is 12.")])
+})
+
+it('reports nothing for a stopped host, which will start with the new size', async () => {
+  await writeFile(layout.process, JSON.stringify({ ...(await identify(process.pid)), startTime: '1' }))
+  expect(await differs('3G', 2)).toEqual([])
+  await rm(layout.disk)
+  expect(await differs('3G', 2, '20G')).toEqual([])
+})

@@ -1,0 +1,235 @@
+import { access, constants, mkdir, open, readFile, stat, statfs } from 'node:fs/promises'
+import { delimiter, dirname, join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit, Failure } from '../../engine/report/events.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { gigabytes, type HostLayout, inBytes } from '../../engine/state/layout.ts'
+import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
+import { runHere } from './command.ts'
+import { hostRuns, memoryFolder, recordedProcess } from './host-process.ts'
+
+interface PreflightSpec {
+  readonly stateFolder: string
+  readonly emit: Emit
+}
+
+/** Programs that local hosts need, with their Debian packages. */
+const programs: Readonly<Record<string, string>> = {
+  ip: 'iproute2',
+  nft: 'nftables',
+  ethtool: 'ethtool',
+  sysctl: 'procps',
+  flock: 'util-linux',
+}
+
+/** Checks that this machine can run local hosts. Installs the few missing packages, and reports it. */
+export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {
+  const why = cannotBe()
+  if (why) throw new AndamioError(notHere(why))
+  await mkdir(stateFolder, { recursive: true, mode: 0o700 })
+  await installHere(await missingPackages(), emit)
+}
+
+/** Explains why this machine cannot run local hosts at all; undefined if it can. */
+export function cannotBe(
+  { platform, arch, uid }: { platform: string; arch: string; uid: number | undefined } = {
+    platform: process.platform,
+    arch: process.arch,
+    uid: process.getuid?.(),
+  },
+): string | undefined {
+  if (platform !== 'linux') return `they need Linux, and this is ${platform}`
+  if (arch !== 'x64') return `they need an x86-64 CPU, and this one is ${arch}`
+  if (uid !== 0) return 'they need root, for network namespaces: run the same command with sudo'
+  return undefined
+}
+
+async function missingPackages(): Promise<string[]> {
+  const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin', '/usr/bin', '/bin']
+  const there = (path: string) =>
+    access(path, constants.X_OK)
+      .then(() => true)
+      .catch(() => false)
+  const missing = Object.entries(programs).map(async ([program, name]) => {
+    const found = await Promise.all(folders.map(folder => there(join(folder, program))))
+    return found.includes(true) ? [] : [name]
+  })
+  return (await Promise.all(missing)).flat()
+}
+
+export const notHere = (cause: string): Failure => ({
+  code: 'local-hosts-impossible',
+  message: 'Local hosts cannot run on this machine',
+  place: 'this machine',
+  cause,
+  next: 'Or use existing hosts: write their addresses into --inventory static.',
+})
+
+const lockLimitSeconds = 300
+
+/** Installs Debian packages on this machine, and reports it. Does nothing for an empty list. Needs root. */
+export async function installHere(packages: readonly string[], emit: Emit): Promise<void> {
+  if (packages.length === 0) return
+  const began = performance.now()
+  const task = `Installing on this machine: ${packages.join(', ')}`
+  const progress = (ended?: 'ok' | 'failed') =>
+    emit({ type: 'progress', task, seconds: (performance.now() - began) / 1000, ...(ended ? { ended } : {}) })
+  progress()
+  try {
+    const script = sh`export DEBIAN_FRONTEND=noninteractive
+install() { apt-get install -y -qq --no-install-recommends --no-remove -o DPkg::Lock::Timeout=${lockLimitSeconds} ${packages}; }
+install || { apt-get update -qq || :; install; }`
+    await runHere(task, script, { timeoutSeconds: 3 * lockLimitSeconds })
+    progress('ok')
+  } catch (error) {
+    progress('failed')
+    throw error
+  }
+}
+
+/** Free bytes of the resources that hosts use. */
+interface Room {
+  /** Folder of the files that hold the hosts' memory. */
+  readonly memoryFile: number
+  readonly memory: number
+  readonly disk: number
+}
+
+interface Lack {
+  readonly what: string
+  readonly has: number
+  readonly needs: number
+}
+
+/**
+ * Share of its memory that a host really uses: about half in a cluster. If the memory folder is full, the host crashes.
+ */
+const usedShare = 0.55
+/** Amount that a new cluster node writes to its disk. */
+const diskPerHost = 2.5e9
+
+/** Free space that hosts of these sizes need, all in bytes. */
+export const neededFor = (hosts: readonly number[]): { readonly memory: number; readonly disk: number } => ({
+  memory: hosts.reduce((sum, bytes) => sum + bytes, 0) * usedShare,
+  disk: hosts.length * diskPerHost,
+})
+
+/** Lists what is missing to run hosts of these sizes, in bytes; empty if they fit. */
+export function shortOf(hosts: readonly number[], { memoryFile, memory, disk }: Room): Lack[] {
+  const needed = neededFor(hosts)
+  const wants: Lack[] = [
+    { what: 'room for memory files', has: memoryFile, needs: needed.memory },
+    { what: 'memory', has: memory, needs: needed.memory },
+    { what: 'disk', has: disk, needs: needed.disk },
+  ]
+  return wants.filter(({ has, needs }) => has < needs)
+}
+
+/** Returns `no-room` if this machine has too little space for hosts of these sizes. Reads only. */
+export async function lackOfRoom(
+  hosts: readonly { readonly memory: string }[],
+  stateFolder: string,
+): Promise<Failure | undefined> {
+  // Other systems than Linux cannot run them at all. Another check reports that.
+  if (hosts.length === 0 || process.platform !== 'linux') return undefined
+  const lacking = shortOf(
+    hosts.map(({ memory }) => inBytes(memory)),
+    {
+      memoryFile: await freeBytes(memoryFolder),
+      memory: await availableMemory(),
+      disk: await freeBytes(stateFolder),
+    },
+  )
+  return lacking.length > 0 ? noRoom(lacking, stateFolder) : undefined
+}
+
+/** Free space of the file system for a path that need not exist yet. */
+async function freeBytes(path: string): Promise<number> {
+  try {
+    const { bavail, bsize } = await statfs(path)
+    return bavail * bsize
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) throw error
+    return freeBytes(dirname(path))
+  }
+}
+
+async function availableMemory(): Promise<number> {
+  const text = await readFile('/proc/meminfo', 'utf8')
+  return Number(text.match(/^MemAvailable:\s+(\d+) kB$/m)?.[1] ?? 0) * 1024
+}
+
+const noRoom = (lacking: readonly Lack[], stateFolder: string): Failure => ({
+  code: 'no-room',
+  message: "This machine has no room for the lab's hosts",
+  place: `this machine: ${memoryFolder} and ${stateFolder}`,
+  cause: lacking
+    .map(({ what, has, needs }) => `${what}: ${gigabytes(has)} free, ${gigabytes(needs)} needed`)
+    .join('; '),
+  next: `Give the hosts less memory in the inventory, or free some. ${memoryFolder} grows by: mount -o remount,size=100% ${memoryFolder}`,
+})
+
+interface SizeSpec {
+  readonly name: string
+  readonly memory: string
+  readonly cpus: number
+  readonly disk?: string | undefined
+  readonly release: DebianRelease
+  /** Commands that restart and recreate the host, for messages. */
+  readonly restart: string
+  readonly recreate: string
+}
+
+/**
+ * Describes how a host's size differs from the inventory, and how to change it: one sentence each. Memory and
+ * processors are those of the running kernel; a stopped host gets the new ones at its next start. A disk keeps its
+ * size.
+ */
+export async function sizeDiffers(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+  return [...(await asStarted(spec, layout)), ...(await asMade(spec, layout))]
+}
+
+async function asStarted({ name, memory, cpus, restart }: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+  const recorded = await recordedProcess(layout)
+  if (recorded === undefined || !(await hostRuns(layout))) return []
+  const words = (await readFile(`/proc/${recorded.pid}/cmdline`, 'utf8').catch(() => '')).split('\0')
+  const given = (key: string) => words.find(word => word.startsWith(`${key}=`))?.slice(key.length + 1)
+  const [hasMemory, hasCpus] = [given('mem'), given('ncpus')]
+  if (hasMemory === undefined || hasCpus === undefined) return []
+  if (inBytes(hasMemory) === inBytes(memory) && Number(hasCpus) === cpus) return []
+  const has = `memory: ${hasMemory}, cpus: ${hasCpus}`
+  return [
+    `${name} was started with ${has}; the inventory's memory: ${memory}, cpus: ${cpus} apply from its next start. ` +
+      `To apply them now: ${restart}`,
+  ]
+}
+
+async function asMade({ name, disk, release, recreate }: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+  const made = await stat(layout.disk).catch(() => undefined)
+  if (made === undefined) return []
+  const has = await releaseOf(layout.disk)
+  const differs = [
+    ...(disk === undefined || made.size === inBytes(disk)
+      ? []
+      : [`has a disk of ${gigabytes(made.size)}, which cannot change; the inventory's is ${disk}`]),
+    ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
+  ]
+  return differs.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`)
+}
+
+const labelAt = 1024 + 120
+const labelBytes = 16
+
+/**
+ * Reads the label of its ext4 file system, which is set in the image (superblock at byte 1024, `s_volume_name` at 120).
+ */
+async function releaseOf(disk: string): Promise<DebianRelease> {
+  const file = await open(disk)
+  try {
+    const { buffer } = await file.read(Buffer.alloc(labelBytes), 0, labelBytes, labelAt)
+    const label = buffer.toString('latin1').replace(/\0.*$/s, '')
+    return label in debianReleases ? (label as DebianRelease) : 'bookworm'
+  } finally {
+    await file.close()
+  }
+}

@@ -1,0 +1,151 @@
+import { readdir, readFile } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { type TarEntry, tar } from '../../engine/archive/tar.ts'
+import { usageError } from '../../engine/errors.ts'
+import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
+import { type DebianRelease, machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
+
+interface SeedSpec {
+  readonly host: string
+  readonly address: string
+  readonly subnet: string
+  readonly release: DebianRelease
+  /** Path of the kernel program; `modules/<release>` is beside it. */
+  readonly kernel: string
+  readonly hostKey: { readonly private: string; readonly public: string }
+  /** Public key that may log in. */
+  readonly login: string
+  /** For images with cloud-init. */
+  readonly userData?: string
+}
+
+/** Date of the seed's files. It is older than the image's package lists, so that apt considers these lists current. */
+const releaseDay = new Date('2023-06-10T00:00:00Z')
+
+/** Default user of the base image. */
+export const loginUser = 'debian'
+const loginId = 1000
+
+/**
+ * Builds the seed, an archive that turns a copy of the base image into a specific host: it is unpacked at the first
+ * boot, like user data in a cloud. Contains the host's private key.
+ */
+export async function makeSeed(wish: SeedSpec): Promise<Buffer> {
+  const [modules, resolver, archives] = await Promise.all([kernelLists(wish.kernel), hostResolver(), machineArchives()])
+  const file = (path: string, content: string, mode = 0o644): TarEntry => ({ path, mode, content })
+  const home = { uid: loginId, gid: loginId }
+  const proxy = aptProxy()
+  // No proxy reaches the mirror on this machine.
+  const direct = ['http', 'https'].map(
+    scheme => `Acquire::${scheme}::Proxy::${addressIn(wish.subnet, operatorNumber)} "DIRECT";\n`,
+  )
+  return tar(
+    [
+      file('etc/hostname', `${wish.host}\n`),
+      file('etc/hosts', `127.0.0.1 localhost\n127.0.1.1 ${wish.host}\n`),
+      file('etc/resolv.conf', resolver),
+      file('etc/systemd/network/10-vec0.network', networkUnit(wish)),
+      file('etc/ssh/ssh_host_ed25519_key', wish.hostKey.private, 0o600),
+      file('etc/ssh/ssh_host_ed25519_key.pub', wish.hostKey.public),
+      { path: `home/${loginUser}/.ssh/`, mode: 0o700, ...home },
+      { ...file(`home/${loginUser}/.ssh/authorized_keys`, wish.login, 0o600), ...home },
+      file('etc/apt/sources.list.d/debian.sources', sourcesFor(archives, wish.release)),
+      ...(proxy ? [file('etc/apt/apt.conf.d/80-proxy', proxy + direct.join(''), 0o600)] : []),
+      ...(wish.userData === undefined ? [] : cloudSeed(wish.host, wish.userData)),
+      ...modules,
+    ],
+    releaseDay,
+  )
+}
+
+/** cloud-init's NoCloud looks here first. User data may contain secrets. */
+const cloudSeed = (host: string, userData: string): TarEntry[] => [
+  {
+    path: 'var/lib/cloud/seed/nocloud/meta-data',
+    mode: 0o644,
+    content: `instance-id: ${host}\nlocal-hostname: ${host}\n`,
+  },
+  { path: 'var/lib/cloud/seed/nocloud/user-data', mode: 0o600, content: userData },
+]
+
+const networkUnit = ({ address, subnet }: SeedSpec): string => `[Match]
+Name=vec0
+
+[Network]
+Address=${address}/${subnet.split('/')[1]}
+Gateway=${addressIn(subnet, operatorNumber)}
+LinkLocalAddressing=no
+IPv6AcceptRA=no
+`
+
+/** Tells modprobe which modules are built in. */
+async function kernelLists(kernel: string): Promise<TarEntry[]> {
+  const modules = join(dirname(kernel), 'modules')
+  const [release] = await readdir(modules)
+  if (!release) throw new Error(`no release of a kernel in ${modules}`)
+  const names = await readdir(join(modules, release))
+  const files = names.map(async name => ({
+    path: `usr/lib/modules/${release}/${name}`,
+    mode: 0o644,
+    content: await readFile(join(modules, release, name)),
+  }))
+  return [{ path: `usr/lib/modules/${release}/`, mode: 0o755 }, ...(await Promise.all(files))]
+}
+
+/** A resolv.conf that works inside the lab. */
+export const hostResolver = async (): Promise<string> =>
+  resolverFor(await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map(textOf)))
+
+/** apt configuration with this machine's proxy, unless the proxy is on a loopback address. */
+export function aptProxy(environment: Readonly<Record<string, string | undefined>> = process.env): string {
+  return ['http', 'https']
+    .map(scheme => [scheme, environment[`${scheme}_proxy`] ?? environment[`${scheme.toUpperCase()}_PROXY`]] as const)
+    .filter(
+      ([, proxy]) =>
+        proxy && /^https?:\/\/[^\s"]+$/.test(proxy) && !/\/\/(?:[^@/]*@)?(?:127\.|localhost|\[::1\])/.test(proxy),
+    )
+    .map(([scheme, proxy]) => `Acquire::${scheme}::Proxy "${proxy}";\n`)
+    .join('')
+}
+
+const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
+
+/** Used if this machine's own servers are on loopback addresses: Quad9 and Cloudflare. */
+const publicServers = ['9.9.9.9', '1.1.1.1']
+
+/**
+ * Makes a resolv.conf for the hosts from this machine's. Hosts cannot reach a server on a loopback address, so then the
+ * next file is read, which lists the servers behind it: systemd-resolved writes one.
+ */
+export function resolverFor(files: readonly string[]): string {
+  const servers = files.map(reachableServers).find(found => found.length > 0) ?? publicServers
+  const search = files.map(text => text.match(/^\s*search\s+(.+)$/m)?.[1]?.trim()).find(Boolean)
+  return [...(search ? [`search ${search}`] : []), ...servers.map(server => `nameserver ${server}`), ''].join('\n')
+}
+
+const reachableServers = (text: string): string[] =>
+  [...text.matchAll(/^\s*nameserver\s+(\d+\.\d+\.\d+\.\d+)\s*$/gm)]
+    .map(match => match[1] ?? '')
+    .filter(server => !server.startsWith('127.'))
+    .slice(0, 3)
+
+/** Empty user data, for a host with cloud-init whose inventory gives none. */
+const none = '#cloud-config\n{}\n'
+
+/**
+ * Reads the user data for a host's first boot. `path` is relative to the inventory. Throws `user-data-unreadable`, exit
+ * 64.
+ */
+export async function readUserData(host: string, path: string | undefined, inventory: string): Promise<string> {
+  if (path === undefined) return none
+  const file = resolve(inventory, '..', path)
+  return readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    throw usageError({
+      code: 'user-data-unreadable',
+      message: `Cannot read the user data of ${host}`,
+      place: inventory,
+      cause: error.message,
+      next: 'Give `userData` the path of a file, relative to the inventory.',
+    })
+  })
+}

@@ -1,0 +1,156 @@
+import * as z from 'zod'
+import { askTool, type CallTool, callTool, inFlight, readAnswer, toolFailed } from '../shared/call-tool.ts'
+import { type Instance, readInstances } from './instances.ts'
+import { multipass } from './tool.ts'
+
+export interface LaunchSpec {
+  readonly name: string
+  readonly release: string
+  readonly cpus: number
+  /** `2G`, in Multipass's format. */
+  readonly memory: string
+  readonly disk: string
+  /** User data for cloud-init. */
+  readonly userData: string
+}
+
+/**
+ * Timeouts in seconds: for a query; for a start; for a launch, which downloads an image of half a gigabyte, boots it
+ * and runs cloud-init.
+ */
+const limits = { answer: 60, start: 600, stop: 600, launch: 1800, purge: 300 }
+
+export interface Size {
+  readonly cpus?: number | undefined
+  /** Bytes, as the instance sees them: a little less than configured. */
+  readonly memory?: number | undefined
+  readonly disk?: number | undefined
+}
+
+/** Client for the program `multipass`. */
+export class MultipassClient {
+  readonly #signal: AbortSignal | undefined
+  readonly #call: CallTool
+  readonly #asked: () => Promise<ReadonlyMap<string, Instance>>
+  #listed: ReadonlyMap<string, Instance> | undefined
+
+  constructor(signal?: AbortSignal, call: CallTool = callTool) {
+    this.#signal = signal
+    this.#call = call
+    this.#asked = inFlight(async () => readInstances(await this.#ask(['list', '--format', 'json'], limits.answer)))
+  }
+
+  /**
+   * All instances, including other users'. `fresh` skips the cached list, for polling; otherwise it is valid until our
+   * next change.
+   */
+  async list(fresh = false): Promise<ReadonlyMap<string, Instance>> {
+    if (fresh || this.#listed === undefined) this.#listed = await this.#asked()
+    return this.#listed
+  }
+
+  /**
+   * Versions of the program and, if it answers, of its service. Asks for JSON. A version that is too old prints a table
+   * or rejects the option; then it is asked without.
+   */
+  async version(): Promise<string> {
+    const ask = (...args: string[]) =>
+      this.#call(multipass, { args: ['version', ...args], limitSeconds: limits.answer, signal: this.#signal })
+    const answer = await ask('--format', 'json')
+    const text = answer.stdout.toString('utf8')
+    // The client may print its version and still fail, because its service does not answer.
+    const known = tableVersion(text) ?? (answer.code === 0 ? undefined : jsonVersion(text))
+    if (known !== undefined) return known
+    if (answer.code === 0) return readAnswer(multipass, ['version'], text, versionShape).multipass
+    const table = tableVersion((await ask()).stdout.toString('utf8'))
+    if (table === undefined) throw toolFailed(multipass, ['version'], answer)
+    return table
+  }
+
+  /** Details by name. Instances without details are left out. */
+  async sizes(names: readonly string[]): Promise<ReadonlyMap<string, Size>> {
+    if (names.length === 0) return new Map()
+    const { info } = readAnswer(
+      multipass,
+      ['info'],
+      await this.#ask(['info', '--format', 'json', ...names], limits.answer),
+      infoShape,
+    )
+    return new Map(
+      Object.entries(info).map(([name, { cpu_count, memory, disks }]) => {
+        const [disk] = Object.values(disks)
+        return [name, { cpus: numberIn(cpu_count), memory: numberIn(memory?.total), disk: numberIn(disk?.total) }]
+      }),
+    )
+  }
+
+  /**
+   * User data goes through stdin: it contains a key, and the snap may not read files in hidden folders such as the
+   * state folder.
+   */
+  async launch({ name, release, cpus, memory, disk, userData }: LaunchSpec): Promise<void> {
+    const size = ['--cpus', String(cpus), '--memory', memory, '--disk', disk]
+    const timeout = ['--timeout', String(limits.launch)]
+    const args = ['launch', release, '--name', name, ...size, ...timeout, '--cloud-init', '-']
+    await this.#act(args, limits.launch + 60, userData)
+  }
+
+  async start(name: string): Promise<void> {
+    await this.#act(['start', '--timeout', String(limits.start), name], limits.start + 60)
+  }
+
+  async stop(name: string): Promise<void> {
+    await this.#act(['stop', name], limits.stop)
+  }
+
+  /** Recovers a deleted instance; it is stopped afterwards. */
+  async recover(name: string): Promise<void> {
+    await this.#act(['recover', name], limits.answer)
+  }
+
+  /**
+   * Deletes and purges this one instance in any state. `multipass purge` would also purge other users' deleted ones.
+   */
+  async purge(name: string): Promise<void> {
+    await this.#act(['delete', '--purge', name], limits.purge)
+  }
+
+  async #act(args: readonly string[], limitSeconds: number, stdin?: string): Promise<void> {
+    try {
+      await this.#ask(args, limitSeconds, stdin)
+    } finally {
+      this.#listed = undefined
+    }
+  }
+
+  #ask(args: readonly string[], limitSeconds: number, stdin?: string): Promise<string> {
+    const call = { args, limitSeconds, signal: this.#signal, ...(stdin ? { stdin } : {}) }
+    return askTool(multipass, call, this.#call)
+  }
+}
+
+const versionShape = z.object({ multipass: z.string() })
+const tableVersion = (text: string): string | undefined => /^multipass\s+(\d\S*)/.exec(text)?.[1]
+function jsonVersion(text: string): string | undefined {
+  try {
+    return versionShape.parse(JSON.parse(text)).multipass
+  } catch {
+    return undefined
+  }
+}
+
+/** Some versions print numbers as text, some leave them out. */
+const count = z.union([z.number(), z.string()]).optional()
+const infoShape = z.object({
+  info: z.record(
+    z.string(),
+    z.object({
+      cpu_count: count,
+      memory: z.object({ total: count }).optional(),
+      disks: z.record(z.string(), z.object({ total: count })).default({}),
+    }),
+  ),
+})
+
+const numberIn = (value: number | string | undefined): number | undefined =>
+  value === undefined || value === '' || !Number.isFinite(Number(value)) ? undefined : Number(value)

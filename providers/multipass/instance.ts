@@ -1,0 +1,195 @@
+import { setTimeout as pause } from 'node:timers/promises'
+import { stringify } from 'yaml'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
+import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import type { Patience } from '../shared/call-tool.ts'
+import type { MultipassClient } from './client.ts'
+import { describe, drawName, recordedName, recordName, type Status, statusOf } from './instances.ts'
+
+/** Multipass's own state names: `running`, `suspended` ... */
+type InstanceState = { readonly state: string }
+
+interface InstanceSpec {
+  readonly lab: string
+  readonly host: string
+  readonly stateFolder: string
+  readonly release: string
+  readonly cpus: number
+  readonly memory: string
+  readonly disk: string
+  /** Network that the host's address must be in. */
+  readonly network: string | undefined
+  readonly client: MultipassClient
+  /** Called when the instance was launched, not only started. */
+  readonly made?: () => void
+  readonly emit: Emit
+  readonly signal?: AbortSignal | undefined
+  readonly patience?: Patience | undefined
+}
+
+/** An instance that runs and has an address. */
+export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, undefined> {
+  const { host, release, cpus, memory, disk, stateFolder, network, client } = spec
+  const lab = labLayout(stateFolder)
+  return {
+    kind: 'multipass-instance',
+    id: host,
+    probe: onOperator(async () => {
+      const status = await look(spec, lab)
+      if (status === undefined) return absent
+      if (status.is === 'unclear') return unknown(status.why)
+      return present({ state: status.is === 'startable' ? status.state : status.is })
+    }),
+    diff(is) {
+      const before = is.is === 'present' ? is.state.state : null
+      if (before === 'running') return []
+      const made = { release, cpus, memory, disk }
+      const sizes = Object.entries(made).map(([attribute, after]) => ({ attribute, before: null, after }))
+      return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? sizes : [])]
+    },
+    async apply(_, is) {
+      const layout = lab.host(host)
+      const name = recordedName(layout) ?? drawName(spec.lab, host)
+      recordName(layout, name)
+      const userData = () =>
+        cloudConfig({
+          host,
+          login: readPublicKey(lab.loginKey),
+          hostKey: { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) },
+        })
+      await untilItRuns(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
+      if (is.is === 'absent') spec.made?.()
+    },
+  }
+
+  async function untilItRuns({ emit, signal, patience }: InstanceSpec, name: string, launch: () => Promise<void>) {
+    const { limit, every } = patience ?? { limit: 900, every: 2 }
+    let began = performance.now()
+    const results = new Map<string, unknown>()
+    /**
+     * Runs each command only once. Multipass's service continues after its client has given up, so the state of the
+     * instance decides, not the exit status.
+     */
+    const once = async (what: string, act: () => Promise<void>, otherwise: () => AndamioError) => {
+      if (results.has(what)) throw results.get(what) ?? otherwise()
+      emit({ type: 'wait', host, what: `multipass ${what} of ${name}`, limitSeconds: 1800, seconds: 0 })
+      results.set(what, await act().catch((error: unknown) => error))
+      signal?.throwIfAborted()
+      began = performance.now()
+    }
+    for (;;) {
+      const instance = (await client.list(true)).get(name)
+      const status = instance && statusOf(instance, network)
+      if (status?.is === 'running') return
+      const seconds = (performance.now() - began) / 1000
+      const inVain = () => (status ? didNotRun(host, name, status, limit) : vanished(host, name))
+      if (status === undefined) await once('launch', launch, inVain)
+      else if (status.is === 'deleted') await once('recover', () => client.recover(name), inVain)
+      else if (status.is === 'startable') await once('start', () => client.start(name), inVain)
+      else if (seconds > limit) throw [...results.values()].find(Boolean) ?? inVain()
+      else {
+        // Show the errors of earlier commands: they may explain why the wait takes long.
+        const complaints = [...results].flatMap(([what, error]) =>
+          error instanceof AndamioError ? [`multipass ${what}: ${error.failure.cause ?? error.message}`] : [],
+        )
+        const detail = [status.why, ...complaints].join('; ')
+        emit({ type: 'wait', host, what: `instance ${name} to run`, detail, limitSeconds: limit, seconds })
+        await pause(every * 1000, undefined, { signal })
+      }
+    }
+  }
+}
+
+type ExistingInstance = Pick<InstanceSpec, 'host' | 'stateFolder' | 'client'>
+
+/** Deletes the host's instance for good. Only an instance with a name that we generated is touched. */
+export const noMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
+  ...actOnExisting(instance, name => instance.client.purge(name)),
+  diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+})
+
+/** A suspended instance stays so: Multipass could only stop it by discarding its memory. */
+const inactive = ['stopped', 'suspended', 'suspending', 'deleted']
+
+export const stoppedMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
+  ...actOnExisting(instance, name => instance.client.stop(name)),
+  diff: is =>
+    is.is === 'absent' || inactive.includes(is.state.state)
+      ? []
+      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+})
+
+function actOnExisting(
+  { host, stateFolder, client }: ExistingInstance,
+  act: (name: string) => Promise<void>,
+): Omit<Resource<InstanceState, undefined>, 'diff'> {
+  const layout = labLayout(stateFolder).host(host)
+  return {
+    kind: 'multipass-instance',
+    id: host,
+    probe: onOperator(async (): Promise<Answer<InstanceState>> => {
+      const name = recordedName(layout)
+      const instance = name === undefined ? undefined : (await client.list()).get(name)
+      return instance === undefined ? absent : present({ state: instance.state })
+    }),
+    async apply() {
+      const name = recordedName(layout)
+      if (name !== undefined) await act(name)
+    },
+  }
+}
+
+async function look({ host, network, client }: InstanceSpec, lab: LabLayout): Promise<Status | undefined> {
+  const name = recordedName(lab.host(host))
+  if (name === undefined) return undefined
+  const instance = (await client.list()).get(name)
+  return instance && statusOf(instance, network)
+}
+
+type Waiting = Exclude<Status, { is: 'running' }>
+
+const vanished = (host: string, name: string): AndamioError =>
+  new AndamioError({
+    code: 'instance-did-not-run',
+    message: `Multipass launched ${host} but does not list it`,
+    place: `instance ${name}`,
+    cause: 'multipass launch succeeded, but multipass list has no instance of that name',
+    next: 'It may have been removed from outside. Run again.',
+  })
+
+const didNotRun = (host: string, name: string, status: Waiting, limit: number): AndamioError =>
+  new AndamioError({
+    code: 'instance-did-not-run',
+    message: `The instance of ${host} did not run with an address within ${limit} s`,
+    place: `instance ${name}`,
+    cause: describe(status),
+    next: `See \`multipass info ${name}\`. Without an address: a VPN or firewall of this machine may block it, or \`multipass restart ${name}\` helps.`,
+  })
+
+interface CloudSpec {
+  readonly host: string
+  /** Public key that may log in. */
+  readonly login: string
+  readonly hostKey: { readonly private: string; readonly public: string }
+}
+
+/**
+ * User data for cloud-init: the login key, and the host key, which is made here so that the first answer can be
+ * verified. Multipass's own settings are vendor data, which user data overrides one by one; its login key remains.
+ */
+const cloudConfig = ({ host, login, hostKey }: CloudSpec): string =>
+  `#cloud-config\n${stringify(
+    {
+      hostname: host,
+      // Multipass lets cloud-init rewrite /etc/hosts at every boot, without the lab's names.
+      manage_etc_hosts: false,
+      ssh_authorized_keys: [login.trim()],
+      ssh_pwauth: false,
+      ssh_deletekeys: true,
+      ssh_keys: { ed25519_private: hostKey.private, ed25519_public: hostKey.public.trim() },
+    },
+    { lineWidth: 0 },
+  )}`

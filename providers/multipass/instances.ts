@@ -1,0 +1,125 @@
+import { randomBytes } from 'node:crypto'
+import { isIPv4 } from 'node:net'
+import { join } from 'node:path'
+import * as z from 'zod'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { labEndpoint } from '../shared/keys.ts'
+import type { HostLayout, LabLayout } from '../../engine/state/layout.ts'
+import { overlaps } from '../../engine/state/subnet.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { readAnswer } from '../shared/call-tool.ts'
+import { multipass } from './tool.ts'
+
+/** An instance in Multipass's list. */
+export interface Instance {
+  readonly name: string
+  /** In lower case, because Multipass's tables and JSON differ in that: `running`, `delayed shutdown`. */
+  readonly state: string
+  /** The instance's own address first, then those of networks inside it, such as pod bridges. */
+  readonly addresses: readonly string[]
+}
+
+const shape = z.object({
+  list: z.array(z.object({ name: z.string(), state: z.string(), ipv4: z.array(z.string()).default([]) })),
+})
+
+/** Parses `multipass list --format json`, by name. Throws `tool-answer-odd`. */
+export function readInstances(text: string): ReadonlyMap<string, Instance> {
+  const { list } = readAnswer(multipass, ['list'], text, shape)
+  return new Map(
+    list.map(({ name, state, ipv4 }) => [
+      name,
+      // Some versions print N/A if there is no address.
+      { name, state: state.toLowerCase(), addresses: ipv4.filter(isIPv4) },
+    ]),
+  )
+}
+
+/** Default user of Ubuntu's images. */
+const loginUser = 'ubuntu'
+
+/** Multipass's list, or the error of reading it. */
+export type Instances = ReadonlyMap<string, Instance> | Error
+
+/** State of a host, from its recorded name and Multipass's list. */
+export function findInstance(host: string, lab: LabLayout, list: Instances, network: string | undefined): Found {
+  const layout = lab.host(host)
+  const name = recordedName(layout)
+  if (name === undefined) return { is: 'absent' }
+  if (list instanceof Error) return { is: 'unknown', why: list.message }
+  const instance = list.get(name)
+  if (instance === undefined) return { is: 'absent' }
+  const status = statusOf(instance, network)
+  if (status.is === 'unclear') return { is: 'unknown', why: status.why }
+  if (status.is !== 'running')
+    return { is: 'stopped', why: describe(status), ...(status.is === 'on its way' && { isChanging: true }) }
+  const { address } = status
+  return {
+    is: 'running',
+    address,
+    endpoint: labEndpoint(host, layout, address, { user: loginUser, identityFiles: [lab.loginKey] }),
+  }
+}
+
+/** What remains to be done until an instance can be reached. */
+export type Status =
+  | { readonly is: 'running'; readonly address: string }
+  /** Multipass is working on it: wait. */
+  | { readonly is: 'on its way'; readonly why: string }
+  /** It needs a start command. */
+  | { readonly is: 'startable'; readonly state: string }
+  /** Deleted but not purged: it can be recovered. */
+  | { readonly is: 'deleted' }
+  /** Multipass reports an unknown state, or one that this program does not know. */
+  | { readonly is: 'unclear'; readonly why: string }
+
+const underWay = ['starting', 'restarting', 'suspending']
+/** `multipass start` cancels a delayed shutdown. */
+const startable = ['stopped', 'suspended', 'delayed shutdown']
+
+/** `network` selects the address. Without it the first is taken, which Multipass assigned. */
+export function statusOf({ state, addresses }: Instance, network?: string): Status {
+  if (state === 'running') {
+    const address = addresses.find(one => network === undefined || overlaps(network, one))
+    if (address !== undefined) return { is: 'running', address }
+    const others = addresses.length > 0 ? ` in ${network}, only ${addresses.join(', ')}` : ' of it'
+    return { is: 'on its way', why: `it runs, but Multipass shows no address${others}` }
+  }
+  if (underWay.includes(state)) return { is: 'on its way', why: `it is ${state}` }
+  if (startable.includes(state)) return { is: 'startable', state }
+  if (state === 'deleted') return { is: 'deleted' }
+  return { is: 'unclear', why: `Multipass reports its state as ${state}` }
+}
+
+/** Describes an instance that is not running. */
+export function describe(status: Exclude<Status, { is: 'running' }>): string {
+  if (status.is === 'startable') return `it is ${status.state}`
+  return status.is === 'deleted' ? 'it is deleted but not purged yet' : status.why
+}
+
+/**
+ * Generates the name of an instance. Half of it is random and is stored in the lab's folder before the instance is
+ * launched. So the next run knows what a killed run has begun, and other instances for the same host name are never
+ * mistaken for ours.
+ */
+export const drawName = (lab: string, host: string): string =>
+  `${lab}-${host.slice(0, longestHost)}-${randomBytes(4).toString('hex')}`
+
+/** The name becomes a host name, and Linux allows 64 bytes: 20 for the lab, 8 random digits, two hyphens. */
+const longestHost = 30
+
+/** Whether a name has this form for this host, ours or not. Ignores case, as DNS and some file systems do. */
+export function looksLike(lab: string, host: string, name: string): boolean {
+  const start = `${lab}-${host.slice(0, longestHost)}-`
+  const lower = name.toLowerCase()
+  return lower.startsWith(start) && /^[0-9a-f]{8}$/.test(lower.slice(start.length))
+}
+
+const fileOf = ({ folder }: HostLayout): string => join(folder, 'instance.json')
+
+/** Name of the host's instance; undefined if none was ever begun. */
+export const recordedName = (layout: HostLayout): string | undefined =>
+  readJson<{ readonly name: string }>(fileOf(layout))?.name
+
+export const recordName = (layout: HostLayout, name: string): void =>
+  writeFileAtomically(fileOf(layout), `${JSON.stringify({ name })}\n`)

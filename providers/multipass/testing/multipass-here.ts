@@ -1,0 +1,53 @@
+import { join } from 'node:path'
+import { beforeEach } from 'vitest'
+import type { Emit } from '../../../engine/report/events.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { labLayout } from '../../../engine/state/layout.ts'
+import { labHere } from '../../testing/lab-here.ts'
+import type { CallTool } from '../../shared/call-tool.ts'
+import { MultipassClient } from '../client.ts'
+import { recordedName } from '../instances.ts'
+import { multipassProvider } from '../provider.ts'
+import { type Guest, MultipassStandIn, type Remembered } from './stand-in.ts'
+
+export const size = { memory: '2G', cpus: 2 }
+
+/** An instance that gets to run, and gets its addresses, while it is polled. */
+export const comesUp = () => ({ guest: { later: [{ state: 'Running' }, { ipv4: ['192.0.2.7', '10.244.0.1'] }] } })
+
+/** Gives each test in a file a Multipass without instances, and an empty lab `test`. */
+export function multipassHere() {
+  const state = join(useEmptyFolder(), 'state')
+  let standIn: MultipassStandIn
+  const simulate = (instances: Record<string, Guest>, launch?: Remembered['launch']): void => {
+    const behind = { boot: async () => '192.0.2.99', remove: async () => undefined }
+    standIn = new MultipassStandIn({ version: '1.17.0+mac', instances, ...(launch ? { launch } : {}) }, behind)
+  }
+  beforeEach(() => simulate({}))
+
+  const call: CallTool = async (_, { args, stdin }) => {
+    const { code, stdout, stderr } = await standIn.answer(args, stdin)
+    return { code, stdout: Buffer.from(stdout), stderr }
+  }
+  return {
+    simulate,
+    call,
+    provider: (
+      hosts: Readonly<Record<string, object>> = { cp: size },
+      settings = {},
+      emit: Emit = () => undefined,
+      patience = { limit: 5, every: 0.01 },
+    ) =>
+      multipassProvider(
+        { ...labHere('multipass', hosts, settings, state), emit },
+        { client: new MultipassClient(undefined, call), patience },
+      ),
+    calls: (words: string) => standIn.calls.filter(call => call.startsWith(words)),
+    /** Expected name of one of our instances. */
+    ours: (host: string) => recordedName(labLayout(state).host(host)) ?? 'none',
+    state,
+    get standIn() {
+      return standIn
+    },
+  }
+}

@@ -1,0 +1,231 @@
+import { access, constants, stat } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
+import type * as z from 'zod'
+import type { ExecResult } from '../../engine/connection/connection.ts'
+import { firstLine, lastLines } from '../../engine/connection/failures.ts'
+import { exitOf } from '../../engine/connection/local.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { runProgram } from '../../engine/process/run.ts'
+import type { Failure } from '../../engine/report/events.ts'
+
+export interface ToolCall {
+  /** Visible to everyone in the process list: never put a secret here. */
+  readonly args: readonly string[]
+  readonly limitSeconds: number
+  readonly stdin?: string
+  readonly env?: Readonly<Record<string, string>>
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Runs a tool: the real program, or a simulation in tests. */
+export type CallTool = (tool: Tool, call: ToolCall) => Promise<ExecResult>
+
+const here = 'this machine'
+
+/**
+ * Calls the tool and returns its result, whatever its exit status. Throws `tool-missing`, `tool-failed` if it cannot
+ * even be started, and `tool-silent` after the limit.
+ */
+export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> {
+  const program = await findProgram(tool.name, tool.elsewhere)
+  if (program === undefined) throw new AndamioError(toolMissing(tool))
+  const { args, limitSeconds, stdin, env, signal } = call
+  const { stopped, startError, stdout, stderr, ...end } = await runProgram(program, args, {
+    // Force English without colours: the output is matched by patterns and shown to users.
+    env: { ...process.env, LC_ALL: 'C.UTF-8', NO_COLOR: '1', ...env },
+    stdin,
+    cwd: '/',
+    ownGroup: true,
+    timeoutSeconds: limitSeconds,
+    graceSeconds: 1,
+    signal,
+  })
+  if (stopped === 'aborted') throw signal?.reason
+  if (stopped === 'timeout') throw silent(tool, call, lastLines(stderr))
+  if (startError) throw notStarted(tool, program, startError)
+  return { ...exitOf(end), stdout, stderr }
+}
+
+/** Returns the tool's output. Also throws `tool-failed` on a bad exit status, with its last lines and advice. */
+export async function askTool(tool: Tool, call: ToolCall, by: CallTool = callTool): Promise<string> {
+  const result = await by(tool, call)
+  if (result.code === 0) return result.stdout.toString('utf8')
+  throw toolFailed(tool, call.args, result)
+}
+
+/** `words` is the tool's error message, if that is not simply its stderr. */
+export function toolFailed(
+  tool: Tool,
+  args: readonly string[],
+  result: ExecResult,
+  words = said(result),
+): AndamioError {
+  // Skip headings such as "The following errors occurred:", which do not name the cause.
+  const lines = lastLines(words.replace(/^(.*:)[ \t]*\n\s*(?=\S)/, '$1 '))
+  const explained = tool.explains.find(({ when }) => when.test(words))
+  const status = result.signal ? `it was ended by ${result.signal}` : `it ended with status ${result.code}`
+  const cause = lines.length > 0 ? firstLine(lines[0] ?? '', 200) : `${status}, without any output`
+  return new AndamioError({
+    code: 'tool-failed',
+    message: `${named(tool, args)} failed`,
+    place: here,
+    cause,
+    ...(lines.length > 1 || cause.endsWith('...') ? { stderr: lines } : {}),
+    next: explained?.next ?? `Fix the error of ${tool.name} above, then run again: it continues where it stopped.`,
+  })
+}
+
+/** Error for output that this program does not understand. Shows the output. */
+export function oddAnswer(tool: Tool, args: readonly string[], why: string, answer: string): AndamioError {
+  return new AndamioError({
+    code: 'tool-answer-odd',
+    message: `${named(tool, args)} gave an unexpected answer`,
+    place: here,
+    cause: why,
+    stderr: lastLines(plainText(answer.slice(0, 1000))).map(line => firstLine(line, 200)),
+    next: `Run it by hand and compare; a newer version of ${tool.name} may have another format.`,
+  })
+}
+
+/** Parses JSON of a known shape; further fields are ignored. Throws `tool-answer-odd`, which shows the output. */
+export function readAnswer<T>(tool: Tool, args: readonly string[], text: string, shape: z.ZodType<T>): T {
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (error) {
+    throw oddAnswer(tool, args, `it is not JSON: ${(error as Error).message}`, text)
+  }
+  const result = shape.safeParse(value)
+  if (result.success) return result.data
+  const [issue] = result.error.issues
+  const path = issue?.path.join('.') || 'the whole'
+  throw oddAnswer(tool, args, `${path}: ${issue?.message ?? 'unexpected shape'}`, text)
+}
+
+/** Replaces unprintable characters by dots. */
+const plainText = (text: string): string => text.replaceAll(/[\0-\x08\x0b-\x1f\x7f-\x9f\ufffd]+/g, '.')
+
+const said = ({ stdout, stderr }: ExecResult): string => (stderr.trim() === '' ? stdout.toString('utf8') : stderr)
+
+const named = ({ name }: Tool, [command = '']: readonly string[]): string => `${name} ${command}`.trim()
+
+/** The program exists, but its interpreter does not, or it is for another architecture. */
+const notStarted = ({ name, install }: Tool, program: string, { message }: Error): AndamioError =>
+  new AndamioError({
+    code: 'tool-failed',
+    message: `${name} cannot be started on this machine`,
+    place: program,
+    cause: `commands cannot be started: ${message}`,
+    next: `Check that file: its interpreter is missing, or it is for another architecture. ${install}`,
+  })
+
+function silent(tool: Tool, { args, limitSeconds }: ToolCall, stderr: readonly string[]): AndamioError {
+  return new AndamioError({
+    code: 'tool-silent',
+    message: `${named(tool, args)} timed out after ${limitSeconds} s`,
+    place: here,
+    cause: 'it was killed, but what it started may continue',
+    ...(stderr.length > 0 ? { stderr } : {}),
+    next: tool.whenSilent,
+  })
+}
+
+/**
+ * Full path of a program, from PATH or `elsewhere`: sudo and graphical sessions omit folders that a shell has.
+ * In WSL2 it may be a Windows program, `NAME.exe`. Undefined if it is in none.
+ */
+export async function findProgram(
+  name: string,
+  elsewhere: readonly string[],
+  path: string = process.env.PATH ?? '',
+): Promise<string | undefined> {
+  // An empty entry in PATH means the working directory. Skip it, so that nothing is run from there by accident.
+  const folders = [...path.split(delimiter), ...elsewhere].filter(Boolean)
+  for (const file of [name, `${name}.exe`].flatMap(each => folders.map(folder => join(folder, each))))
+    if (await runs(file)) return file
+  return undefined
+}
+
+/** Whether it is an executable file. Folders have the same permission bit. */
+async function runs(file: string): Promise<boolean> {
+  try {
+    await access(file, constants.X_OK)
+    return (await stat(file)).isFile()
+  } catch {
+    return false
+  }
+}
+
+/** An external program that manages machines: how to call it, and how to explain its errors. */
+export interface Tool {
+  /** Name of the program: `multipass`. */
+  readonly name: string
+  /** Folders outside PATH where its installers put it. */
+  readonly elsewhere: readonly string[]
+  /** The oldest version with a feature that we need, and that feature. */
+  readonly oldest: { readonly version: string; readonly for: string }
+  /** How to install it, as a sentence. */
+  readonly install: string
+  /** Advice if it does not answer, as a sentence. */
+  readonly whenSilent: string
+  /** Advice for its error messages; the first match wins. */
+  readonly explains: readonly Explanation[]
+}
+
+interface Explanation {
+  readonly when: RegExp
+  readonly next: string
+}
+
+/** Compares `1.14.0+mac` with `1.11` by the numbers between dots. Text that is not a version is not older. */
+export function isOlder(version: string, oldest: string): boolean {
+  const [are, should] = [version, oldest].map(text => (text.match(/\d+/g) ?? []).slice(0, 3).map(Number))
+  if (!/^\d+\.\d+/.test(version) || !are || !should) return false
+  for (const [index, number] of should.entries()) {
+    const own = are[index] ?? 0
+    if (own !== number) return own < number
+  }
+  return false
+}
+
+export const toolMissing = ({ name, install }: Tool): Failure => ({
+  code: 'tool-missing',
+  message: `${name} is not installed on this machine`,
+  place: 'this machine',
+  cause: `${name} is neither in PATH nor in its usual folders`,
+  next: install,
+})
+
+export const toolTooOld = ({ name, oldest, install }: Tool, version: string): Failure => ({
+  code: 'tool-too-old',
+  message: `${name} ${version} is too old`,
+  place: 'this machine',
+  cause: `${oldest.for} came with ${oldest.version}`,
+  next: install,
+})
+
+/** All callers share one request. */
+export function once<T>(ask: () => Promise<T>): () => Promise<T> {
+  let asked: Promise<T> | undefined
+  return () => {
+    asked ??= ask()
+    return asked
+  }
+}
+
+/** Concurrent callers share one request; later callers start a new one. */
+export function inFlight<T>(ask: () => Promise<T>): () => Promise<T> {
+  let asked: Promise<T> | undefined
+  return () => {
+    asked ??= ask().finally(() => {
+      asked = undefined
+    })
+    return asked
+  }
+}
+
+/** Seconds that a machine may take until it runs and can be reached, and seconds between two polls. */
+export interface Patience {
+  readonly limit: number
+  readonly every: number
+}

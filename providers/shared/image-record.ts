@@ -1,0 +1,154 @@
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Json } from '../../engine/report/events.ts'
+import type { Answer } from '../../engine/resource/resource.ts'
+import { sha256 } from '../../engine/resources/content.ts'
+import type { Provider } from '../../engine/provider/provider.ts'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+
+/** Answers of the hosts of one image, by `kind id`; null if they differ. */
+type Recorded = Record<string, Answer<Json> | null>
+
+/** Stands in for content that differs on every host. No role ever wants such content. */
+const anyHash = 'sha256:another on every host'
+
+/**
+ * First-boot answers of hosts, by image name, in a folder of the cache. An image never changes, so `--check` can
+ * predict the next host from the first one.
+ */
+export class ImageRecord {
+  readonly #folder: string
+  readonly #ofEachMachine: RegExp
+  /** Host and resource of every answer in this run: only the first answer is from an unchanged host. */
+  readonly #answered = new Set<string>()
+
+  /**
+   * `ofEachMachine` matches the `kind id` of answers that do not depend on the image. By default all assertions, which
+   * are about disks, clocks and processors.
+   */
+  constructor(folder: string, ofEachMachine = /^assertion /) {
+    this.#folder = folder
+    this.#ofEachMachine = ofEachMachine
+  }
+
+  /** Whether any image was recorded before. */
+  get some(): boolean {
+    return existsSync(this.#folder) && readdirSync(this.#folder).length > 0
+  }
+
+  /** Undefined if no answer was recorded. */
+  answer(image: string, host: string, kind: string, id: string): Answer<Json> | undefined {
+    const answer = this.#read(image)[withoutName(keyOf(kind, id), host)]
+    return answer ? withName(answer, host) : undefined
+  }
+
+  /** Records the answers of a host created in this run, except for resources it has answered for before. */
+  learn(
+    image: string,
+    host: string,
+    answers: Iterable<readonly [kind: string, id: string, answer: Answer<Json>]>,
+  ): void {
+    const record = this.#read(image)
+    let news = false
+    for (const [kind, id, answer] of answers) {
+      const key = withoutName(keyOf(kind, id), host)
+      const who = JSON.stringify([host, key])
+      if (this.#answered.has(who) || answer.is === 'unknown' || this.#ofEachMachine.test(keyOf(kind, id))) continue
+      this.#answered.add(who)
+      const general = withoutName(answer, host)
+      const before = record[key]
+      if (before === null || JSON.stringify(before) === JSON.stringify(general)) continue
+      record[key] = before === undefined ? general : agreed(before, general)
+      news = true
+    }
+    if (news) writeFileAtomically(this.#file(image), `${JSON.stringify(record, undefined, 2)}\n`)
+  }
+
+  #read(image: string): Recorded {
+    return readJson<Recorded>(this.#file(image)) ?? {}
+  }
+
+  #file(image: string): string {
+    return join(this.#folder, `${image.replaceAll('/', '-')}.json`)
+  }
+}
+
+function agreed(one: Answer<Json>, other: Answer<Json>): Answer<Json> | null {
+  const [first, second] = [one, other].map(answer =>
+    JSON.stringify(answer).replaceAll(/"sha256:[^"]*"/g, `"${anyHash}"`),
+  )
+  return first === second ? (JSON.parse(first as string) as Answer<Json>) : null
+}
+
+const hostMark = '{host}'
+/** Replaces the SHA-256 of a line with only the host name, as in /etc/hostname. */
+const nameHashMark = '{sha256 of host}'
+
+const nameHash = (host: string): string => sha256(`${host}\n`)
+
+/**
+ * Replaces the host's name in an answer by a placeholder, so that it fits any host. Replaces whole strings and final
+ * words only.
+ */
+export function withoutName<T>(value: T, host: string): T {
+  return mapStrings(value, text =>
+    text === nameHash(host)
+      ? nameHashMark
+      : text === host
+        ? hostMark
+        : text.replace(new RegExp(` ${host}$`), ` ${hostMark}`),
+  )
+}
+
+export function withName<T>(value: T, host: string): T {
+  return mapStrings(value, text => text.replaceAll(nameHashMark, nameHash(host)).replaceAll(hostMark, host))
+}
+
+function mapStrings<T>(value: T, map: (text: string) => string): T {
+  const mapped = (part: unknown): unknown => {
+    if (typeof part === 'string') return map(part)
+    if (Array.isArray(part)) return part.map(mapped)
+    if (part === null || typeof part !== 'object') return part
+    return Object.fromEntries(Object.entries(part).map(([key, inner]) => [key, mapped(inner)]))
+  }
+  return mapped(value) as T
+}
+
+/** Key of a resource's answer in the record. */
+export const keyOf = (kind: string, id: string): string => `${kind} ${id}`
+
+interface KnownImage {
+  readonly record: ImageRecord
+  /** Name of a host's image, different for each version; undefined if it is not known yet. */
+  image(host: string): string | undefined
+  /** Hosts created in this run. They are still unchanged. */
+  readonly fresh: ReadonlySet<string>
+  /** Answers that are certain for every such image, without a record. */
+  sure(host: string, kind: string, id: string): Answer<Json> | undefined
+}
+
+/**
+ * Predicts for `--check` how hosts that do not exist yet will answer: certain answers first, then those recorded from
+ * the first hosts of their image.
+ */
+export const knownImage = ({
+  record,
+  image,
+  fresh,
+  sure,
+}: KnownImage): Required<Pick<Provider, 'pristine' | 'learns'>> => ({
+  pristine(host, kind, id) {
+    const name = image(host)
+    return sure(host, kind, id) ?? (name === undefined ? undefined : record.answer(name, host, kind, id))
+  },
+  learns(host, answers) {
+    const name = fresh.has(host) ? image(host) : undefined
+    if (name === undefined) return
+    const rows = [...answers].map(([{ kind, id }, answer]) => [kind, id, answer] as const)
+    record.learn(
+      name,
+      host,
+      rows.filter(([kind, id]) => !sure(host, kind, id)),
+    )
+  },
+})

@@ -1,0 +1,138 @@
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { rm, rmdir } from 'node:fs/promises'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { makeKeyPair } from '../../engine/connection/ssh-keys.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { type HostLayout, labLayout } from '../../engine/state/layout.ts'
+import { forgetAddress } from '../../engine/state/subnet.ts'
+
+export type KeyState = { readonly fingerprint: string }
+
+/** The operator's login key for the lab's hosts, made for this lab only. */
+export const loginKey = (lab: string, stateFolder: string): Resource<KeyState, undefined> =>
+  keyPair('login-key', lab, labLayout(stateFolder).loginKey)
+
+export function noLoginKey(lab: string, stateFolder: string): Resource<KeyState, undefined> {
+  const { loginKey: path, hosts } = labLayout(stateFolder)
+  return {
+    ...keyPair('login-key', lab, path),
+    diff: gone,
+    async apply() {
+      await rmdir(hosts).catch(unlessEmpty)
+      await rm(path, { force: true })
+      // Last, because the presence of the public half shows that the pair is complete.
+      await rm(`${path}.pub`, { force: true })
+    },
+  }
+}
+
+export type HostKeyState = KeyState & {
+  /** Its entry in known_hosts has the host's name, under which connections look for it. */
+  readonly known: boolean
+}
+
+/**
+ * The host's own key, made here so that its first answer can be verified. A lost known_hosts file is written again from
+ * the key.
+ */
+export function hostKey(host: string, layout: HostLayout): Resource<HostKeyState, undefined> {
+  const line = (shown: string): string => [host, ...shown.split(' ').slice(0, 2)].join(' ')
+  const publish = (shown: string): void => writeFileAtomically(layout.knownHosts, `${line(shown)}\n`)
+  const pair = keyPair('host-key', host, layout.hostKey, publish)
+  return {
+    ...pair,
+    probe: onOperator(async () => {
+      const key = look(layout.hostKey)
+      if (key.is !== 'present') return key
+      const lines = existsSync(layout.knownHosts) ? readFileSync(layout.knownHosts, 'utf8').split('\n') : []
+      return present({ ...key.state, known: lines.includes(line(readPublicKey(layout.hostKey))) })
+    }),
+    diff: (is, will) =>
+      is.is === 'present' && !is.state.known
+        ? [{ attribute: 'known', before: false, after: true }]
+        : pair.diff(is, will),
+    async apply(on, is) {
+      if (is.is === 'present') publish(readPublicKey(layout.hostKey))
+      else await pair.apply(on, is)
+    },
+  }
+}
+
+/** Removes a host's key and with it the host's identity: also its folder and its reserved address. */
+export function noHostKey(host: string, stateFolder: string): Resource<KeyState, undefined> {
+  const lab = labLayout(stateFolder)
+  const { hostKey: path, folder } = lab.host(host)
+  return {
+    ...keyPair('host-key', host, path),
+    // Check the folder, not the key: an interrupted removal may have deleted the key only.
+    probe: onOperator(async () => {
+      const key = look(path)
+      return key.is === 'absent' && existsSync(folder) ? present({ fingerprint: 'none' }) : key
+    }),
+    diff: gone,
+    async apply() {
+      forgetAddress(lab.network, host)
+      await rm(folder, { recursive: true, force: true })
+    },
+  }
+}
+
+export const readPublicKey = (path: string): string => readFileSync(`${path}.pub`, 'utf8').trim()
+export const readPrivateKey = (path: string): string => readFileSync(path, 'utf8')
+
+/** `publish` writes what must exist before the pair counts as complete. */
+function keyPair(
+  kind: string,
+  id: string,
+  path: string,
+  publish?: (publicKey: string) => void,
+): Resource<KeyState, undefined> {
+  return {
+    kind,
+    id,
+    probe: onOperator(async () => look(path)),
+    diff: is =>
+      is.is === 'present'
+        ? []
+        : [{ attribute: 'fingerprint', before: null, after: { late: 'a new key, made at creation' } }],
+    async apply() {
+      const { private: secret, public: shown } = makeKeyPair(`andamio ${id}`)
+      // Write the public half last: its presence shows that the pair is complete.
+      writeFileAtomically(path, secret)
+      publish?.(shown)
+      writeFileAtomically(`${path}.pub`, `${shown}\n`)
+    },
+  }
+}
+
+function look(path: string): Answer<KeyState> {
+  try {
+    const [, key = ''] = readPublicKey(path).split(' ')
+    const digest = createHash('sha256').update(Buffer.from(key, 'base64')).digest('base64')
+    return present({ fingerprint: `SHA256:${digest.replace(/=+$/, '')}` })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return absent
+    throw error
+  }
+}
+
+const gone: Resource<KeyState, undefined>['diff'] = is =>
+  is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]
+
+/** Ignores a folder that does not exist or is not empty. */
+function unlessEmpty(error: NodeJS.ErrnoException): void {
+  if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error
+}
+
+/** User and key files for the login. */
+type Login = Pick<SshEndpoint, 'user' | 'identityFiles'> & Partial<Pick<SshEndpoint, 'jump'>>
+
+/** SSH endpoint of a host whose key the lab keeps: port 22, and known under its name whatever its address is. */
+export const labEndpoint = (
+  host: string,
+  { knownHosts: knownHostsFile }: HostLayout,
+  address: string,
+  login: Login,
+): SshEndpoint => ({ jump: [], ...login, address, port: 22, agent: false, knownHostsFile, hostKeyAlias: host })

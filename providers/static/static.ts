@@ -1,0 +1,141 @@
+import { lookup } from 'node:dns/promises'
+import { accessSync, constants, readFileSync, statSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { homedir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { SshConfig } from '../../engine/connection/ssh-config.ts'
+import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
+import { readJump } from '../../engine/connection/ssh-jump.ts'
+import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
+import type { RefuseHost } from '../../engine/inventory/parse.ts'
+import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { Found, Provider, ProviderContext, ProviderPlan } from '../../engine/provider/provider.ts'
+
+const lookupSeconds = 5
+
+/** Existing hosts, at the addresses in the inventory. */
+export function staticProvider({ lab }: ProviderContext): Provider {
+  const nothing: ProviderPlan = { shared: [], hosts: new Map() }
+  return {
+    name: 'static',
+    hostsStay: true,
+    preflight: async () => undefined,
+    find: async () => {
+      const config = configOf(lab)
+      const all = lab.hosts.map(async host => [host.name, await found(host, lab, config)] as const)
+      return new Map(await Promise.all(all))
+    },
+    operatorAddress: () => undefined,
+    create: () => nothing,
+    destroy: () => nothing,
+    pristine: () => undefined,
+  }
+}
+
+/**
+ * Reads the configuration that ssh would use, unless the inventory names another file or none. Throws
+ * `ssh-config-invalid` (exit 64).
+ */
+export function configOf({ settings, file }: LabHosts): SshConfig | undefined {
+  const { sshConfig } = settings as SettingsOf<'static'>
+  return sshConfig === 'none' ? undefined : new SshConfig(sshConfig && besideInventory(sshConfig, file))
+}
+
+/** How to log in to a host: settings from the inventory first, then from ssh's files for its address or its name. */
+export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: SshConfig | undefined): SshEndpoint {
+  const host = { ...(lab.settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
+  const { port, user, agent } = host
+  const asked = {
+    ...{ host: host.address ?? name, port, user, agent },
+    identityFiles: host.key === undefined ? undefined : [besideInventory(host.key, lab.file)],
+    // The inventory has validated them.
+    jump: host.jump?.map(text => readJump(text) ?? { address: text }),
+  }
+  const endpoint = endpointOf(asked, config, 'root')
+  const { sudoPassword } = host
+  if (sudoPassword === undefined || endpoint.user === 'root') return endpoint
+  return { ...endpoint, sudoPassword: sudoPassword === 'ask' ? sudoPassword : besideInventory(sudoPassword, lab.file) }
+}
+
+async function found(host: InventoryHost, lab: LabHosts, config: SshConfig | undefined): Promise<Found> {
+  const endpoint = loginOf(host, lab, config)
+  const { internal } = host.size as SizeOf<'static'>
+  return { is: 'running', endpoint, address: internal ?? (await numeric(endpoint.address)) }
+}
+
+/** Resolves the address that other hosts use. Keeps a name that cannot be resolved here, as behind a jump host. */
+async function numeric(address: string): Promise<string> {
+  if (isIP(address) !== 0) return address
+  const asked = lookup(address, { family: 4 }).then(
+    ({ address }) => address,
+    () => address,
+  )
+  return Promise.race([asked, setTimeout(lookupSeconds * 1000, address, { ref: false })])
+}
+
+/** Paths in an inventory are relative to its file; `~` is the operator's home. */
+export const besideInventory = (path: string, file: string): string =>
+  path.startsWith('~/') ? join(homedir(), path.slice(2)) : resolve(file, '..', path)
+
+/** Refuses unusable key files. Otherwise the only error would be that the host accepts none of our keys. */
+export function refuseMissingKeys({ provider, settings, hosts, file }: LabHosts, refuse: RefuseHost): void {
+  if (provider !== 'static') return
+  for (const { name, size } of hosts) {
+    const { key } = { ...(settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
+    const trouble = key === undefined ? undefined : troubleWith(besideInventory(key, file))
+    if (trouble !== undefined) refuse(name, `the key file ${key} ${trouble.what}`, trouble.hint, 'key')
+  }
+}
+
+interface Trouble {
+  readonly what: string
+  readonly hint: string
+}
+
+const another = 'give the path of a private key, relative to this file or in ~/, or leave it out and use an agent'
+
+function troubleWith(path: string): Trouble | undefined {
+  try {
+    const stat = statSync(path)
+    if (!stat.isFile()) return { what: 'is not a file', hint: another }
+    accessSync(path, constants.R_OK)
+    if (/^(ssh|ecdsa|sk)-\S+ /.test(readFileSync(path, 'utf8').slice(0, 100)))
+      return { what: 'is a public key', hint: 'give the private one, mostly the same path without .pub' }
+    // As ssh itself does, which `playbooks/ssh.mjs` starts.
+    if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)
+      return { what: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, hint: `chmod 600 ${path}` }
+    return undefined
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    const gone = code === 'ENOENT' || code === 'ENOTDIR'
+    return { what: gone ? 'does not exist' : `cannot be read: ${message}`, hint: another }
+  }
+}
+
+/**
+ * Refuses hosts without an address, either in the inventory or as HostName in ssh's files. Names that only a resolver
+ * knows must be written out: otherwise a forgotten address would send us looking for the host on the internet. Also
+ * refuses two names for one machine, which would get two roles at once.
+ */
+export function refuseUnplaced(lab: LabHosts, refuse: RefuseHost): void {
+  if (lab.provider !== 'static') return
+  const config = configOf(lab)
+  const owners = new Map<string, InventoryHost>()
+  for (const host of lab.hosts) {
+    const { name, size } = host
+    const { address, port, jump } = loginOf(host, lab, config)
+    if (size.address === undefined && address === name) {
+      const hint =
+        'give its address, or a name that is looked up; or a HostName in ~/.ssh/config for a Host of this name'
+      refuse(name, 'has no address', hint)
+    }
+    const key = JSON.stringify([address, port, jump.map(hop => [hop.address, hop.port])])
+    const other = owners.get(key)
+    owners.set(key, host)
+    // The inventory's own check reports addresses that are written alike.
+    if (other !== undefined && (other.size.address ?? other.name) !== (size.address ?? name))
+      refuse(name, `is at the address of ${other.name}, too: ${address}`, `${name} needs one of its own`, 'address')
+  }
+}

@@ -1,0 +1,117 @@
+import { setTimeout as pause } from 'node:timers/promises'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import type { Patience } from '../shared/call-tool.ts'
+import { statusOf, type VagrantClient } from './client.ts'
+
+/** State name of the machine's provider: `running`, `poweroff` ... */
+export type MachineState = { readonly state: string }
+
+export interface VagrantMachineSpec {
+  readonly host: string
+  /** Its name in the Vagrantfile. */
+  readonly machine: string
+  readonly client: VagrantClient
+  /** Whether Vagrant has ever made a machine here. If not, it is not called. */
+  readonly begun: () => boolean
+  /** Called when the machine was created, not only started. */
+  readonly made?: () => void
+  readonly emit: Emit
+  readonly signal?: AbortSignal | undefined
+  readonly patience?: Patience | undefined
+}
+
+/** A machine that runs. */
+export function vagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
+  return {
+    kind: 'vagrant-machine',
+    id: wish.host,
+    probe: onOperator(async () => {
+      const answer = await look(wish)
+      if (answer.is !== 'present' || statusOf(answer.state) !== 'unclear') return answer
+      return unknown(`Vagrant reports its state as ${answer.state.state}`)
+    }),
+    diff(is) {
+      const before = is.is === 'present' ? is.state.state : null
+      return before === 'running' ? [] : [{ attribute: 'state', before, after: 'running' }]
+    },
+    async apply(_, is) {
+      await untilItRuns(wish)
+      if (is.is === 'absent') wish.made?.()
+    },
+  }
+}
+
+/** A machine that does not run. A saved one stays so, because `vagrant halt` would discard its memory. */
+export const haltedVagrantMachine = (wish: VagrantMachineSpec): Resource<MachineState, undefined> => ({
+  ...vagrantMachine(wish),
+  diff: is =>
+    is.is === 'absent' || statusOf(is.state) === 'startable'
+      ? []
+      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+  apply: () => wish.client.halt(wish.machine),
+})
+
+/** Destroys the machine and its disk. Only for a project of our own. */
+export function noVagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
+  return {
+    kind: 'vagrant-machine',
+    id: wish.host,
+    probe: onOperator(() => look(wish)),
+    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+    apply: () => wish.client.destroy(wish.machine),
+  }
+}
+
+async function look({ machine, client, begun }: VagrantMachineSpec): Promise<Answer<MachineState>> {
+  if (!begun()) return absent
+  const found = (await client.machines()).get(machine)
+  return found === undefined || statusOf(found) === 'absent' ? absent : present({ state: found.state })
+}
+
+async function untilItRuns({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
+  const { limit, every } = patience ?? { limit: 300, every: 3 }
+  let began = performance.now()
+  let started = false
+  for (;;) {
+    const machines = await client.machines(true)
+    const found = machines.get(machine)
+    if (found === undefined) throw noSuchMachine(host, machine, [...machines.keys()])
+    const status = statusOf(found)
+    if (status === 'running') return
+    const seconds = (performance.now() - began) / 1000
+    if (status === 'on its way' && seconds < limit) {
+      const detail = `it is ${found.state}`
+      emit({ type: 'wait', host, what: `machine ${machine} to run`, detail, limitSeconds: limit, seconds })
+      await pause(every * 1000, undefined, { signal })
+    } else if (started || status === 'on its way') throw didNotRun(host, machine, found.state)
+    else {
+      emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })
+      await client.up(machine)
+      started = true
+      began = performance.now()
+    }
+  }
+}
+
+export const noSuchMachine = (host: string, machine: string, machines: readonly string[]): AndamioError => {
+  const alike = machines.find(name => name !== machine && name.toLowerCase() === machine.toLowerCase())
+  return new AndamioError({
+    code: 'machine-unknown',
+    message: `The Vagrantfile has no machine ${machine}`,
+    place: host,
+    cause: alike ? `there is ${alike}, which differs by the case of its letters` : `it has: ${machines.join(', ')}`,
+    next: `Name the machine of ${host} in the inventory: ${host}: { machine: ${alike ?? 'NAME'} }; ${didYouMean(machine, machines, 'there are')}`,
+  })
+}
+
+const didNotRun = (host: string, machine: string, state: string): AndamioError =>
+  new AndamioError({
+    code: 'machine-did-not-run',
+    message: `The machine of ${host} does not run after vagrant up`,
+    place: `machine ${machine}`,
+    cause: `its provider reports: ${state}`,
+    next: 'Check its console in the hypervisor, or run `vagrant up --debug` in its folder; then run again.',
+  })

@@ -1,0 +1,246 @@
+import { randomUUID } from 'node:crypto'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { AndamioError } from '../../engine/errors.ts'
+import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { quote } from '../../engine/shell/quote.ts'
+import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { noHostKey } from '../shared/keys.ts'
+import { inBytes, labLayout } from '../../engine/state/layout.ts'
+import { readRecord } from '../../engine/state/subnet.ts'
+import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
+import { besideInventory } from '../static/static.ts'
+import { type CallTool, isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
+import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { boxOf, defaultBox, installedVersion } from './box.ts'
+import { VagrantClient, vagrant } from './client.ts'
+import { findMachines, machineBegun } from './find.ts'
+import { knownMachine } from './host-key.ts'
+import { haltedVagrantMachine, noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
+import {
+  inProject,
+  machineFile,
+  noMachineFile,
+  noVagrantfile,
+  noVagrantNetwork,
+  projectFolder,
+  vagrantfile,
+  vagrantNetwork,
+  writtenSize,
+} from './project.ts'
+
+/** Replaced in tests. */
+export interface VagrantParts {
+  readonly call?: CallTool
+  readonly patience?: Patience
+}
+
+/**
+ * Vagrant machines on this machine. They come from our Vagrantfile, generated from the inventory in the lab's state
+ * folder, or from the operator's own, whose machines are started and stopped but never removed.
+ */
+export function vagrantProvider(context: ProviderContext, { call, patience }: VagrantParts = {}): Provider {
+  const { lab, stateFolder, cacheFolder, emit, signal } = context
+  const layout = labLayout(stateFolder)
+  const settings = lab.settings as SettingsOf<'vagrant'>
+  const own = settings.folder === undefined
+  const folder = settings.folder === undefined ? projectFolder(stateFolder) : besideInventory(settings.folder, lab.file)
+  const client = new VagrantClient(folder, settings.hypervisor, signal, call)
+  const hosts = lab.hosts.map(({ name, size }) => {
+    const { machine = name, ...rest } = size as SizeOf<'vagrant'>
+    return { name, machine, ...rest }
+  })
+  const network = {
+    lab: lab.name,
+    record: layout.network,
+    hosts: hosts.map(({ name, address }) => ({ name, ...(address ? { address } : {}) })),
+    subnet: settings.network,
+  }
+  const box = boxOf(lab)
+  const fresh = new Set<string>()
+  const begun = (machine: string) => () => machineBegun(folder, machine)
+  const ofHost = (name: string, machine: string) => ({
+    host: name,
+    machine,
+    client,
+    begun: begun(machine),
+    made: () => fresh.add(name),
+    emit,
+    signal,
+    patience,
+  })
+  const known = (name: string, machine: string): AnyResource =>
+    knownMachine({
+      ...ofHost(name, machine),
+      layout: layout.host(name),
+      network: () => (own ? readRecord(layout.network)?.subnet : settings.network),
+    })
+
+  return {
+    name: 'vagrant',
+    ...(own ? {} : { hostsStay: true }),
+    ...foreseen(stateFolder, () =>
+      troubles(client, own ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
+    ),
+    async leavesAsIs() {
+      const there = hosts.filter(({ name }) => own && lab.selected.includes(name))
+      return sizeDiffers(
+        folder,
+        there.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
+      )
+    },
+    find: (also = []) =>
+      findMachines(
+        client,
+        [...hosts, ...also.map(name => ({ name, machine: name, address: undefined }))].map(
+          ({ name, machine, address }) => ({
+            host: name,
+            machine,
+            layout: layout.host(name),
+            address: address ?? readRecord(layout.network)?.addresses[name],
+          }),
+        ),
+      ),
+    // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
+    operatorAddress: () => undefined,
+    create: () => ({
+      shared: own ? [vagrantNetwork(network), vagrantfile(folder)] : [],
+      hosts: new Map(
+        hosts.map(({ name, machine, memory = '', cpus = 1 }): [string, AnyResource[]] => [
+          name,
+          [
+            ...(own
+              ? [
+                  machineFile(folder, layout, {
+                    ...{ lab: lab.name, host: name, memory, cpus },
+                    box,
+                  }),
+                ]
+              : []),
+            vagrantMachine(ofHost(name, machine)),
+            known(name, machine),
+          ],
+        ]),
+      ),
+    }),
+    stop() {
+      const machines = own ? inProject(folder, hosts).map(name => ({ name, machine: name })) : hosts
+      return new Map(machines.map(({ name, machine }) => [name, [haltedVagrantMachine(ofHost(name, machine))]]))
+    },
+    destroy: () => ({
+      hosts: new Map(
+        // Include hosts that have left the inventory: their files stay in the project until their machines are gone.
+        (own ? inProject(folder, hosts) : []).map((host): [string, AnyResource[]] => [
+          host,
+          [noVagrantMachine(ofHost(host, host)), noMachineFile(folder, host), noHostKey(host, stateFolder)],
+        ]),
+      ),
+      shared: own ? [noVagrantfile(folder), noVagrantNetwork(network)] : [],
+    }),
+    ...knownImage({
+      record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), neverOfAnImage),
+      image: () => {
+        const version = own ? installedVersion(box) : undefined
+        return version === undefined ? undefined : `${box.name} ${version}`
+      },
+      fresh,
+      sure: own && box.name === defaultBox ? pristineGuest : pristineCustomGuest,
+    }),
+  }
+}
+
+export interface SizeSpec {
+  readonly host: string
+  readonly memory: string
+  readonly cpus: number
+}
+
+/** Describes changed sizes that a machine gets only when it restarts, and how to do that: one sentence each. */
+export const sizeDiffers = (folder: string, wishes: readonly SizeSpec[]): readonly string[] =>
+  wishes.flatMap(({ host, memory, cpus }) => {
+    const written = machineBegun(folder, host) ? writtenSize(folder, host) : undefined
+    if (written === undefined) return []
+    const differs = [
+      ...(written.memory === inBytes(memory) / 2 ** 20 ? [] : [`memory: ${written.memory} MiB, not ${memory}`]),
+      ...(written.cpus === cpus ? [] : [`cpus: ${written.cpus}, not ${cpus}`]),
+    ]
+    if (differs.length === 0) return []
+    return [
+      `${host} keeps its size until it restarts (${differs.join('; ')}). ` +
+        `To apply the change now, after this run: cd ${quote(folder)} && vagrant reload ${host}`,
+    ]
+  })
+
+/**
+ * Finds problems that would keep machines from being created; the most basic one first. `machines` are those of the
+ * operator's own Vagrantfile; without them Vagrant is asked whether it could create any. Changes nothing.
+ */
+export async function troubles(
+  client: VagrantClient,
+  machines: readonly { readonly host: string; readonly machine: string }[],
+): Promise<readonly Failure[]> {
+  try {
+    const [version, trouble] = await Promise.all([
+      client.version(),
+      machines.length === 0 ? hypervisorTrouble(folder => client.in(folder)) : undefined,
+    ])
+    if (isOlder(version, vagrant.oldest.version)) return [toolTooOld(vagrant, version)]
+    if (machines.length === 0) return trouble ? [trouble] : []
+    const there = await client.machines()
+    const lost = machines.find(({ machine }) => !there.has(machine))
+    return lost ? [noSuchMachine(lost.host, lost.machine, [...there.keys()]).failure] : []
+  } catch (error) {
+    if (error instanceof AndamioError) return [missingIn(error.failure)]
+    throw error
+  }
+}
+
+const oneMachine = 'Vagrant.configure("2") { |config| config.vm.define "one" }\n'
+
+/**
+ * Finds out why Vagrant cannot create machines here, before the project exists. Asks in a temporary folder with a
+ * minimal project of one machine, which gives the same error.
+ */
+async function hypervisorTrouble(inFolder: (folder: string) => VagrantClient): Promise<Failure | undefined> {
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-vagrant-'))
+  try {
+    await writeFile(join(folder, 'Vagrantfile'), oneMachine)
+    const client = inFolder(folder)
+    if ((await client.machines()).get('one')?.provider !== 'libvirt') return undefined
+    // This plugin calls itself usable without libvirt, and connects only to look up the id of a machine.
+    const data = join(folder, '.vagrant/machines/one/libvirt')
+    await mkdir(data, { recursive: true })
+    await writeFile(join(data, 'id'), randomUUID())
+    await client.machines(true)
+    return undefined
+  } catch (error) {
+    if (error instanceof AndamioError) return missingIn(error.failure)
+    throw error
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+}
+
+const noneThere = /NoDefaultProvider|ProviderNotUsable|No usable default provider|isn't usable on this system/
+const notKnown = /ProviderNotFound|provider '.*' could not be found/
+
+/** Replaces a failure by `hypervisor-missing` if that is the cause. */
+function missingIn(failure: Failure): Failure {
+  const { cause = '' } = failure
+  if (!noneThere.test(cause) && !notKnown.test(cause)) return failure
+  return {
+    code: 'hypervisor-missing',
+    message: 'Vagrant finds no hypervisor on this machine',
+    place: 'this machine',
+    cause: cause.replace(/\.$/, ''),
+    next: [
+      'Install VirtualBox (virtualbox.org), or libvirt with its plugin',
+      '(on Debian: apt-get install libvirt-daemon-system qemu-system-x86 vagrant-libvirt; else `vagrant plugin install',
+      'vagrant-libvirt`) and set vagrant: { hypervisor: libvirt } in the inventory;',
+      'or use hosts that need none: --inventory local, static.',
+    ].join(' '),
+  }
+}
