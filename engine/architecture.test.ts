@@ -9,9 +9,11 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** Allowed imports between top folders. A folder may always import itself. */
 const folders: Readonly<Record<string, readonly string[]>> = {
-  playbooks: ['lab', 'roles', 'mirror', 'kube', 'engine', 'images'],
-  lab: ['roles', 'mirror', 'kube', 'engine', 'images'],
+  playbooks: ['lab', 'systems', 'roles', 'providers', 'mirror', 'kube', 'engine', 'images'],
+  lab: ['systems', 'roles', 'providers', 'mirror', 'kube', 'engine', 'images'],
+  systems: ['roles', 'kube', 'engine', 'images'],
   roles: ['kube', 'engine', 'images'],
+  providers: ['engine'],
   mirror: ['kube', 'engine'],
   kube: ['engine'],
   engine: [],
@@ -22,9 +24,9 @@ const around = ['scripts', 'test', 'bench']
 
 /** The order inside folders: each part may import those before it. No part may import the engine's `report`. */
 const orders: Readonly<Record<string, string>> = {
-  engine: 'shell pki process archive connection resource resources inventory provider play',
-  kube: 'api nodes registry images manifest kubeadm control-plane backup upgrade checks faults',
-  lab: 'inventory steps commands program',
+  engine: 'shell state pki process archive connection resource resources inventory provider play',
+  kube: 'api nodes registry images manifest systems kubeadm control-plane backup upgrade checks faults',
+  lab: 'identity apps inventory steps commands program',
 }
 /** Files that every layer may import. */
 const base = [
@@ -81,9 +83,8 @@ function wrong(from: string, to: string): string | undefined {
   if (!(otherFolder in folders) && !around.includes(otherFolder)) return undefined // a package, package.json
   if (around.includes(folder)) return undefined
   if (folder !== otherFolder) {
-    const isAllowed =
-      folders[folder]?.includes(otherFolder) ||
-      (folder === 'lab' && isTest({ path: from }) && otherFolder === 'playbooks')
+    // Tests take real systems, inventories and playbooks as their input. The engine's tests stand alone.
+    const isAllowed = folders[folder]?.includes(otherFolder) || (folder !== 'engine' && isTest({ path: from }))
     return isAllowed ? undefined : `${folder} may not import ${otherFolder}`
   }
   const layers = orders[folder]?.split(' ')
@@ -121,6 +122,8 @@ describe('the source tree', () => {
     expect(wrong('lab/steps/apps.ts', 'lab/commands/logs/logs.ts')).toBe('steps is a lower layer than commands')
     expect(wrong('lab/steps/apps.ts', 'playbooks/lib/index.mjs')).toBe('lab may not import playbooks')
     expect(wrong('kube/versions.ts', 'roles/base/role.ts')).toBe('kube may not import roles')
+    expect(wrong('roles/base/role.ts', 'systems/raft/system.ts')).toBe('roles may not import systems')
+    expect(wrong('engine/play/run.test.ts', 'providers/ec2/lab.ts')).toBe('engine may not import providers')
     expect(wrong('engine/report/pretty.ts', 'engine/play/play.ts')).toBe('reporters import events and nothing else')
     expect(wrong('engine/resource/late.ts', 'engine/report/pretty.ts')).toBe('engine/report may not be imported')
     expect(importsOf('a/b.ts', "import type { X } from '../c.ts'\n// from './no.ts'\nawait import('./d.ts')")).toEqual([
@@ -129,15 +132,15 @@ describe('the source tree', () => {
     ])
   })
 
-  it('has systems in roles/systems/NAME, and roles in roles/NAME', () => {
+  it('has systems in systems/NAME, and no role there', () => {
     const defining = (call: string) =>
       sources
-        .filter(source => source.path.startsWith('roles/') && !isTest(source) && code(source.text).includes(call))
+        .filter(source => /^(roles|systems)\//.test(source.path) && !isTest(source) && code(source.text).includes(call))
         .map(({ path }) => path)
     const systems = defining('export default defineSystem(')
-    expect(systems.filter(path => !/^roles\/systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
+    expect(systems.filter(path => !/^systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
     expect(sources.find(({ path }) => path === 'lab/inventory/systems.ts')?.imports.toSorted()).toEqual(systems.sort())
-    expect(defining('defineRole(').filter(path => path.startsWith('roles/systems/'))).toEqual([])
+    expect(defining('defineRole(').filter(path => path.startsWith('systems/'))).toEqual([])
   })
 
   it('has no import cycles, not even for types', () => {
@@ -156,10 +159,10 @@ describe('the source tree', () => {
     expect(long).toEqual([])
   })
 
-  it('has an engine that does not depend on Kubernetes', () => {
+  it('has an engine and providers that do not depend on Kubernetes', () => {
     const words = /kube|etcd|flannel|coredns|containerd/i
     const knowing = sources
-      .filter(source => source.path.startsWith('engine/') && !isTest(source))
+      .filter(source => /^(engine|providers)\//.test(source.path) && !isTest(source))
       .flatMap(({ path, text }) => {
         const line = code(text)
           .split('\n')
@@ -203,7 +206,7 @@ describe('the source tree', () => {
     const explained = [...text.matchAll(/^## ([a-z0-9-]+)$/gm)].map(([, name = '']) => name)
     const used = new Set<string>()
     for (const source of sources) {
-      if (isTest(source) || /^(test|bench|scripts)\//.test(source.path)) continue
+      if (isTest(source) || /^(test|bench|scripts(?!\/ansible))\//.test(source.path)) continue
       for (const [, name = ''] of code(source.text).matchAll(/\bcode: '([a-z][a-z0-9-]+)'/g)) used.add(name)
     }
     expect([...used].filter(name => !explained.includes(name))).toEqual([])

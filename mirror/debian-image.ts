@@ -1,7 +1,6 @@
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type DebianRelease, debianReleases, sourcesFor } from '../engine/provider/apt-sources.ts'
-import { machineArchives } from '../engine/provider/apt-sources.ts'
+import { type DebianRelease, debianReleases, machineArchives, sourcesFor } from '../engine/provider/apt-sources.ts'
 import { quote } from '../engine/shell/quote.ts'
 import type { StepWork } from './step.ts'
 

@@ -1,12 +1,12 @@
 import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { lackOfNetwork } from '../providers/local/network.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type Ended, inProcess } from '../lab/testing/in-process.ts'
+import { lackOfNetwork } from '../providers/local/network.ts'
 
 suiteNeeds('linux')
 

@@ -2,12 +2,12 @@ import { readdirSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, vi } from 'vitest'
-import { pristineAnswer } from '../providers/local/pristine.ts'
 import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
+import { pristineAnswer } from '../providers/local/pristine.ts'
 
 suiteNeeds('linux')
 

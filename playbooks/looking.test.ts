@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
 import { stringify } from 'yaml'
 import { bindPort } from '../engine/connection/testing/port.ts'
-import { runHere } from '../providers/local/command.ts'
 import type { ResourceEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
+import { runHere } from '../providers/local/command.ts'
 
 suiteNeeds('gpg')
 

@@ -65,8 +65,7 @@ test.each([
   expect(output.stderr.replace(/\s+/g, ' ')).toContain(why)
 })
 
-const fixture = (name: string) =>
-  fileURLToPath(new URL(`../engine/inventory/ansible/fixtures/${name}`, import.meta.url))
+const fixture = (name: string) => fileURLToPath(new URL(`./ansible/fixtures/${name}`, import.meta.url))
 /** Lines of the printed inventory that are not comments. */
 const lines = () => output.stdout.split('\n').filter(line => line !== '' && !/^\s*#/.test(line))
 

@@ -7,8 +7,8 @@ import { writeLabRecord } from '../engine/play/lab-record.ts'
 import { needs } from '../engine/testing/needs.ts'
 import { saveImages } from '../kube/images/testing/saved.ts'
 import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
+import { emptyImage, type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
-import { emptyImage, type Files, manifest, pod, writeProject } from '../roles/apps/testing/project.ts'
 import { initProgram } from './init-program.ts'
 
 vi.setConfig({ testTimeout: 60_000 })

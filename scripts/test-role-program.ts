@@ -15,9 +15,9 @@ import { parseInventory } from '../engine/inventory/parse.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { loadRole } from '../engine/play/load-role.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
-import { usableEngine } from '../providers/docker/provider.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
+import { usableEngine } from '../providers/docker/provider.ts'
 import { asProgram } from './program.ts'
 
 const about = {

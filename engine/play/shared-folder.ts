@@ -4,10 +4,10 @@ import { cpSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSy
 import { basename, dirname, join, relative } from 'node:path'
 import { parseDocument } from 'yaml'
 import { defaultInventory } from '../inventory/command-for.ts'
+import type { Provider } from '../provider/provider.ts'
 import { writeFileAtomically } from '../state/atomic.ts'
 import { foldersIn, type HostLayout, labLayout } from '../state/layout.ts'
 import { overlaps, readRecord } from '../state/subnet.ts'
-import type { Provider } from '../provider/provider.ts'
 import { configFolder, stateFolder } from './folders.ts'
 import {
   findFreeKey,

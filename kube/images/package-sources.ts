@@ -1,8 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { type DebianRelease, debianItself, sourcesFor } from '../../engine/provider/apt-sources.ts'
-import { machineArchives } from '../../engine/provider/apt-sources.ts'
+import { type DebianRelease, debianItself, machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
 import { askTool } from './tool.ts'
 
 /**

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { apps } from '../../engine/inventory/apps.ts'
-import { type Files, manifest, writeProject } from '../../roles/apps/testing/project.ts'
+import { type Files, manifest, writeProject } from '../apps/testing/project.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 const guide = readFileSync(new URL('../../docs/guides/apps.md', import.meta.url), 'utf8')

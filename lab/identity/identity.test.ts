@@ -1,12 +1,12 @@
 import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
-import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { readLabRecord, recordName } from '../../engine/play/lab-record.ts'
-import { readTree, stepOf, TestMachine } from '../testing/machine.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
+import { readTree, stepOf, TestMachine } from '../testing/machine.ts'
 
 suiteNeeds('linux')
 

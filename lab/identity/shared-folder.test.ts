@@ -3,11 +3,11 @@ import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync, w
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
-import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { listKeys, recordName } from '../../engine/play/lab-record.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { TestMachine } from '../testing/machine.ts'
 
 suiteNeeds('linux')

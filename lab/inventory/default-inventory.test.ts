@@ -5,9 +5,9 @@ import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { stepOf } from '../testing/machine.ts'
 import { useStateHome } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
+import { stepOf } from '../testing/machine.ts'
 import { chooseInventory, type Machine } from './default-inventory.ts'
 
 let announced: string[]

@@ -6,11 +6,11 @@ import { commandFor, defaultInventory } from '../../engine/inventory/command-for
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
+import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { visibleParts } from '../../providers/local/lab-of-another.ts'
 import { cannotBe, notHere } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
-import type { Output } from '../../engine/report/failures.ts'
 
 export interface Machine {
   readonly platform: string

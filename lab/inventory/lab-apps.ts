@@ -15,11 +15,11 @@ import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { lint } from '../../kube/manifest/lint/lint.ts'
 import { failedReading, type Note, refuseMistakes } from '../../kube/manifest/read/reading.ts'
 import { desiredVersion } from '../../kube/source.ts'
-import type { App } from '../../roles/apps/app.ts'
+import { systemImages } from '../../kube/systems/images.ts'
+import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/system.ts'
 import { platformOf } from '../../roles/images/role.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
-import { systemImages } from '../../roles/systems/images.ts'
-import { type AnySystem, systemsFact, systemsOf } from '../../roles/systems/system.ts'
+import type { App } from '../apps/app.ts'
 import { listInvalid, reportFindings } from './lab-findings.ts'
 import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
@@ -61,7 +61,7 @@ export async function loadApps(
   stderr: Output,
 ): Promise<readonly App[]> {
   if (!lab.apps || (playbooksWithoutApps.includes(playbook.name) && !appliesManifests(playbook.steps))) return []
-  const { readApps } = await import('../../roles/apps/app.ts')
+  const { readApps } = await import('../apps/app.ts')
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
   const apps = await readApps({ ...lab, kubernetesVersion }, message => stderr.write(`${message}\n`))
   const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]

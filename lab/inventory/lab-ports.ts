@@ -1,14 +1,14 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import { givenVars, inventoryView } from '../../engine/play/role.ts'
-import type { From, OpenPort } from '../../providers/ec2/lab.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
+import { type AnySystem, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
+import type { From, OpenPort } from '../../providers/ec2/lab.ts'
 import { loadBalancer } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
-import { type AnySystem, type UsedSystem, usedSystems } from '../../roles/systems/system.ts'
 import { systems } from './lab-systems.ts'
 
 const nodes = { group: 'cluster' }

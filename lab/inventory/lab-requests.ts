@@ -1,7 +1,7 @@
 // Whether the scheduler can place the lab's pods, judged by the inventory and the manifests alone.
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
-import { gigabytes, inBytes } from '../../engine/state/layout.ts'
 import type { Failure } from '../../engine/report/events.ts'
+import { gigabytes, inBytes } from '../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'

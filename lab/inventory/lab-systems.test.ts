@@ -3,8 +3,8 @@ import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { viewOf } from '../../roles/role-fixture.ts'
-import { defineSystem, systemsOf } from '../../roles/systems/system.ts'
+import { defineSystem, systemsOf } from '../../kube/systems/system.ts'
+import { viewOf } from '../../roles/testing/role-fixture.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 const always = (name: string, requires: readonly string[] = []) =>

@@ -10,7 +10,6 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { resources } from '../../engine/resources/catalogue.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
 import {
   type AnySystem,
   type CheckedLab,
@@ -19,7 +18,8 @@ import {
   type SystemCheck,
   systemsOf,
   type UsedSystem,
-} from '../../roles/systems/system.ts'
+} from '../../kube/systems/system.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
 import * as all from './systems.ts'
 
 /** The systems of this project. */

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import type { ProviderName } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
-import type { AnySystem } from '../../roles/systems/system.ts'
+import type { AnySystem } from '../../kube/systems/system.ts'
 
 /** Providers of this version. Other names are refused at their line in the inventory. */
 export const providers = [

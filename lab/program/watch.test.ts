@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { exitCode } from '../../engine/errors.ts'
-import { listProject } from '../../roles/apps/project.ts'
-import { writeProject } from '../../roles/apps/testing/project.ts'
+import { listProject } from '../apps/project.ts'
+import { writeProject } from '../apps/testing/project.ts'
 import { repeatOnChanges } from './watch.ts'
 
 test('an edit ends a waiting run, and watching goes on after a run that cannot read its files', async () => {

@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import type { Found } from '../../engine/provider/provider.ts'
-import type { Event } from '../../engine/report/events.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { strictProvider } from '../../engine/play/testing/lab.ts'
-import { stepOf, TestMachine } from '../testing/machine.ts'
 import { Watchdog } from '../../engine/play/watchdog.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import type { Event } from '../../engine/report/events.ts'
+import { stepOf, TestMachine } from '../testing/machine.ts'
 
 const wait = { type: 'wait', host: 'cluster', what: 'flannel', limitSeconds: 600, seconds: 0 } as const
 

@@ -2,7 +2,7 @@ import { connect, createServer } from 'node:net'
 import { expect, test } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { ingress } from '../../kube/manifest/testing/objects.ts'
-import { nginxClass } from '../../roles/systems/ingress/nginx.ts'
+import { nginxClass } from '../../systems/ingress/nginx.ts'
 import { listRoutes, tryRoute } from './app-addresses.ts'
 
 test('each host of our controller gets its shortest path, without the pattern', () => {

@@ -9,7 +9,7 @@ import { within } from '../../engine/connection/failures.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
-import { nginxClass } from '../../roles/systems/ingress/nginx.ts'
+import { nginxClass } from '../../systems/ingress/nginx.ts'
 
 export interface Route {
   readonly scheme: 'http' | 'https'

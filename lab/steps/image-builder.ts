@@ -3,16 +3,16 @@ import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/host
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
-import { installHere } from '../../providers/local/preflight.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { refuseOtherPlatform } from '../../kube/images/archive.ts'
 import { needToBuild } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
+import { installHere } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
-import { systemsOf } from '../../roles/systems/system.ts'
 import { workshopOf } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */

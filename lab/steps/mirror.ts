@@ -17,6 +17,7 @@ import { buildsFor, type Workshop, workshopFact } from '../../kube/images/build.
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
+import { selectedApp } from '../../kube/systems/system.ts'
 import { apt } from '../../mirror/apt.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, expectedSeconds, expectedTime, stepsToBuild } from '../../mirror/build-mirror.ts'
@@ -29,7 +30,6 @@ import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { allImages } from '../../roles/images/role.ts'
-import { selectedApp } from '../../roles/systems/system.ts'
 
 /** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {

@@ -3,9 +3,9 @@ import type { Run } from '../../engine/play/run.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import { performSteps } from '../../engine/play/testing/runs.ts'
-import { staticProvider } from '../../providers/static/static.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
+import { staticProvider } from '../../providers/static/static.ts'
 import { askToRetire, retire } from './retire.ts'
 
 /** Runs a check of a lab whose cluster has these nodes, and whose inventory has one host, `cp`. */

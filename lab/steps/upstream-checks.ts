@@ -9,7 +9,6 @@ import type { RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
-import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { counted } from '../../engine/report/text.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { checkedKey } from '../../engine/resources/apt-repository.ts'
@@ -22,6 +21,8 @@ import { upstreamVersion } from '../../kube/package-lists.ts'
 import { RegistryError } from '../../kube/registry/client.ts'
 import { inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
 import { desiredVersion, pinnedVersion, type Source } from '../../kube/source.ts'
+import { containersIn, keyFor, systemImages } from '../../kube/systems/images.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
 import {
   architectureOf,
   notOffered,
@@ -37,9 +38,8 @@ import {
 } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { companionsOf, corednsImage, etcdImage, images, kubernetesImages, officialImages } from '../../kube/versions.ts'
+import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../roles/images/role.ts'
-import { containersIn, keyFor, systemImages } from '../../roles/systems/images.ts'
-import { systemsOf } from '../../roles/systems/system.ts'
 import { workshopOf } from './mirror.ts'
 
 export interface UpstreamCheck {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { systemsFact } from '../../roles/systems/system.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
 import { systems } from '../inventory/lab-systems.ts'
 import { whatNow } from './what-now.ts'
 

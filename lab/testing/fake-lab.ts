@@ -20,7 +20,7 @@ import { components } from '../../kube/kubeadm/config.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { ownerLabel } from '../../kube/manifest/ownership.ts'
 import { isMapping } from '../../kube/manifest/read/reading.ts'
-import { type AnySystem, systemsFact } from '../../roles/systems/system.ts'
+import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 
 const ready = [{ type: 'Ready', status: 'True' }]
 

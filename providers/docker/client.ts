@@ -3,9 +3,9 @@ import { existsSync, readFileSync } from 'node:fs'
 import pRetry from 'p-retry'
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
-import { readPublicKey } from '../shared/keys.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
 import { askTool, type CallTool, callTool, inFlight, readAnswer, type Tool, toolFailed } from '../shared/call-tool.ts'
+import { readPublicKey } from '../shared/keys.ts'
 import { usableProxies } from './proxy.ts'
 
 /** Labels of everything that belongs to a lab. */

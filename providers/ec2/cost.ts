@@ -1,7 +1,7 @@
 import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
-import { counted } from '../../engine/report/text.ts'
 import type { Bill, BilledDisk, BilledHost, Words } from '../../engine/provider/provider.ts'
+import { counted } from '../../engine/report/text.ts'
 import { type Account, placeOf } from './account.ts'
 import { type Ec2Lab, mine } from './lab.ts'
 import { gibibytes, type HostSpec, whatOf } from './launch.ts'

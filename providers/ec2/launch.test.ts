@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { AnyResource } from '../../engine/resource/resource.ts'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labLayout } from '../../engine/state/layout.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { deliverNewKey } from './host-key.ts'

@@ -6,9 +6,9 @@ import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
+import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { labLayout } from '../../engine/state/layout.ts'
 import { answers, endpointTo, loginOf } from './login.ts'
 import { seenInstance } from './seen.ts'
 

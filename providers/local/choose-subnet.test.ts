@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { present } from '../../engine/resource/resource.ts'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { writeRecord } from '../../engine/state/subnet.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { NetworkSpec } from './names.ts'
 import { chooseSubnet, labNetwork } from './network.ts'
 

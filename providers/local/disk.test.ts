@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
+import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labLayout } from '../../engine/state/layout.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 
 suiteNeeds('linux')

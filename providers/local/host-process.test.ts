@@ -4,10 +4,10 @@ import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
+import { labLayout } from '../../engine/state/layout.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labLayout } from '../../engine/state/layout.ts'
 import { describeExit, endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
 
 suiteNeeds('linux')

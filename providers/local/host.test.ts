@@ -2,9 +2,9 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { ownIdentity } from '../../engine/process/identity.ts'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeRecord } from '../../engine/state/subnet.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { findHost } from './host.ts'
 
 const folder = useEmptyFolder()

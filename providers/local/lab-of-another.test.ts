@@ -1,8 +1,8 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { writeRecord } from '../../engine/state/subnet.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labOfAnother } from './lab-of-another.ts'
 import { labNames } from './names.ts'
 

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { forgetAddress, readRecord, subnetsOfOthers, writeRecord } from '../../engine/state/subnet.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labNetwork, type NetworkState, noLabNetwork } from './network.ts'
 
 const folder = useEmptyFolder()

@@ -4,9 +4,9 @@ import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
+import { gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
 
 suiteNeeds('linux')

@@ -1,10 +1,10 @@
 import { access, constants, mkdir, open, readFile, stat, statfs } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
+import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { gigabytes, type HostLayout, inBytes } from '../../engine/state/layout.ts'
-import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import { runHere } from './command.ts'
 import { hostRuns, memoryFolder, recordedProcess } from './host-process.ts'
 

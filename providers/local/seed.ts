@@ -2,8 +2,8 @@ import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { usageError } from '../../engine/errors.ts'
-import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
 import { type DebianRelease, machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
+import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
 
 interface SeedSpec {
   readonly host: string

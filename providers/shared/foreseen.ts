@@ -1,11 +1,11 @@
 import { mkdir } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
+import type { Provider } from '../../engine/provider/provider.ts'
 import type { Failure, Json } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
-import { keyOf } from './image-record.ts'
 import { pristineAnswer } from '../local/pristine.ts'
-import type { Provider } from '../../engine/provider/provider.ts'
 import { once } from './call-tool.ts'
+import { keyOf } from './image-record.ts'
 
 /** Collects problems once, for both uses: `--check` reports all of them, a run ends with the first. */
 export function foreseen(

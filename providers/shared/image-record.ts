@@ -1,9 +1,9 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Provider } from '../../engine/provider/provider.ts'
 import type { Json } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
-import type { Provider } from '../../engine/provider/provider.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 
 /** Answers of the hosts of one image, by `kind id`; null if they differ. */

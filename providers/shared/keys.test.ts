@@ -3,11 +3,11 @@ import { mkdir, readdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/pr
 import { expect, it } from 'vitest'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, type Present } from '../../engine/resource/resource.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import { readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type HostKeyState, hostKey, type KeyState, loginKey, noHostKey, noLoginKey } from './keys.ts'
-import { labLayout } from '../../engine/state/layout.ts'
-import { readRecord, writeRecord } from '../../engine/state/subnet.ts'
 
 suiteNeeds('ssh-keygen')
 

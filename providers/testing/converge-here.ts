@@ -1,7 +1,7 @@
+import type { ProviderPlan } from '../../engine/provider/provider.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { convergeList } from '../../engine/resource/converge.ts'
 import { type Answer, type AnyResource, unknown } from '../../engine/resource/resource.ts'
-import type { ProviderPlan } from '../../engine/provider/provider.ts'
 
 /** Applies a provider's plan on this machine, one list after the other. Returns `kind id` of every change. */
 export async function convergeHere({ shared, hosts }: ProviderPlan): Promise<readonly string[]> {

@@ -8,8 +8,8 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
-import { besideInventory } from '../static/static.ts'
 import { isOlder } from '../shared/call-tool.ts'
+import { besideInventory } from '../static/static.ts'
 
 export const defaultBox = 'debian/bookworm64'
 

@@ -2,10 +2,10 @@ import { existsSync, readdirSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
-import { labEndpoint } from '../shared/keys.ts'
-import type { HostLayout } from '../../engine/state/layout.ts'
 import type { Found } from '../../engine/provider/provider.ts'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import type { HostLayout } from '../../engine/state/layout.ts'
+import { labEndpoint } from '../shared/keys.ts'
 import { type Machine, statusOf, type VagrantClient } from './client.ts'
 
 interface FindSpec {

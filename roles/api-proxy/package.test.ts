@@ -6,7 +6,7 @@ import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { failureOf, runAsPredicted } from '../../engine/resources/testing/run-list.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { viewOf } from '../role-fixture.ts'
+import { viewOf } from '../testing/role-fixture.ts'
 import { haproxyPackage } from './package.ts'
 
 suiteNeeds('apt-get', 'dpkg-deb')

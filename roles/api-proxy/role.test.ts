@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { known } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { apiServerOf } from '../../kube/api/cluster.ts'
-import { names, resourcesOf, viewOf } from '../role-fixture.ts'
+import { names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { apiProxy, noApiProxy } from './role.ts'
 
 function withThree(unborn: readonly string[] = []) {

@@ -6,7 +6,7 @@ import type { HostProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
 import { answerOf } from '../../engine/resources/testing/laws.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
-import { holding, names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { base, clockAgrees, preflight, timeSync } from './role.ts'
 
 const run = promisify(execFile)

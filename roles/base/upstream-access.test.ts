@@ -12,7 +12,7 @@ import { listObeysLaws, runAsPredicted, runList } from '../../engine/resources/t
 import { needs } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { containerd } from '../containerd/role.ts'
-import { hiding, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
+import { hiding, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { fileSet } from './file-set.ts'
 import { accessFiles } from './upstream-access.ts'
 

@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest'
 import { absent } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { type Credentials, credentialsFact } from '../credentials.ts'
+import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
+import { fileManager } from '../../lab/inventory/roles.ts'
+import { credentials } from '../../systems/file-manager/variants.ts'
 import { images } from '../images/role.ts'
 import { localStorage } from '../local-storage/role.ts'
 import { manifests } from '../manifests/role.ts'
-import { hiding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
-import { credentials } from '../systems/file-manager/variants.ts'
-import { clientFile, clients, fileManager, nodesFact } from './role.ts'
+import { hiding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { clientFile, clients, nodesFact } from './role.ts'
 
 const nothing = { change: () => false }
 const identity: Credentials = {

@@ -9,10 +9,8 @@ import { type AnyResource, absent, onOperator, present, type Resource } from '..
 import { removal } from '../../engine/resources/content.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { type Credentials, credentialsFact } from '../credentials.ts'
-import system from '../systems/file-manager/system.ts'
-import { credentials, variantOf } from '../systems/file-manager/variants.ts'
-import { type AnySystem, type CredentialsSpec, systemsFact, systemsOf } from '../systems/system.ts'
+import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
+import { type AnySystem, type CredentialsSpec, systemsFact, systemsOf } from '../../kube/systems/system.ts'
 
 /** Fact with every node address that a client may use, provided by the lab's credentials step. */
 export const nodesFact = 'addresses of nodes'
@@ -70,7 +68,7 @@ export const clients = defineRole({
 })
 
 /** Credentials file of one system, if it has a client. */
-function clientAccess({ lab }: RoleView, system: string, { certificate: [name] }: CredentialsSpec) {
+export function clientAccess({ lab }: RoleView, system: string, { certificate: [name] }: CredentialsSpec) {
   const fact = credentialsFact(system)
   const credentials = lab.fact<Credentials>(fact)
   const nodes = lab.fact<readonly string[]>(nodesFact)
@@ -83,13 +81,3 @@ function clientAccess({ lab }: RoleView, system: string, { certificate: [name] }
   })
   return operatorFile(clientFile(labKey(lab), system), content)
 }
-
-/** For users' own playbooks: the role `clients` does this for every system of the lab. */
-export const fileManager = defineRole({
-  name: system.name,
-  summary: 'Writes the credentials of the file manager, if the lab has one, for clients on this machine.',
-  vars: system.vars,
-  resources: ({ variant }, view) => [
-    variantOf(variant) ? clientAccess(view, system.name, credentials) : noClientFile(labKey(view.lab), system.name),
-  ],
-})

@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { images, supports, versions } from '../../kube/versions.ts'
-import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
+import { holding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { containerd, containerdConfig, schemaOf } from './role.ts'
 
 suiteNeeds('linux')

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { controlPlane } from './role.ts'
 
 test('a control plane is done when its reported state is from its last start', () => {

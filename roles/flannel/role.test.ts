@@ -3,7 +3,7 @@ import { absent, present } from '../../engine/resource/resource.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
-import { names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { flannel } from './role.ts'
 
 test('Flannel is applied in order, and only the control plane is waited for', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { type AnyResource, present } from '../../engine/resource/resource.ts'
 import { containerd } from '../containerd/role.ts'
-import { names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
+import { names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { kubernetes } from './role.ts'
 
 test("installs packages from the minor's own repository, in the version of the versions file, on hold", () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { template } from '../../engine/resources/template.ts'
 import { nameServer } from '../name-server/role.ts'
-import { holding, names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
+import { holding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { loadBalancer, nodePorts } from './role.ts'
 
 const on = { installed: true }

@@ -7,7 +7,7 @@ import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { haproxyPackage } from '../api-proxy/package.ts'
-import { vars as ingressVars } from '../systems/ingress/browser.ts'
+import { ingressVars } from './ingress-vars.ts'
 
 /** Port of the page that shows which nodes answer. */
 export const statePort = 8404

@@ -1,7 +1,7 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { isDataFolder } from '../../kube/backup/objects.ts'
-import { type Storage, systemsOf } from '../systems/system.ts'
+import { type Storage, systemsOf } from '../../kube/systems/system.ts'
 
 export const localStorage = defineRole({
   name: 'local-storage',

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { names, onNothing, resourcesOf, viewOf } from '../role-fixture.ts'
-import gitops from '../systems/gitops/system.ts'
-import policies from '../systems/policies/system.ts'
-import { systemsFact } from '../systems/system.ts'
-import volumes from '../systems/volumes/system.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
+import gitops from '../../systems/gitops/system.ts'
+import policies from '../../systems/policies/system.ts'
+import volumes from '../../systems/volumes/system.ts'
+import { names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { manifests } from './role.ts'
 
 test('applies files in the order of their names, waits for each, and prunes objects that no file has', () => {

@@ -2,8 +2,8 @@ import { defineRole } from '../../engine/play/role.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
+import { domainOf } from '../load-balancer/ingress-vars.ts'
 import { balancerOf } from '../load-balancer/role.ts'
-import { domainOf } from '../systems/ingress/browser.ts'
 
 const unit = 'name-server'
 

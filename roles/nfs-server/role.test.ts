@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { present } from '../../engine/resource/resource.ts'
-import { holding, names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { nfsServer, nfsServerNarrowed } from './role.ts'
 
 test('writes settings before the package starts the server, and exports before the unit is checked', () => {

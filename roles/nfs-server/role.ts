@@ -4,7 +4,7 @@ import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
 import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
-import { systemsOf } from '../systems/system.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
 
 export const nfsServer = defineRole({
   name: 'nfs-server',

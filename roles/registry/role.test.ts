@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { template } from '../../engine/resources/template.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { hiding, names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { hiding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { registry } from './role.ts'
 
 const identity = { certificate: 'CERT', key: new Secret('KEY'), passwordFile: new Secret('push:$2b$hash\n') }

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { needs } from '../../engine/testing/needs.ts'
-import { viewOf } from '../role-fixture.ts'
+import { viewOf } from '../testing/role-fixture.ts'
 import { serviceNetwork } from './role.ts'
 
 /** A node in namespaces of its own, whose default route ends at a dead cable. One Service is translated. */

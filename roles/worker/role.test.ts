@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { names, onNothing, resourcesOf } from '../role-fixture.ts'
+import { names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { worker } from './role.ts'
 
 test('a worker joins, and is complete when its pods have a network', () => {

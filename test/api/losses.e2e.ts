@@ -30,12 +30,12 @@ import {
   withMetadata,
   workload,
 } from '../../kube/manifest/testing/objects.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
 import { confirmDown } from '../../lab/commands/down/down.ts'
 import { deletePods } from '../../lab/commands/restart/restart.ts'
 import { systems } from '../../lab/inventory/lab-systems.ts'
 import { refuseEmptyExport } from '../../lab/steps/export-move.ts'
 import { askToRetire } from '../../lab/steps/retire.ts'
-import { systemsFact } from '../../roles/systems/system.ts'
 import { Cluster, type Lab, resourcesOf } from '../support/manifests/cluster.ts'
 import { podsOf, shop, uidOf } from '../support/manifests/trial.ts'
 

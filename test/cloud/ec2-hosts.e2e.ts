@@ -14,21 +14,15 @@ import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { startSshd } from '../../engine/connection/testing/sshd.ts'
-import { hostEnd, noHostEnd } from '../../providers/ec2/expiry.ts'
-import {
-  deliveredKey,
-  deliverNewKey,
-  knownKeys,
-  ownHostKey,
-  withoutComment,
-} from '../../providers/ec2/host-key.ts'
-import { userData } from '../../providers/ec2/launch.ts'
-import { realClock } from '../../providers/ec2/retry.ts'
-import { labLayout } from '../../engine/state/layout.ts'
-import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
+import { labLayout } from '../../engine/state/layout.ts'
+import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
+import { hostEnd, noHostEnd } from '../../providers/ec2/expiry.ts'
+import { deliveredKey, deliverNewKey, knownKeys, ownHostKey, withoutComment } from '../../providers/ec2/host-key.ts'
+import { userData } from '../../providers/ec2/launch.ts'
+import { realClock } from '../../providers/ec2/retry.ts'
 import { accountState } from '../support/ec2/account-state.ts'
 import { clientAt, credentials, environmentAt, region } from '../support/ec2/client.ts'
 import { FaultProxy } from '../support/ec2/fault-proxy.ts'

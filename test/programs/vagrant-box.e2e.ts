@@ -6,14 +6,14 @@ import { promisify } from 'node:util'
 import { expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { serve } from '../../engine/connection/testing/http.ts'
+import { absent } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeRecord } from '../../engine/state/subnet.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { boxOf, checksumAdvice, installedVersion } from '../../providers/vagrant/box.ts'
 import { vagrant } from '../../providers/vagrant/client.ts'
 import { machineFile, vagrantfile } from '../../providers/vagrant/project.ts'
-import { absent } from '../../engine/resource/resource.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 
 suiteNeeds('vagrant', 'curl')
 

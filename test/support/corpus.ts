@@ -9,7 +9,7 @@ import type { AnyObject } from '../../kube/api/objects.ts'
 import { askTool } from '../../kube/images/tool.ts'
 import { folderType } from '../../kube/manifest/read/files.ts'
 import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
-import { readApps } from '../../roles/apps/app.ts'
+import { readApps } from '../../lab/apps/app.ts'
 import type { Cluster, Lab } from './manifests/cluster.ts'
 
 const [folder, pattern = ''] = process.argv.slice(2)

@@ -1,10 +1,10 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { runForText } from '../../engine/process/testing/children.ts'
-import { runHere } from '../../providers/local/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import manifest from '../../package.json' with { type: 'json' }
+import { runHere } from '../../providers/local/command.ts'
 import { type PlaybookResult, project, type RunningPlaybook, startCommand } from './run-playbook.ts'
 
 export interface LaptopOptions {

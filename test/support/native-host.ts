@@ -19,11 +19,10 @@ import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { sourcesFor } from '../../engine/provider/apt-sources.ts'
-import { runHere } from '../../providers/local/command.ts'
-import { machineArchives } from '../../engine/provider/apt-sources.ts'
+import { machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { write } from '../../engine/testing/files.ts'
+import { runHere } from '../../providers/local/command.ts'
 import { say } from './log.ts'
 
 export interface NativeHost {

@@ -5,8 +5,8 @@ import { unprivileged } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
-import { domainOf } from '../../../roles/systems/ingress/browser.ts'
-import { minTokenMinutes, viewer } from '../../../roles/systems/monitoring/viewer.ts'
+import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
+import { minTokenMinutes, viewer } from '../../../systems/monitoring/viewer.ts'
 import { clientPorts } from '../../inventory/client-ports.ts'
 
 const maxTokenMinutes = 24 * 60

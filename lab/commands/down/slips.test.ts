@@ -5,12 +5,12 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { stateFolder } from '../../../engine/play/folders.ts'
 import { hosts, noHosts } from '../../../engine/play/hosts.ts'
 import { protectionFile } from '../../../engine/play/loss-gate.ts'
-import { readTree, stepOf, TestMachine } from '../../testing/machine.ts'
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { recoverOrphans } from '../../program/run-playbook.ts'
 import { fillsExportFact, recordExport } from '../../steps/export-move.ts'
 import { askToRetire } from '../../steps/retire.ts'
+import { readTree, stepOf, TestMachine } from '../../testing/machine.ts'
 import { confirmDown } from './down.ts'
 
 suiteNeeds('linux')

@@ -9,10 +9,10 @@ import type { Run } from '../../../engine/play/run.ts'
 import { byUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
-import { findProgram } from '../../../providers/shared/call-tool.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { adminConf, adminConfPath, pickControlPlane, type ReachedAdminConf } from '../../../kube/api/cluster.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
+import { findProgram } from '../../../providers/shared/call-tool.ts'
 import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
 
 /** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */

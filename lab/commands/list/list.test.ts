@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { TestMachine } from '../../testing/machine.ts'
 import { needs } from '../../../engine/testing/needs.ts'
+import { TestMachine } from '../../testing/machine.ts'
 import { formatLabs, surveyLabs } from './list.ts'
 
 test.runIf(needs('linux'))('lists labs of one name, also without their inventory or their provider', async () => {

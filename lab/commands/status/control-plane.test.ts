@@ -4,7 +4,7 @@ import { whyNotRead } from '../../../engine/shell/testing/read-only.ts'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
-import { defineSystem } from '../../../roles/systems/system.ts'
+import { defineSystem } from '../../../kube/systems/system.ts'
 import { FakeLab, haGroups } from '../../testing/fake-lab.ts'
 import { controlPlaneFindings, evidenceScript, expiryFindings, readEvidence } from './control-plane.ts'
 

@@ -4,7 +4,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import fc from 'fast-check'
-import { type Login, loginFrom } from '../../../engine/inventory/ansible/login.ts'
+import { type Login, loginFrom } from '../../../scripts/ansible/login.ts'
 
 const run = promisify(execFile)
 type Vars = Readonly<Record<string, string>>

@@ -8,10 +8,10 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect } from 'vitest'
 import { runProgram } from '../../../engine/process/run.ts'
+import { raw, sh } from '../../../engine/shell/sh.ts'
 import { addressIn, operatorNumber, switchNumber } from '../../../engine/state/subnet.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
-import { raw, sh } from '../../../engine/shell/sh.ts'
 
 export interface LabNetwork {
   readonly name: string

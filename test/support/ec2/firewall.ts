@@ -1,8 +1,8 @@
 import type { EC2, IpPermission } from '@aws-sdk/client-ec2'
+import { sh } from '../../../engine/shell/sh.ts'
 import { hostTag, readTags } from '../../../providers/ec2/seen.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 
 export interface FirewallSpec {
   /** The local lab whose hosts are the instances. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
+import { sh } from '../../../engine/shell/sh.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { linkName } from '../../../providers/local/names.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 
 /**
  * Addresses for the operator and the instances, from the network for benchmarks (RFC 2544), which is never routed.

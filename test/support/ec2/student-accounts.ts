@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { academyDenial, refusal } from '../../../providers/ec2/testing/answers.ts'
 import type { Failure } from '../../../engine/report/events.ts'
+import { academyDenial, refusal } from '../../../providers/ec2/testing/answers.ts'
 import { accountState } from './account-state.ts'
 import { freePlan } from './faults.ts'
 import { newest, ofArm } from './images.ts'

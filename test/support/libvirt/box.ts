@@ -1,8 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { sourcesFor } from '../../../engine/provider/apt-sources.ts'
-import { machineArchives } from '../../../engine/provider/apt-sources.ts'
+import { machineArchives, sourcesFor } from '../../../engine/provider/apt-sources.ts'
 import { hostImages } from '../../../mirror/host-image.ts'
 import type { MirrorStep } from '../../../mirror/step.ts'
 

@@ -3,9 +3,9 @@ import assert from 'node:assert'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { cacheFolder } from '../../../engine/play/folders.ts'
+import { sh } from '../../../engine/shell/sh.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 import { type SecondUpstream, startSecondUpstream } from '../second-upstream/second-upstream.ts'
 
 /** Redirects all writes to /etc and /var into `folder`, and configures libvirt for a machine without systemd or KVM. */

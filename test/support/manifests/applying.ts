@@ -22,7 +22,7 @@ import {
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
 import { flannel } from '../../../roles/flannel/role.ts'
-import { resourcesOf } from '../../../roles/role-fixture.ts'
+import { resourcesOf } from '../../../roles/testing/role-fixture.ts'
 import { type Cases, expectFailure, liveField, podsOf, shop, uidOf, writeSystem } from './trial.ts'
 
 const probe = { manifests: { folders: ['probe'] } }

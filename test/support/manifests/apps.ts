@@ -23,9 +23,9 @@ import {
   textOf,
   withMetadata,
 } from '../../../kube/manifest/testing/objects.ts'
+import { readApps } from '../../../lab/apps/app.ts'
 import { registryProgram } from '../../../mirror/image-programs.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { readApps } from '../../../roles/apps/app.ts'
 import type { Cluster, Lab } from './cluster.ts'
 import { type Cases, expectFailure, liveField, podsOf } from './trial.ts'
 

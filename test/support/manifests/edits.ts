@@ -14,7 +14,7 @@ import {
   withMetadata,
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
-import type { AnySystem } from '../../../roles/systems/system.ts'
+import type { AnySystem } from '../../../kube/systems/system.ts'
 import { randomFrom } from '../random.ts'
 import { appOf } from './cluster.ts'
 

@@ -18,8 +18,8 @@ import {
   service,
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
+import { credentialsFact } from '../../../kube/systems/credentials.ts'
 import { systems } from '../../../lab/inventory/lab-systems.ts'
-import { credentialsFact } from '../../../roles/credentials.ts'
 import { say } from '../log.ts'
 import { project } from '../run-playbook.ts'
 import { type Cluster, credentials, switchOn } from './cluster.ts'
@@ -93,7 +93,7 @@ const isIntended = (text: string): boolean =>
 async function takeOverShipped(cluster: Cluster, commit: string, names: readonly string[]): Promise<void> {
   const { load, play } = await openRelease(cluster, commit)
   const [{ resourcesOf }, { manifests }, { Secret }] = await Promise.all(
-    ['roles/role-fixture.ts', 'roles/manifests/role.ts', 'engine/shell/secret.ts'].map(load),
+    ['roles/testing/role-fixture.ts', 'roles/manifests/role.ts', 'engine/shell/secret.ts'].map(load),
   )
   const oldCredentials = new Proxy(credentials, {
     get: (all, name) => (name === 'ca' || name === 'certificate' ? all[name] : new Secret(all[name])),

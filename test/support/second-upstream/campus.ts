@@ -2,9 +2,9 @@
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hash } from 'bcryptjs'
+import { sh } from '../../../engine/shell/sh.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 import { campusHosts } from './names.ts'
 import { type Place, type SecondUpstream, startSecondUpstream, until } from './second-upstream.ts'
 

@@ -4,7 +4,6 @@
  */
 import { cp, mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { runHere } from '../../../providers/local/command.ts'
 import { sha256 } from '../../../engine/resources/content.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { blobFile, type Image, readImage } from '../../../kube/registry/oci-layout.ts'
@@ -15,6 +14,7 @@ import { withRegistry } from '../../../mirror/images/filling-registry.ts'
 import { type Layer, manifestOf, mediaType, packLayer, partsOf } from '../../../mirror/images/image.ts'
 import type { MirrorStep, StepWork } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
+import { runHere } from '../../../providers/local/command.ts'
 import { say } from '../log.ts'
 
 /** The name of an image that the mirror makes, or another name for one. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { runHere } from '../../../providers/local/command.ts'
 import { sh } from '../../../engine/shell/sh.ts'
+import { runHere } from '../../../providers/local/command.ts'
 
 /** A package of the mirror, and the versions that its publisher has. */
 export interface Published {

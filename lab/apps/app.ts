@@ -1,0 +1,173 @@
+/** Turns the entries of an inventory's `apps` into systems. */
+import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, resolve } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import type { AppEntry } from '../../engine/inventory/app-entry.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { counted } from '../../engine/report/text.ts'
+import { refOf } from '../../kube/api/objects.ts'
+import { type AppImage, isFolder, listInputs } from '../../kube/images/context.ts'
+import { findBases, folderType } from '../../kube/manifest/read/files.ts'
+import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
+import {
+  failedReading,
+  joinReadings,
+  type Reading,
+  type ReadObject,
+  showPath,
+} from '../../kube/manifest/read/reading.ts'
+import type { Progress } from '../../kube/manifest/read/renderers.ts'
+import { readManifests } from '../../kube/manifest/read/sources.ts'
+import type { AnySystem } from '../../kube/systems/system.ts'
+import { planBuilds } from './builds.ts'
+import { isDockerfile } from './dockerfiles.ts'
+import { writeDeployment, writePath } from './entry-text.ts'
+import { bindVolumes, fitToPlatform } from './platform.ts'
+import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
+import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
+
+export interface App extends Findings {
+  /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
+  readonly system: AnySystem
+  /** Changes when an object is added, removed, renamed or moved to another namespace. */
+  readonly objectNames: string
+  /** The files that it is made of at this moment. */
+  listFiles(): readonly string[]
+}
+
+type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> & Pick<ChartSource, 'kubernetesVersion'>
+
+/** Reads and renders all apps. Bad input does not throw: it is in `mistakes`. */
+export async function readApps(
+  { apps = {}, file, groups, kubernetesVersion }: AppsOfLab,
+  progress?: Progress,
+): Promise<readonly App[]> {
+  const read = []
+  for (const [name, entry] of Object.entries(apps))
+    read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
+  const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
+  const lab = {
+    objects: read.flatMap(({ documents }) => objectsOf(documents)),
+    boundClaims: bindVolumes(read.map(({ documents }) => objectsOf(documents))),
+    hasNfs: (groups.get('storage') ?? []).length > 0,
+  }
+  return read.map(({ name, entry, documents, builds, findings }) => {
+    const { namespace, ingress, requires = [] } = entry
+    const use = { documents, builds: findings.mistakes.length > 0 ? {} : builds, ...(namespace && { namespace }) }
+    const system = {
+      name,
+      summary: `An app of ${file}.`,
+      vars: {},
+      requires: [...new Set([...fitToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
+      use: () => use,
+    }
+    const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
+    const listAll = () => [
+      ...listFiles(entry, Object.values(builds)),
+      ...listSuppliedFiles(entry, resolverIn(dirname(file))),
+    ]
+    return { ...findings, system, objectNames, listFiles: listAll }
+  })
+}
+
+async function readApp(
+  name: string,
+  written: AppEntry & Pick<ChartSource, 'kubernetesVersion'>,
+  inventory: string,
+  progress?: Progress,
+) {
+  const base = resolve(dirname(inventory))
+  const findings: Findings = { place: `${inventory}: apps.${name}`, mistakes: [], warnings: [], notes: [] }
+  let entry = resolvePaths(written, base)
+  try {
+    const { folder, manifests, chart } = entry
+    if (folder !== undefined && !isFolder(folder)) throw noFolder(folder, findings)
+    if (folder !== undefined && !manifests && !chart) entry = { ...entry, ...chooseDeployment(folder, base, findings) }
+    const { objects: all, mistakes, notes } = await readObjects(name, entry, progress)
+    const from = [entry.chart ?? [], entry.manifests ?? []]
+      .flat()
+      .map(path => (existsSync(path) ? showPath(path) : path))
+    findings.mistakes.push(...mistakes)
+    findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
+    findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
+    const objects = await supplyObjects(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
+    const builds = await planBuilds({ name, entry, base }, objects, findings, progress)
+    return { name, entry, findings, documents: objects, builds }
+  } catch (error) {
+    findings.mistakes.push(...failedReading(error).mistakes)
+    return { name, entry, findings, documents: [], builds: {} }
+  }
+}
+
+/** Reads the chart and the manifests of an entry with absolute paths. */
+export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<Reading> {
+  const { chart, manifests = [] } = entry
+  const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
+  return joinReadings([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
+}
+
+const resolverIn = (base: string) => (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
+
+function resolvePaths(entry: AppEntry, base: string): AppEntry {
+  const { folder, manifests, chart, repository, valuesFiles, images = {} } = entry
+  const absolute = resolverIn(base)
+  return {
+    ...entry,
+    folder: folder && absolute(folder),
+    manifests: manifests?.map(absolute),
+    chart: chart && (repository || chart.includes('://') ? chart : absolute(chart)),
+    valuesFiles: valuesFiles?.map(absolute),
+    images: Object.fromEntries(
+      Object.entries(images).map(([key, image]) => [
+        key,
+        'archive' in image ? { archive: absolute(image.archive) } : { ...image, context: absolute(image.context) },
+      ]),
+    ),
+  }
+}
+
+const noFolder = (folder: string, { place }: Findings) =>
+  usageError({
+    code: 'app-invalid',
+    message: `There is no folder ${showPath(folder)}`,
+    place,
+    next: 'Paths are relative to the inventory, and a file goes under `manifests:`. To remove the app, delete its entry.',
+  })
+
+export const noManifests = (folder: string) =>
+  usageError({
+    code: 'app-invalid',
+    message: 'The folder has no manifests, kustomization or chart',
+    place: showPath(folder),
+    cause: 'Hidden folders, node_modules and vendor are not searched. `init` converts a Compose file.',
+    next: 'Name another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
+  })
+
+function chooseDeployment(folder: string, base: string, { place, notes }: Findings): Deployment {
+  const { choices, skipped } = findDeployments(folder)
+  const [first, second] = choices
+  if (!first) throw noManifests(folder)
+  if (second)
+    throw usageError({
+      code: 'app-ambiguous',
+      message: `${showPath(folder)} can be deployed in ${choices.length} ways`,
+      place,
+      cause: choices
+        .map(choice => `{ folder: ${writePath(folder, base)}, ${writeDeployment(choice, base)} }`)
+        .join('\n'),
+      next: "Write one of these as the app's entry.",
+    })
+  if (skipped.length > 0) notes.push(`leaves out ${skipped.map(showPath).join(', ')}; \`manifests:\` can name them`)
+  return first
+}
+
+function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry, builds: readonly AppImage[]) {
+  const sources = [...manifests, ...valuesFiles, ...[folder, chart].filter(path => path !== undefined)]
+  const ofSource = (path: string): readonly string[] => {
+    if (!isFolder(path)) return [path]
+    if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProject)
+    return listProject(path).filter(file => /\.(ya?ml|json)$/.test(file) || isDockerfile(file))
+  }
+  return [...sources.flatMap(ofSource), ...builds.flatMap(listInputs)]
+}

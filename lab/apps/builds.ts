@@ -1,0 +1,282 @@
+/** Decides which images of an app are built, and from what. */
+import { statSync } from 'node:fs'
+import { readFile, writeFile } from 'node:fs/promises'
+import { basename, join, resolve } from 'node:path'
+import { usageError } from '../../engine/errors.ts'
+import type { AppEntry, ArchiveEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/images/archive.ts'
+import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
+import { hasSource } from '../../kube/images/context-files.ts'
+import { completeName } from '../../kube/images/dockerfile.ts'
+import { locate } from '../../kube/manifest/lint/finding.ts'
+import { access } from '../../kube/manifest/read/files.ts'
+import { failedReading, fieldAt, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
+import { cacheFile, type Progress } from '../../kube/manifest/read/renderers.ts'
+import { containerFields, fieldsAt, valuesAt } from '../../kube/manifest/references.ts'
+import { type Container, containersIn, imageUsesIn, keyFor, repositoryOf } from '../../kube/systems/images.ts'
+import { findOutdatedCopy } from './compose/image.ts'
+import {
+  type FoundDockerfile,
+  findContext,
+  findDockerfiles,
+  isWellKnown,
+  matchDockerfiles,
+  missingSources,
+} from './dockerfiles.ts'
+import { writeImage } from './entry-text.ts'
+import type { Findings } from './project.ts'
+import { accountOf, byLikelihood, groupByKey, type Proposal, proposeBuilds } from './proposals.ts'
+
+interface AppSource {
+  readonly name: string
+  /** With absolute paths. */
+  readonly entry: AppEntry
+  /** The folder of the inventory. */
+  readonly base: string
+}
+
+/** The builds and archives of an app, by the names that its objects have for the images. */
+export async function planBuilds(
+  app: AppSource,
+  documents: readonly ReadObject[],
+  findings: Findings,
+  progress?: Progress,
+): Promise<Readonly<Record<string, AppImage>>> {
+  const { folder = '', images = {}, pull = [] } = app.entry
+  const containers = documents.flatMap(({ object }) => containersIn(object))
+  const isComplete = findings.mistakes.length === 0
+  const dockerfiles = folder ? findDockerfiles(folder) : []
+  const found = groupByKey(matchDockerfiles(containers, dockerfiles), containers, [...Object.keys(images), ...pull])
+  const discover = (key: string): ImageEntry => {
+    const file = chooseDockerfile(key, found.get(key)?.toSorted(byLikelihood) ?? [], findings)
+    return { context: findContext(file, folder), dockerfile: file.path }
+  }
+  const keys = [...Object.keys(images), ...found.keys()]
+  const builds: Record<string, AppImage> = {}
+  for (const key of keys) {
+    try {
+      const name = repositoryName(basename(key).startsWith(app.name) ? basename(key) : `${app.name}-${basename(key)}`)
+      const image = images[key] ?? discover(key)
+      if ('archive' in image) {
+        const saved = await findInArchive(key, image, progress)
+        builds[key] = { name, ...image, ...saved }
+        if (
+          saved.tags.length > 0 &&
+          !saved.tags.some(tag => basename(repositoryOf(tag)) === basename(repositoryOf(key)))
+        )
+          findings.warnings.push(
+            `${showPath(image.archive)} holds ${saved.tags.join(', ')}, which will run as ${key}. Save the image under that name`,
+          )
+        findings.notes.push(`loads ${key} from ${showPath(image.archive)}`)
+        continue
+      }
+      const build = toBuild(name, image)
+      builds[key] = build
+      findings.warnings.push(
+        ...checkBuild(key, build),
+        ...findUnexposedPorts(build, documents, image => keyFor(image, keys) === key),
+      )
+      findings.notes.push(describeBuild(key, build))
+    } catch (error) {
+      findings.mistakes.push(...failedReading(error).mistakes)
+    }
+  }
+  const uses = documents.flatMap(({ object, place }) => imageUsesIn(object).map(use => ({ ...use, place })))
+  const proposals = proposeBuilds(folder, uses, dockerfiles)
+  const hasWarned = checkPulled(app, uses, keys, proposals, findings)
+  if (!isComplete) return builds
+  for (const key of keys) checkUse(key, keys, uses, findings)
+  findings.warnings.push(...findDroppedOptions(app, builds, proposals))
+  const [unused] = dockerfiles
+  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned)
+    findings.warnings.push(
+      `nothing is built, although the project has ${showPath(unused.path)}. Check that these are the app's manifests; if so, add pull: []`,
+    )
+  return builds
+}
+
+export const toBuild = (name: string, { context, dockerfile = 'Dockerfile', ...options }: ImageEntry): ImageBuild => ({
+  name,
+  folder: context,
+  dockerfile: resolve(context, dockerfile),
+  ...options,
+})
+
+const describeBuild = (key: string, { dockerfile, folder, target }: ImageBuild): string =>
+  `builds ${key} from ${showPath(dockerfile)} in ${showPath(folder)}${target ? `, stage ${target}` : ''}`
+
+/** Throws if `docker build` would fail before it runs anything. Returns warnings. */
+export function checkBuild(key: string, build: ImageBuild): readonly string[] {
+  const { folder, dockerfile } = build
+  const otherwise = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead.`
+  const invalid = (message: string, place: string, first = 'Create it') =>
+    usageError({ code: 'image-folder', message, place, next: `${first}, or ${otherwise}` })
+  if (!isFolder(folder)) throw invalid(`The build context of ${key} is not a folder`, showPath(folder))
+  const { copies, unsetArgs, text } = readBuild(build, 'linux/amd64')
+  const at = (line: number) => `${showPath(dockerfile)}:${line}`
+  const missing = copies.flatMap(({ sources, line }) => missingSources(sources, folder).map(path => ({ path, line })))
+  if (missing[0])
+    throw invalid(
+      `The Dockerfile copies ${missing.map(({ path }) => path).join(', ')}, which its context ${showPath(folder)} lacks`,
+      at(missing[0].line),
+      adviseBuildTool(missing[0].path),
+    )
+  return [
+    ...findOutdatedCopy(dockerfile, text),
+    ...copies
+      .filter(({ sources }) => sources.length > 0 && !sources.some(source => hasSource(folder, source)))
+      .map(({ sources, line }) => {
+        const advice = adviseBuildTool(sources.join(' ')) ?? 'Create such a file, or remove the line'
+        return `${at(line)}: nothing in ${showPath(folder)} matches ${sources.join(', ')}, so the build may fail. ${advice}`
+      }),
+    ...unsetArgs
+      .filter(
+        ({ name }) => !new RegExp(`\\$\\{${name}:?[-+]|^\\s*LABEL\\b(.|\\\\\\r?\\n)*\\$\\{?${name}\\b`, 'm').test(text),
+      )
+      .map(
+        ({ name, line }) =>
+          `${at(line)}: ARG ${name} has no value. Add args: { ${name}: VALUE } to the image ${key}; "" leaves it empty`,
+      ),
+  ]
+}
+
+/** Containers that declare none of the ports in `EXPOSE`, unless a setting may make the program listen on theirs. */
+function findUnexposedPorts(
+  build: ImageBuild,
+  documents: readonly ReadObject[],
+  isBuilt: (image: string) => boolean,
+): readonly string[] {
+  const instructions = readBuild(build, 'linux/amd64').stages.at(-1)?.instructions ?? []
+  const exposed = instructions.filter(({ name }) => name === 'EXPOSE')
+  const [first] = exposed
+  if (!first || exposed.some(({ text }) => /[$-]/.test(text))) return []
+  const configMaps = documents.flatMap(({ object }) => (object.kind === 'ConfigMap' ? [object.data] : []))
+  return documents.flatMap(document =>
+    containerFields(document.object).flatMap(container => {
+      const ports = fieldsAt([container], 'ports.containerPort')
+      const [image, command, args] = ['image', 'command', 'args'].map(field => fieldAt(container.value, [field]))
+      if (!ports[0] || !isBuilt(String(image)) || command || args) return []
+      const settings = [instructions.map(({ text }) => text), valuesAt(container.value, 'env.value'), configMaps]
+      const numbers: readonly string[] = JSON.stringify(settings).match(/\d+/g) ?? []
+      if (ports.some(({ value }) => numbers.includes(String(value)))) return []
+      return `${locate(document, ports[0].path)}: the container has the port ${ports[0].value}, but ${showPath(build.dockerfile)}:${first.line} exposes ${first.text}. Write the port that the program listens on in both, and as the Service's targetPort`
+    }),
+  )
+}
+
+/** Where build tools put their output by default. */
+const outputs = [
+  [/(^|\/)target\/(?!release|debug)/, 'Maven (mvn package)'],
+  [/(^|\/)build\/libs\//, 'Gradle (./gradlew build)'],
+  [/(^|\/)(dist|build)(\/|$)/, "the project's build, such as npm run build,"],
+] as const
+
+function adviseBuildTool(source: string): string | undefined {
+  const tool = outputs.find(([output]) => output.test(source))?.[1]
+  return tool && `Run ${tool} first`
+}
+
+/** An archive is read again only when it has changed. */
+async function findInArchive(key: string, { archive }: ArchiveEntry, progress?: Progress): Promise<ArchivedImage> {
+  const { dev, ino, size, ctimeMs } = access(archive, path => statSync(path))
+  const index = await cacheFile(`archives/${dev}-${ino}-${size}-${ctimeMs}.json`, async scratch => {
+    progress?.(`Reading ${showPath(archive)}`)
+    await writeFile(join(scratch, 'index'), JSON.stringify(await scanArchive(archive)))
+    return join(scratch, 'index')
+  })
+  const all = JSON.parse(await readFile(index, 'utf8')) as readonly ArchivedImage[]
+  const [image, another] = all.length === 1 ? all : all.filter(({ tags }) => tags.some(tag => keyFor(tag, [key])))
+  if (image && !another) return image
+  const names = all.flatMap(({ tags }) => tags).join(', ')
+  throw invalidArchive(archive, `${image ? 'several' : 'none'} of its images (${names}) are called ${key}`)
+}
+
+/** A plain `Dockerfile` wins over its variants, as it does for `docker build`. */
+function chooseDockerfile(key: string, files: readonly FoundDockerfile[], findings: Findings): FoundDockerfile {
+  const [first, second] = files
+  const paths = files.map(({ path }) => showPath(path))
+  if (!first || first.isVariant === second?.isVariant)
+    throw usageError({
+      code: 'app-ambiguous',
+      message: `Several Dockerfiles fit the image ${key}`,
+      place: findings.place,
+      cause: paths.join(', '),
+      next: `Choose one: images: { ${JSON.stringify(key)}: { context: FOLDER, dockerfile: FILE } }`,
+    })
+  if (second) findings.notes.push(`other Dockerfiles for ${key}: ${paths.slice(1).join(', ')}`)
+  return first
+}
+
+function checkUse(key: string, keys: readonly string[], containers: readonly Container[], findings: Findings): void {
+  const images = [...new Set(containers.map(({ image }) => image))]
+  const replaced = images.filter(image => keyFor(image, keys) === key)
+  if (replaced.length > 1) findings.warnings.push(`${replaced.join(' and ')} all become the same built image`)
+  if (replaced.length === 0)
+    findings.warnings.push(
+      `no container has the image ${key}; ${didYouMean(key, images.map(repositoryOf), 'the manifests have')}`,
+    )
+}
+
+type Proposals = ReadonlyMap<string, readonly Proposal[]>
+
+/** Builds whose entries say nothing of a target or of arguments that the project declares. */
+function findDroppedOptions(
+  { base }: AppSource,
+  builds: Readonly<Record<string, AppImage>>,
+  proposals: Proposals,
+): readonly string[] {
+  return [...proposals].flatMap(([image, candidates]) => {
+    const key = keyFor(image, Object.keys(builds)) ?? ''
+    const build = builds[key]
+    if (!build || 'archive' in build || build.target || build.args) return []
+    const proposal = candidates.find(({ dockerfile }) => dockerfile === build.dockerfile)
+    if (!proposal?.target && !proposal?.args) return []
+    const dropped = [proposal.target ? `the target ${proposal.target}` : [], Object.keys(proposal.args ?? {})].flat()
+    const fix = writeImage(key, { ...proposal, context: build.folder }, base)
+    return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to keep it so`
+  })
+}
+
+/**
+ * Reports the images that nothing builds, and among them those that look like the project's own or that no node can
+ * pull. Returns whether there is such an image.
+ */
+function checkPulled(
+  { entry: { pull = [] }, base }: AppSource,
+  uses: readonly (Container & { readonly place: string })[],
+  built: readonly string[],
+  proposals: Proposals,
+  { mistakes, warnings, notes }: Findings,
+): boolean {
+  const pulled = uses.filter(({ image }) => !keyFor(image, built))
+  if (pulled.length > 0) notes.push(`pulls ${[...new Set(pulled.map(({ image }) => image))].join(', ')}`)
+  const reported = new Set<string>()
+  for (const { place, ...use } of pulled) {
+    const { image } = use
+    if (keyFor(image, pull) || reported.has(image)) continue
+    const [proposal] = proposals.get(image) ?? []
+    const key = JSON.stringify(repositoryOf(image))
+    const fix = `images: { ${proposal ? writeImage(repositoryOf(image), proposal, base) : `${key}: FOLDER`} }`
+    const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
+    if (completeName(image) === undefined)
+      mistakes.push({
+        code: 'app-invalid',
+        message: `${JSON.stringify(image)} is not the name of an image, and nothing builds it`,
+        place,
+        next: `Correct the name, or say where it is built: ${fix}`,
+      })
+    else if (sign) warnings.push(`${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`)
+    else continue
+    reported.add(image)
+  }
+  return reported.size > 0
+}
+
+function findSignOfOwnImage({ image, imagePullPolicy }: Container, built: readonly string[]): string | undefined {
+  if (isWellKnown(image)) return undefined
+  if (imagePullPolicy === 'Never') return 'its imagePullPolicy is Never'
+  if (/^([^/]*$|localhost\b|127\.)/.test(image)) return 'it has the name of a local image'
+  const sibling = built.find(key => accountOf(key) === accountOf(image))
+  return sibling && `it has the account of ${sibling}`
+}

@@ -1,0 +1,200 @@
+/** Converts a Compose project into manifests, one file for each service, and into the fields of an entry. */
+import { readFileSync } from 'node:fs'
+import { basename, isAbsolute, relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
+import { stringify } from 'yaml'
+import type { DataEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { visitLeaves } from '../../../kube/manifest/read/reading.ts'
+import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
+import { isWellKnown } from '../dockerfiles.ts'
+import { listProject } from '../project.ts'
+import type { ComposeProject, Mount, Service } from './config.ts'
+import { compact, convertContainer, secondsOf } from './container.ts'
+import { convertBuild, extendImage } from './image.ts'
+import { convertMounts, seedVolumes } from './mounts.ts'
+import { convertDependencies, convertNetwork, exposeProxiedPorts, isHeadless, isJob, listAliases } from './network.ts'
+import { Names, type Scope } from './scope.ts'
+
+/** Paths are absolute. */
+export interface Conversion {
+  /** Texts by file name. */
+  readonly files: Map<string, string>
+  readonly objects: AnyObject[]
+  readonly images: Map<string, ImageEntry>
+  /** Images that might be taken for the project's own. */
+  readonly pull: readonly string[]
+  readonly secrets: Record<string, DataEntry>
+  readonly configMaps: Record<string, DataEntry>
+  /** Arguments of `forward` for the published ports. */
+  readonly forwards: string[]
+  readonly warnings: string[]
+}
+
+const header = '# Written by andamio init'
+
+export const isConverted = (folder: string): boolean =>
+  listProject(folder).some(file => file.endsWith('.yaml') && readFileSync(file, 'utf8').startsWith(header))
+
+export function convertCompose(written: ComposeProject, root: string): Conversion {
+  const project = exposeProxiedPorts(written, root)
+  const result: Conversion = {
+    ...{ files: new Map(), objects: [], images: new Map(), pull: [], secrets: {}, configMaps: {}, forwards: [] },
+    warnings: project.inactive.map(key => `${key}: left out, because COMPOSE_PROFILES does not name its profile`),
+  }
+  if (project.defaulted.length > 0)
+    result.warnings.push(
+      `the manifests have the defaults of ${project.defaulted.join(', ')}, which .env does not set. To change them later, edit the manifests`,
+    )
+  const { hosts, renamed } = nameHosts(project)
+  const [dataNames, claimNames, claims] = [new Names(), new Names(), new Set<string>()]
+  const write = (name: string, objects: readonly AnyObject[], warnings: Iterable<string> = []): void => {
+    const comments = [
+      `${header} from ${basename(project.file)}; yours to edit.`,
+      ...[...warnings].map(text => `# Note: ${text}`),
+    ]
+    // kubectl reads YAML 1.1, in which `on` and `no` need quotes.
+    const documents = objects.map(object =>
+      stringify(object, { version: '1.1', lineWidth: 0, aliasDuplicateObjects: false }),
+    )
+    result.files.set(`${name}.yaml`, `${comments.join('\n')}\n${documents.join('---\n')}`)
+    result.objects.push(...objects)
+  }
+  for (const [key, service] of Object.entries(project.services)) {
+    const warnings = new Set<string>()
+    const scope: Scope = {
+      ...{ project, root, service, key, name: hosts.of(key.toLowerCase()), hosts, renamed },
+      warn: text => warnings.add(text),
+      supply(field, path, entry) {
+        const name = dataNames.of(JSON.stringify([field, entry]), relative(root, path) || basename(root))
+        result[field][name] = entry
+        return name
+      },
+      claim(source) {
+        const name = claimNames.of(source, isAbsolute(source) ? relative(root, source) : source)
+        claims.add(name)
+        return name
+      },
+    }
+    write(scope.name, convertService(scope, result), warnings)
+    result.warnings.push(...[...warnings].map(text => `${key}: ${text}`))
+  }
+  // Pods that share such a claim run on one node, as under Compose.
+  const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } }
+  if (claims.size > 0)
+    write(
+      hosts.of(' volumes'),
+      [...claims].map(name => define('v1', 'PersistentVolumeClaim', name, claim)),
+    )
+  const pulled = containersIn(result.objects).filter(({ image }) => !result.images.has(image) && !isWellKnown(image))
+  return { ...result, pull: [...new Set(pulled.map(({ image }) => repositoryOf(image)))] }
+}
+
+const define = (apiVersion: string, kind: string, name: string, spec: object): AnyObject =>
+  ({ apiVersion, kind, metadata: { name }, spec }) as AnyObject
+
+/** Valid names stay as they are; case does not matter in DNS. */
+function nameHosts(project: ComposeProject): Pick<Scope, 'hosts' | 'renamed'> {
+  const hosts = new Names()
+  hosts.of('the API server', 'kubernetes')
+  const all = Object.keys(project.services).flatMap(key =>
+    [key, ...listAliases(project, key)].map(host => ({ key, host })),
+  )
+  const isKept = (host: string) => /^[a-z][a-z0-9-]*$/.test(host) && hosts.of(host) === host
+  const forbidden = all.filter(({ host }) => !isKept(host.toLowerCase()))
+  return { hosts, renamed: new Map(forbidden.map(({ key, host }) => [host, hosts.of(key.toLowerCase())])) }
+}
+
+function convertService(scope: Scope, result: Conversion): readonly AnyObject[] {
+  const { forwards, objects } = result
+  const { project, service, key, name, renamed, warn } = scope
+  const forbidden = [key, ...listAliases(project, key)].filter(host => renamed.has(host))
+  if (forbidden.length > 0)
+    warn(`Kubernetes forbids the host name ${forbidden.join(' and ')}; if code or a file uses it, write ${name} there`)
+  const dropped = listDroppedFields(service)
+  if (dropped.length > 0) warn(`not carried over: ${dropped.join(', ')}`)
+  const replicas = service.deploy?.replicas ?? service.scale ?? 1
+  const { volumes, volumeMounts, copied } = convertMounts(scope)
+  const image = convertImage(scope, copied, result)
+  const container = convertContainer(scope, image)
+  const pod = compact<PodSpec>({
+    // Otherwise a Service `redis` would set REDIS_PORT=tcp://... in every container.
+    enableServiceLinks: false,
+    // The token's mount would be inside Compose's /run/secrets.
+    automountServiceAccountToken: service.secrets && false,
+    // A pod finds itself by this name before it is ready, and brokers name their data after it.
+    hostname: replicas === 1 && (isHeadless(service) || service.healthcheck) ? name : undefined,
+    restartPolicy: isJob(project, key) ? 'OnFailure' : undefined,
+    terminationGracePeriodSeconds: secondsOf(service.stop_grace_period ?? '10s'),
+    initContainers: [...seedVolumes(scope, image, volumeMounts), ...convertDependencies(scope)],
+    containers: [compact<Container>({ ...container, volumeMounts })],
+    volumes,
+  })
+  const template = { metadata: { labels: { app: name } }, spec: pod }
+  if (isJob(project, key)) return [define('batch/v1', 'Job', name, { template })]
+  const network = convertNetwork(scope)
+  const localPort = (forward: string) => forward.split(':')[0]
+  forwards.push(...network.forwards.filter(forward => !forwards.map(localPort).includes(localPort(forward))))
+  // Two pods of a database must not use its files at once.
+  const strategy = volumes.some(volume => volume.persistentVolumeClaim) ? { type: 'Recreate' } : undefined
+  // Without a probe, a program that fails just after its start would count as available.
+  const minReadySeconds = container.readinessProbe ? undefined : 10
+  const services = [...network.services].filter(([alias]) => {
+    const isTaken = objects.some(({ kind, metadata }) => kind === 'Service' && metadata.name === alias)
+    if (isTaken) warn(`the shared host name ${alias} leads only to another service`)
+    return !isTaken
+  })
+  return [
+    define(
+      'apps/v1',
+      'Deployment',
+      name,
+      compact({ replicas, minReadySeconds, strategy, selector: { matchLabels: { app: name } }, template }),
+    ),
+    ...services.map(([alias, spec]) => define('v1', 'Service', alias, spec)),
+  ]
+}
+
+/** Returns the name for the manifest, and adds its build to `images`. `copied` are mounts that go into the image. */
+function convertImage(scope: Scope, copied: readonly Mount[], { images, files }: Conversion): string {
+  const { project, service, name } = scope
+  const declared = convertBuild(scope)
+  const extended = extendImage(scope, declared, copied)
+  if (extended) files.set(`${name}.Dockerfile`, extended.text)
+  const entry = extended?.build ?? declared
+  if (!entry) return service.image ?? name
+  const isPulled = Object.values(project.services).some(
+    other => !other.build && repositoryOf(other.image ?? '') === name,
+  )
+  const [image = isPulled || isWellKnown(name) ? `${name}-built` : name] =
+    [...images].find(([, other]) => isDeepStrictEqual(other, entry)) ?? []
+  images.set(image, entry)
+  return image
+}
+
+/** The fields that are converted, and those that mean nothing in a cluster. */
+const handled =
+  `image build.context build.dockerfile build.target build.args build.cache_from build.tags entrypoint command
+  environment env_file ports expose container_name hostname links volumes tmpfs shm_size secrets configs depends_on
+  healthcheck deploy.replicas deploy.restart_policy deploy.resources.limits.cpus deploy.resources.limits.memory
+  deploy.resources.reservations.cpus deploy.resources.reservations.memory scale cpus mem_limit mem_reservation restart
+  stop_grace_period working_dir user cap_add cap_drop read_only stdin_open tty profiles pull_policy logging develop`.split(
+    /\s+/,
+  )
+
+function listDroppedFields(service: Service): readonly string[] {
+  const dropped = new Set<string>()
+  visitLeaves(service, (value, path) => {
+    const field = `${path.join('.')}.`
+    if (
+      value === null ||
+      path.includes('aliases') ||
+      /^x-/.test(field) ||
+      handled.some(known => field.startsWith(`${known}.`))
+    )
+      return
+    dropped.add(/^(deploy\.resources\.\w+\.|networks\.[^.]+\.|deploy\.|build\.)?\w+/.exec(field)?.[0] ?? field)
+  })
+  return [...dropped]
+}

@@ -1,0 +1,181 @@
+/** Finds the Dockerfiles of a project, and the images of its manifests that they build. */
+import { basename, dirname, join, relative } from 'node:path'
+import { type ImageBuild, readBuild } from '../../kube/images/context.ts'
+import { hasSource, isPattern } from '../../kube/images/context-files.ts'
+import { type Container, repositoryOf } from '../../kube/systems/images.ts'
+import { type DeclaredBuild, findDeclaredBuilds } from './declared-builds.ts'
+import { isInside, listProject } from './project.ts'
+
+export interface FoundDockerfile {
+  readonly path: string
+  /** What its place and its file name call it: `api` for api/Dockerfile and for Dockerfile.api. */
+  readonly name: string
+  /** Such as Dockerfile.dev beside a Dockerfile. */
+  readonly isVariant: boolean
+  readonly declared: readonly DeclaredBuild[]
+}
+
+export type BuildOptions = Pick<ImageBuild, 'target' | 'args'>
+
+const dockerfileName = /^(?:(.+)\.)?(?:docker|container)file(?:[._-](.+))?$/i
+const notDockerfile = /\.(dockerignore|md|txt|bak|orig|swp|png|jpe?g|[jt]s|go|py|j2|tpl|template)$|~$|^\./i
+const variant = /^(dev|development|prod|production|local|test|ci|debug|staging|multistage|arm\w*)$/i
+const namelessFolder = /^(\.?docker|dockerfiles|build|src|main)$/i
+
+export const isDockerfile = (path: string): boolean =>
+  dockerfileName.test(basename(path)) && !notDockerfile.test(basename(path))
+
+export function findDockerfiles(root: string): readonly FoundDockerfile[] {
+  const files = listProject(root)
+  const declared = findDeclaredBuilds(root, files)
+  return files.filter(isDockerfile).map(path => {
+    const [, prefix, suffix = prefix] = dockerfileName.exec(basename(path)) ?? []
+    const isVariant = variant.test(suffix ?? '')
+    const folder = relative(root, dirname(path))
+      .split('/')
+      .findLast(part => !namelessFolder.test(part))
+    const name = (!isVariant && suffix) || folder || basename(root)
+    return { path, name, isVariant, declared: declared.filter(({ dockerfile }) => dockerfile === path) }
+  })
+}
+
+/** A project's folder `postgres` does not make `postgres:16` its own image. */
+const officialImages = new Set(
+  `adminer alpine bash busybox caddy cassandra consul couchdb debian docker drupal elasticsearch eclipse-mosquitto fluentd
+  ghost golang haproxy httpd influxdb kibana kong logstash mariadb memcached mongo mongo-express mysql nats neo4j nextcloud
+  nginx node openjdk perl php phpmyadmin postgres python rabbitmq redis registry ruby sonarqube telegraf tomcat traefik
+  ubuntu vault wordpress zookeeper`.split(/\s+/),
+)
+const publishers = new Set(
+  `apache bitnami bitnamilegacy confluentinc curlimages docker.elastic.co dpage envoyproxy fluent grafana hashicorp istio
+  jaegertracing jenkins k8s.gcr.io keycloak mcr.microsoft.com minio mysql nginx nginxinc oliver006 ollama openzipkin otel
+  percona phpmyadmin postgis prom prometheus prometheuscommunity rancher redis registry.k8s.io timescale`.split(/\s+/),
+)
+
+export function isWellKnown(image: string): boolean {
+  const [first = '', ...rest] = repositoryOf(image)
+    .replace(/^quay\.io\//, '')
+    .split('/')
+  return (rest.length === 0 ? officialImages : publishers).has(first)
+}
+
+/** `UserService`, `user_service` and `users-svc` all give `user`. */
+function wordsOf(name: string): readonly string[] {
+  const words = name
+    .replace(/([a-z])([A-Z])/g, '$1-$2')
+    .toLowerCase()
+    .replace(/\b(front|back)[-_]?end/g, '$1')
+    .split(/[^a-z0-9]+/)
+    .filter(Boolean)
+  const telling = words.filter(word => !/^(service|svc|app|image|img|container)$/.test(word))
+  return (telling.length > 0 ? telling : words).map(word => word.replace(/(?<=...)(service|s)$/, ''))
+}
+
+const synonyms: Readonly<Record<string, string>> = {
+  client: 'front',
+  ui: 'front',
+  web: 'front',
+  server: 'back',
+  api: 'back',
+  database: 'db',
+}
+
+/** How well a Dockerfile fits the image of a container; 0 if it does not. */
+export function score({ name, declared }: Pick<FoundDockerfile, 'name' | 'declared'>, container: Container): number {
+  const repository = repositoryOf(container.image)
+  if (declared.some(({ image, isGuess }) => !isGuess && image === container.image)) return 70
+  if (isWellKnown(container.image)) return 0
+  const namesakes = declared.filter(({ image }) => image && basename(repositoryOf(image)) === basename(repository))
+  const image = wordsOf(basename(repository))
+  const tagged = wordsOf(basename(container.image))
+  const same = (one: readonly string[], other: readonly string[]) => one.join('') === other.join('')
+  const general = (word: string) => synonyms[word] ?? word
+  const scores = [name, ...declared.flatMap(({ service }) => service ?? [])].map(wordsOf).map(words => {
+    if (words.length === 0) return 0
+    if (same(words, image)) return 50
+    // In `shop-api` the last word names the part, and the first the project.
+    if (same(words, image.slice(-words.length))) return 40 + words.length
+    if (same(words, wordsOf(container.name ?? ''))) return 30
+    if (words.every(word => tagged.includes(word))) return 20 + words.length
+    if (same(image, words.slice(-image.length))) return 15
+    return words.every(word => tagged.map(general).includes(general(word))) ? 10 : 0
+  })
+  const byName = Math.max(...scores)
+  // Where several builds share a repository, as ana/shop:web and ana/shop:api do, the names decide among them.
+  if (namesakes.some(({ isGuess }) => !isGuess)) return 60 + byName / 10
+  return byName + (namesakes.length > 0 ? 5 : 0)
+}
+
+/**
+ * The Dockerfiles that fit each image best. Images without any are left out. What existing entries build depends on
+ * this, so new rules belong in proposals.ts.
+ */
+export function matchDockerfiles(
+  containers: readonly Container[],
+  dockerfiles: readonly FoundDockerfile[],
+): ReadonlyMap<string, readonly FoundDockerfile[]> {
+  const pairs = containers
+    .flatMap(container => dockerfiles.map(file => ({ image: container.image, file, fit: score(file, container) })))
+    .filter(({ fit }) => fit > 0)
+    .sort((one, other) => other.fit - one.fit)
+  const taken: typeof pairs = []
+  const nameOf = (image: string) => basename(repositoryOf(image))
+  for (const pair of pairs) {
+    // Once `shop/api` has api/Dockerfile, `other/api-exporter` does not get it.
+    const isRival = ({ image, file }: typeof pair) =>
+      image === pair.image || (file === pair.file && nameOf(image) !== nameOf(pair.image))
+    if (!taken.some(better => better.fit > pair.fit && isRival(better))) taken.push(pair)
+  }
+  const matches = new Map<string, readonly FoundDockerfile[]>()
+  for (const { image, file } of taken) matches.set(image, [...new Set([...(matches.get(image) ?? []), file])])
+  // The last image and the last Dockerfile need no common name, if they are the only ones or no registry has the image.
+  const images = containers.map(({ image }) => image).filter(image => !isWellKnown(image) && !matches.has(image))
+  const files = dockerfiles.filter(({ name }) => !taken.some(({ file }) => file.name === name))
+  const isLast = new Set(images.map(nameOf)).size === 1 && new Set(files.map(({ name }) => name)).size === 1
+  if (isLast && (matches.size === 0 || images.every(image => !image.includes('/'))))
+    for (const image of images) matches.set(image, files)
+  return matches
+}
+
+/** The sources of one `COPY` that fail it with every builder. A pattern needs its folder, unless another source exists. */
+export function missingSources(sources: readonly string[], folder: string): readonly string[] {
+  const missing = sources.filter(source => !hasSource(folder, source))
+  return missing.filter(
+    source =>
+      !isPattern(source) ||
+      (missing.length === sources.length && !hasSource(folder, source.replace(/[^/]*[*?[].*/, ''))),
+  )
+}
+
+/** Files that a command needs: after `COPY . .` nothing else says which folder is meant. */
+const filesOfCommands = {
+  'requirements.txt': /-r requirements\.txt/,
+  'package.json': /\b(npm|yarn|pnpm) /,
+  'go.mod': /\bgo (build|mod) /,
+  'pom.xml': /\bmvnw? /,
+}
+
+/** The first folder that has what the Dockerfile needs: a declared one, its own, one above it, or one beside it. */
+export function findContext(
+  { path, name, declared }: FoundDockerfile,
+  root: string,
+  options: BuildOptions = {},
+): string {
+  const { copies, text } = readBuild({ ...options, name, folder: root, dockerfile: path }, 'linux/amd64')
+  const own = dirname(path)
+  const folders = declared.map(({ context }) => context).filter(context => isInside(context, root))
+  for (let folder = own; folder !== root; folder = dirname(folder)) folders.push(folder)
+  folders.push(root, join(root, name))
+  // Only a folder such as docker/ keeps Dockerfiles apart from their sources.
+  const isApart = /(^|\/)\.?docker(files)?(\/|$)/i.test(relative(root, own))
+  if (isApart) folders.push(join(root, 'app'), join(root, 'src'))
+  const implied = Object.entries(filesOfCommands).flatMap(([file, command]) =>
+    isApart && command.test(text) ? file : [],
+  )
+  const costs = folders.map(
+    folder =>
+      copies.flatMap(({ sources }) => missingSources(sources, folder)).length * 10 +
+      missingSources(implied, folder).length,
+  )
+  return folders[costs.indexOf(Math.min(...costs))] ?? root
+}

@@ -1,0 +1,94 @@
+/** Chooses among the ways to deploy a project, by what they contain. */
+import { basename, dirname } from 'node:path'
+import type { Failure } from '../../../engine/report/events.ts'
+import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
+import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
+import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
+import { containersIn } from '../../../kube/systems/images.ts'
+import { readObjects } from '../app.ts'
+import { type FoundDockerfile, matchDockerfiles, score } from '../dockerfiles.ts'
+import type { Deployment } from '../project.ts'
+
+export interface Candidate {
+  readonly deployment: Deployment
+  /** Of its entry, and so of a chart's release. */
+  readonly name: string
+  readonly objects: readonly AnyObject[]
+  readonly mistakes: readonly Failure[]
+  /** The names of the Dockerfiles that its images are named after. */
+  readonly builds: readonly string[]
+}
+
+export interface Project {
+  readonly root: string
+  readonly name: string
+  readonly dockerfiles: readonly FoundDockerfile[]
+  /** Turns any text into the name of an app. */
+  nameApp(text: string): string
+  readonly progress: Progress
+}
+
+/** The parts that together run most of the project's own images. Among equals, the order of `choices` decides. */
+export async function chooseParts(project: Project, choices: readonly Deployment[]): Promise<readonly Candidate[]> {
+  const subcharts = choices.flatMap(choice => ('chart' in choice ? findSubcharts(choice.chart) : []))
+  const ownImages = new Set(project.dockerfiles.map(({ name }) => name)).size
+  const candidates: Candidate[] = []
+  for (const choice of choices) {
+    const chart = 'chart' in choice ? choice.chart : undefined
+    if (chart && subcharts.includes(chart)) continue
+    const candidate = await read(project, choice, chart ? project.nameApp(basename(chart)) : project.name)
+    // Nothing can be better, and the others may need downloads.
+    if (!chart && isSound(candidate) && candidate.builds.length === ownImages && hasPods(candidate)) return [candidate]
+    candidates.push(candidate)
+  }
+  const [best = []] = candidates.map(first => addParts(first, candidates)).sort((one, other) => rate(other) - rate(one))
+  const parts: Candidate[] = []
+  for (const part of best) {
+    const isTaken = parts.some(({ name }) => name === part.name)
+    const name = best.length === 1 ? project.name : isTaken ? `${part.name}-${parts.length + 1}` : part.name
+    parts.push(name === part.name ? part : await read(project, part.deployment, name))
+  }
+  return parts
+}
+
+async function read({ dockerfiles, progress }: Project, deployment: Deployment, name: string): Promise<Candidate> {
+  const reading = await readObjects(name, deployment, progress)
+  const objects = reading.objects.map(({ object }) => object)
+  const containers = containersIn(objects)
+  const matches = matchDockerfiles(containers, dockerfiles)
+  const files = containers.flatMap(each => matches.get(each.image)?.find(file => score(file, each) > 0) ?? [])
+  return { deployment, name, objects, mistakes: reading.mistakes, builds: [...new Set(files.map(file => file.name))] }
+}
+
+const isSound = ({ mistakes }: Candidate): boolean => mistakes.length === 0
+const hasPods = ({ objects }: Candidate): boolean => containersIn(objects).length > 0
+const needsDownload = ({ mistakes }: Candidate): boolean => mistakes.some(isDownloadFailure)
+
+/** Own images count most, then any pods, then files that may have pods, then files without mistakes. */
+function rate(parts: readonly Candidate[]): number {
+  const content = parts.some(hasPods) ? 2 : parts.every(isSound) ? 0 : 1
+  return parts.flatMap(({ builds }) => builds).length * 100 + content * 10 + Number(parts.every(isSound))
+}
+
+/** Adds what has nothing in common with the parts so far: charts beside a chosen one, and whatever runs own images. */
+function addParts(first: Candidate, candidates: readonly Candidate[]): readonly Candidate[] {
+  const parts = [first]
+  const parentOf = ({ deployment }: Candidate) => ('chart' in deployment ? dirname(deployment.chart) : undefined)
+  for (const next of candidates.filter(other => other !== first)) {
+    const isSibling = parentOf(next) !== undefined && parts.some(part => parentOf(part) === parentOf(next))
+    const belongs = isSibling ? isSound(next) || needsDownload(next) : first.builds.length > 0 && next.builds.length > 0
+    if (belongs && !parts.some(part => overlap(part, next))) parts.push(next)
+  }
+  return parts
+}
+
+function overlap(one: Candidate, other: Candidate): boolean {
+  const contentsOf = ({ builds, objects }: Candidate) => [
+    ...builds,
+    ...objects
+      .filter(({ kind }) => kind !== 'Namespace')
+      .map(object => showRef({ namespace: 'default', ...refOf(object) })),
+  ]
+  const contents = new Set(contentsOf(one))
+  return contentsOf(other).some(item => contents.has(item))
+}

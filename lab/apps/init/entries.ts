@@ -1,0 +1,163 @@
+/** Drafts the entries of `apps` for a project. It writes no file. */
+import { join } from 'node:path'
+import { usageError } from '../../../engine/errors.ts'
+import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { counted } from '../../../engine/report/text.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { failedReading, showPath } from '../../../kube/manifest/read/reading.ts'
+import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
+import { imageUsesIn } from '../../../kube/systems/images.ts'
+import { noManifests } from '../app.ts'
+import { checkBuild, toBuild } from '../builds.ts'
+import { findComposeFiles, readCompose } from '../compose/config.ts'
+import { convertCompose, isConverted } from '../compose/convert.ts'
+import { section, writeData, writeDeployment, writeImage, writePath, writeScalar } from '../entry-text.ts'
+import { wantsNginx } from '../platform.ts'
+import { findDeployments, listProject } from '../project.ts'
+import { groupByKey, proposeBuilds } from '../proposals.ts'
+import { type Candidate, chooseParts, type Project } from './choice.ts'
+import { findSupplies } from './env-files.ts'
+
+export interface Draft {
+  /** The YAML below `apps:`. */
+  readonly lines: readonly string[]
+  readonly objects: readonly AnyObject[]
+  readonly warnings: readonly string[]
+  /** Files to write, by their absolute paths. */
+  readonly files?: ReadonlyMap<string, string>
+  /** Arguments of `forward` that give the app the local ports that it has under Compose. */
+  readonly forwards?: readonly string[]
+}
+
+/** `base` is the folder of the inventory. Of several candidates the likeliest is chosen, and the others are comments. */
+export async function draftEntries(project: Project, base: string, fromCompose = false): Promise<Draft> {
+  const { root, dockerfiles } = project
+  const { choices, skipped } = findDeployments(root)
+  const composeFiles =
+    fromCompose || choices.length === 0 || isConverted(join(root, 'k8s')) ? findComposeFiles(root) : []
+  if (composeFiles.length > 0) return draftFromCompose(project, composeFiles, base)
+  if (fromCompose)
+    throw usageError({
+      message: `${showPath(root)} has no Compose file`,
+      next: 'Leave out --compose, or name the file in COMPOSE_FILE.',
+    })
+  const parts = await chooseParts(project, choices)
+  if (parts.length === 0) throw noManifests(root)
+  const objectsOfParts = parts.map(part => part.objects)
+  const objects = objectsOfParts.flat()
+  const proposals = proposeBuilds(root, objects.flatMap(imageUsesIn), dockerfiles)
+  const warnings = parts.flatMap(part => describeMistakes(part, base))
+  const used = [...proposals.values()].flat().map(({ dockerfile }) => dockerfile)
+  // Files that could not be read may name any image.
+  const unused = warnings.length > 0 ? [] : dockerfiles.filter(({ path }) => !used.includes(path))
+  if (proposals.size === 0 && unused.some(({ declared }) => declared.some(({ service }) => service)))
+    warnings.push(
+      "these manifests run none of the project's images. For its Compose file, delete the inventory and run init --compose",
+    )
+  const alternatives = [
+    ...choices
+      .filter(choice => !parts.some(part => part.deployment === choice))
+      .map(other => `# or ${writeDeployment(other, base)}`),
+    ...skipped.map(path => `# left out: ${writePath(path, base)}`),
+  ]
+  const lines = parts.flatMap((part, index) => {
+    const uses = part.objects.flatMap(imageUsesIn)
+    const own = new Map([...proposals].filter(([image]) => uses.some(use => use.image === image)))
+    const pulled = new Set(uses.flatMap(({ image }) => (own.has(image) ? [] : image.replace(/\s/g, ''))))
+    return section(part.name, [
+      // With `folder`, one part would take the Dockerfiles of the others for its own.
+      ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${writePath(root, base)}`] : []),
+      writeDeployment(part.deployment, base),
+      ...(index === 0 ? alternatives : []),
+      ...writeSupplies(findSupplies(root, objectsOfParts, index), base),
+      ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
+      ...writeImages(groupByKey(own, uses), base, warnings),
+      ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
+    ])
+  })
+  return {
+    objects,
+    warnings,
+    lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${writePath(path, base)}`)],
+  }
+}
+
+function describeMistakes({ deployment, mistakes }: Candidate, base: string): readonly string[] {
+  const download = mistakes.find(isDownloadFailure)
+  const what = writeDeployment(deployment, base)
+  if (download)
+    return [
+      `${what} could not be read, because a download failed (${download.message}). With a network, delete the inventory and run init again`,
+    ]
+  return mistakes.length > 0 ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists`] : []
+}
+
+const writeSupplies = (supplies: ReturnType<typeof findSupplies>, base: string): readonly string[] =>
+  (['secrets', 'configMaps'] as const).flatMap(field =>
+    section(
+      field,
+      Object.entries(supplies[field] ?? {}).flatMap(([name, entry]) => writeData(name, entry, base)),
+    ),
+  )
+
+/** A build that cannot succeed yet stays in the entry: with a pulled image, the user's edits would never run. */
+function writeImages(
+  images: ReadonlyMap<string, readonly ImageEntry[]>,
+  base: string,
+  warnings: string[],
+): readonly string[] {
+  const lines = [...images].flatMap(([key, candidates]) => {
+    const checked = candidates
+      .map(image => ({ image, obstacles: findObstacles(key, image) }))
+      .sort((one, other) => one.obstacles.length - other.obstacles.length)
+    warnings.push(...(checked[0]?.obstacles ?? []))
+    return checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${writeImage(key, image, base)}`)
+  })
+  return section('images', lines)
+}
+
+function findObstacles(key: string, image: ImageEntry): readonly string[] {
+  try {
+    checkBuild(key, toBuild(key, image))
+    return []
+  } catch (error) {
+    return failedReading(error).mistakes.map(
+      ({ place, message, cause, next }) => `${place}: ${cause ?? message}. ${next}`,
+    )
+  }
+}
+
+/** Manifests of an earlier conversion are kept, and get their entry again. */
+async function draftFromCompose(
+  { root, name }: Project,
+  composeFiles: readonly string[],
+  base: string,
+): Promise<Draft> {
+  const folder = join(root, 'k8s')
+  const isKept = isConverted(folder)
+  if (!isKept && listProject(folder).length > 0)
+    throw usageError({
+      code: 'app-invalid',
+      message: 'The folder for the manifests of the Compose file has other files',
+      place: showPath(folder),
+      next: 'Rename it, and run the command again. Nothing was written.',
+    })
+  const conversion = convertCompose(await readCompose(composeFiles), root)
+  const { objects, images, pull, forwards } = conversion
+  const warnings = isKept
+    ? [`${showPath(folder)} is kept as it is; to convert the Compose file again, delete it and the inventory`]
+    : [...conversion.warnings]
+  const files = new Map(isKept ? [] : [...conversion.files].map(([file, text]) => [join(folder, file), text]))
+  for (const [key, image] of images) if (!files.has(image.dockerfile ?? '')) warnings.push(...findObstacles(key, image))
+  const lines = section(name, [
+    `folder: ${writePath(root, base)}`,
+    `manifests: ${writePath(folder, base)}`,
+    ...writeSupplies(conversion, base),
+    ...section(
+      'images',
+      [...images].map(([key, image]) => writeImage(key, image, base)),
+    ),
+    ...(pull.length > 0 || images.size === 0 ? [`pull: [${pull.map(writeScalar).join(', ')}]`] : []),
+  ])
+  return { lines, objects, warnings, files, forwards }
+}

@@ -1,0 +1,149 @@
+/** Finds the files of a project, and among them what it deploys. */
+import { type Dirent, readdirSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { usageError } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { refOf, showRef } from '../../kube/api/objects.ts'
+import { findBases, findSources, manifestFilesIn, readManifestFile } from '../../kube/manifest/read/files.ts'
+import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+import { containersIn } from '../../kube/systems/images.ts'
+
+/** Collects what is found while an app is read. */
+export interface Findings {
+  /** The app's place in the inventory. */
+  readonly place: string
+  readonly mistakes: Failure[]
+  readonly warnings: string[]
+  /** What was found, chosen or changed for the user. */
+  readonly notes: string[]
+}
+
+const skippedFolder = /^(\.(?!docker$)|(node_modules|vendor|venv|__pycache__)$)/
+
+/** Files below a folder, without those of hidden folders, of dependencies, and of folders that cannot be read. */
+export function listProject(root: string): readonly string[] {
+  const folders = [root]
+  const files: string[] = []
+  for (const folder of folders) {
+    for (const entry of readEntries(folder)) {
+      if (!entry.isDirectory()) files.push(join(folder, entry.name))
+      else if (!skippedFolder.test(entry.name)) folders.push(join(folder, entry.name))
+    }
+    if (files.length + folders.length > limits.folderEntries)
+      throw usageError({
+        code: 'app-invalid',
+        message: `The folder has more than ${limits.folderEntries} entries`,
+        place: showPath(root),
+        next: 'Name the parts of the app under `manifests:` and `images:`, so that nothing is searched.',
+      })
+  }
+  return files.sort()
+}
+
+function readEntries(folder: string): readonly Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true })
+  } catch {
+    // Such as the data folder of a database that Compose has run as root.
+    return []
+  }
+}
+
+export const isInside = (path: string, folder: string): boolean => !/^\.\.(\/|$)/.test(relative(folder, path))
+
+/** One way to deploy a project, with absolute paths. */
+export type Deployment = { readonly manifests: readonly string[] } | { readonly chart: string }
+
+const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
+const setAside = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
+const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
+
+/**
+ * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
+ * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
+ */
+export function findDeployments(root: string): { choices: readonly Deployment[]; skipped: readonly string[] } {
+  const all = findSources(root)
+  const sources = chooseSources(all, root)
+  const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
+  const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
+  const folders = combine(pathsOf('plain'), rank, path => definitionsIn(ownFiles(path)))
+  const overlays = combine(
+    pathsOf('kustomization'),
+    rank,
+    path => new Map([...definitionsIn(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
+  )
+  // A folder is read with its subfolders, so one with an alternative inside it is named file by file.
+  const spell = (chosen: readonly string[]): readonly string[] => {
+    const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
+    const isWhole = (folder: string) => !left.some(({ path }) => isInside(path, folder))
+    const [common = root, ...others] = new Set(chosen.map(dirname))
+    if (chosen.length > 1 && others.length === 0 && common !== root && isWhole(common)) return [common]
+    const whole = chosen.filter(isWhole)
+    return chosen
+      .filter(folder => !whole.some(parent => parent !== folder && isInside(folder, parent)))
+      .flatMap(folder => (whole.includes(folder) ? [folder] : ownFiles(folder).filter(isManifest)))
+  }
+  return {
+    choices: [
+      ...[...overlays, ...folders.map(spell)].map(manifests => ({ manifests })),
+      ...pathsOf('chart').map(chart => ({ chart })),
+    ],
+    skipped: all
+      .filter(source => !sources.includes(source))
+      .flatMap(({ path }) => (path === root ? ownFiles(root).filter(isManifest) : [path])),
+  }
+}
+
+type Sources = ReturnType<typeof findSources>
+
+function chooseSources(all: Sources, root: string): Sources {
+  const inUse = all.filter(({ path }) => !setAside.test(relative(root, path)))
+  const usual = inUse.filter(({ path }) => usualFolder.test(relative(root, path)))
+  if (usual.length === 0) return inUse.length > 0 ? inUse : all
+  // Beside a folder that runs the app, manifests at the top are trials and exercises.
+  const runsApp = usual.some(({ type, path }) =>
+    type === 'plain' ? containersIn([...definitionsIn(ownFiles(path)).values()]).length > 0 : type === 'kustomization',
+  )
+  return inUse.filter(source => usual.includes(source) || (source.path === root && !runsApp))
+}
+
+const ownFiles = (folder: string) => manifestFilesIn(folder).filter(file => dirname(file) === folder)
+
+function isManifest(file: string): boolean {
+  const { objects, mistakes } = readManifestFile(file)
+  return objects.length + mistakes.length > 0
+}
+
+type Definitions = ReadonlyMap<string, unknown>
+
+const definitionsIn = (files: readonly string[]): Definitions =>
+  new Map(
+    files
+      .flatMap(file => readManifestFile(file).objects)
+      .map(({ object }) => [showRef({ namespace: 'default', ...refOf(object) }), object]),
+  )
+
+/** Sets of paths that can be applied together, so that each path is in at least one. */
+function combine(
+  paths: readonly string[],
+  rank: (path: string) => number,
+  define: (path: string) => Definitions,
+): readonly (readonly string[])[] {
+  if (paths.length === 1) return [paths]
+  const parts = paths.toSorted((one, other) => rank(one) - rank(other)).map(path => ({ path, defines: define(path) }))
+  const agree = (one: Definitions, other: Definitions) =>
+    [...one].every(([name, value]) => !other.has(name) || isDeepStrictEqual(value, other.get(name)))
+  const sets: Set<(typeof parts)[number]>[] = []
+  for (const first of parts) {
+    if (sets.some(set => set.has(first))) continue
+    const set = new Set([first])
+    const nearest = parts.toSorted((one, other) => distance(first.path, one.path) - distance(first.path, other.path))
+    for (const part of nearest) if ([...set].every(({ defines }) => agree(defines, part.defines))) set.add(part)
+    sets.push(set)
+  }
+  return sets.map(set => [...set].map(({ path }) => path).sort())
+}
+
+const distance = (from: string, to: string): number => relative(from, to).split('/').length

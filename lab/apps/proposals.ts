@@ -1,0 +1,128 @@
+/** The builds that `init` writes into an entry. `up` only warns where an entry falls short of them. */
+import { readFileSync } from 'node:fs'
+import { basename, dirname, relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import type { ImageEntry } from '../../engine/inventory/app-entry.ts'
+import { readAssignments, readDockerfile, readFrom } from '../../kube/images/dockerfile.ts'
+import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.ts'
+import type { DeclaredBuild } from './declared-builds.ts'
+import { type BuildOptions, type FoundDockerfile, findContext, matchDockerfiles, score } from './dockerfiles.ts'
+
+/** With absolute paths. */
+export interface Proposal extends ImageEntry {
+  readonly dockerfile: string
+  /** The file that its target and its arguments come from. */
+  readonly declaredIn: string
+}
+
+/** The candidates for each image that has any, the likeliest first. */
+export function proposeBuilds(
+  root: string,
+  allUses: readonly Container[],
+  found: readonly FoundDockerfile[],
+): ReadonlyMap<string, readonly Proposal[]> {
+  // GitHub's ZIP files add the branch to the name of a folder.
+  const dockerfiles = found.map(file => ({ ...file, name: file.name.replace(/-(main|master)$/, '') }))
+  const uses = [...new Map(allUses.map(use => [`${use.name} ${use.image}`, use])).values()]
+  const matches = new Map(matchDockerfiles(uses, dockerfiles))
+  const imagesOf = (file: FoundDockerfile) =>
+    [...matches].flatMap(([image, files]) => (files.includes(file) ? image : []))
+  const others = dockerfiles.map(file => ({ file, images: imagesOf(file), stages: readOutline(file.path).stages }))
+  for (const use of uses.filter(({ image }) => !matches.has(image))) {
+    const fitting = others.filter(({ file, images, stages }) => {
+      const services = file.declared.map(({ service }) => service)
+      const names = images.length === 0 ? relative(root, dirname(file.path)).split('/') : services
+      const isSameAccount = images.every(image => accountOf(image) === accountOf(use.image))
+      return isSameAccount && [...names, ...stages].some(name => isCalled(use, name))
+    })
+    if (fitting.length > 0)
+      matches.set(
+        use.image,
+        fitting.map(({ file }) => file),
+      )
+  }
+  return new Map(
+    uses.flatMap(use => {
+      const files = matches.get(use.image)?.toSorted(byLikelihood)
+      const isShared = (file: FoundDockerfile) => new Set(imagesOf(file).map(repositoryOf)).size > 1
+      return files ? [[use.image, files.map(file => propose(root, file, use, isShared(file)))] as const] : []
+    }),
+  )
+}
+
+/** `ghcr.io/ana/web:1` -> `ghcr.io/ana`. */
+export const accountOf = (image: string): string => dirname(repositoryOf(image))
+
+/** Whether the name of the image is this one, or ends with it. */
+const isCalled = ({ image }: Container, name = ''): boolean => score({ name, declared: [] }, { image }) >= 40
+
+/** A copy of the project may lie inside it. */
+export const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): number =>
+  +one.isVariant - +other.isVariant || one.path.split('/').length - other.path.split('/').length
+
+const forDevelopment = /(?<![a-z])(dev|develop|development|debug|tests?|override)(?![a-z])/i
+
+function propose(root: string, file: FoundDockerfile, use: Container, isShared: boolean): Proposal {
+  const { stages, args: known } = readOutline(file.path)
+  const fit = (build: DeclaredBuild) => score({ name: '', declared: [build] }, use)
+  // A stage for development expects its sources to be mounted.
+  const [declared] = file.declared
+    .filter(build => !forDevelopment.test(`${basename(build.file)} ${build.target}`) && (!isShared || fit(build) > 0))
+    .sort((one, other) => fit(other) - fit(one))
+  const stage = declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => isCalled(use, name)) : undefined)
+  const args = Object.entries(declared?.args ?? {}).filter(
+    ([name, value]) => known.has(name) && known.get(name) !== value,
+  )
+  const options: BuildOptions = {
+    ...(stage && stages.slice(0, -1).includes(stage) && { target: stage }),
+    ...(args.length > 0 && { args: Object.fromEntries(args) }),
+  }
+  const proposal = { dockerfile: file.path, ...options, declaredIn: declared?.file ?? file.path }
+  try {
+    const preferred = { ...file, declared: [declared ?? [], file.declared].flat() }
+    return { ...proposal, context: findContext(preferred, root, options) }
+  } catch {
+    // `checkBuild` says what is wrong with the Dockerfile.
+    return { ...proposal, context: dirname(file.path) }
+  }
+}
+
+interface Outline {
+  /** Undefined for a stage without a name. */
+  readonly stages: readonly (string | undefined)[]
+  /** With their defaults. */
+  readonly args: ReadonlyMap<string, string | undefined>
+}
+
+/** Empty for a Dockerfile that cannot be read. */
+function readOutline(path: string): Outline {
+  try {
+    const instructions = readDockerfile(readFileSync(path, 'utf8'), path)
+    const all = (keyword: string) => instructions.filter(({ name }) => name === keyword)
+    return {
+      stages: all('FROM').map(from => readFrom(from, path).stage),
+      args: new Map(all('ARG').flatMap(readAssignments).toReversed()),
+    }
+  } catch {
+    return { stages: [], args: new Map() }
+  }
+}
+
+/** The candidates of the images that are not `decided`, by their keys under `images:`. */
+export function groupByKey<T>(
+  matches: ReadonlyMap<string, readonly T[]>,
+  containers: readonly Container[],
+  decided: readonly string[] = [],
+): ReadonlyMap<string, readonly T[]> {
+  const open = [...matches].filter(([image]) => keyFor(image, decided) === undefined)
+  return new Map(
+    open.map(([image, candidates]) => {
+      // Some projects keep all their images in one repository: ana/shop:web, ana/shop:api.
+      const tags = containers.map(other => other.image).filter(other => repositoryOf(other) === repositoryOf(image))
+      const needsTag = tags.some(
+        other => !isDeepStrictEqual(matches.get(other)?.[0], candidates[0]) || keyFor(other, decided),
+      )
+      return [needsTag ? image : repositoryOf(image), candidates]
+    }),
+  )
+}

@@ -1,0 +1,156 @@
+import type { AndamioError } from '../../engine/errors.ts'
+import { InventoryError, type Problem } from '../../engine/inventory/document.ts'
+import { expandRange } from '../../engine/inventory/names.ts'
+import { parseInventory } from '../../engine/inventory/parse.ts'
+import type { Converted, ConvertedHost } from './convert.ts'
+import type { Login } from './login.ts'
+import { ansibleError } from './model.ts'
+
+/** Number of problems to list; further ones are only counted. */
+const LISTED = 20
+
+export interface WriteOptions {
+  readonly lab: string
+  /** Source inventories, for the first line. */
+  readonly from: readonly string[]
+  /** Sources of further login settings. */
+  readonly settingsFrom?: readonly string[]
+}
+
+/**
+ * Writes an inventory for `provider: static`. Comments list the settings that are not converted, with the reason.
+ * Throws `ansible-inventory-invalid` (exit 64), with places in Ansible's files, if andamio would refuse the result.
+ */
+export function write(converted: Converted, options: WriteOptions): string {
+  const text = textOf(converted, options)
+  try {
+    parseInventory('the new inventory', text, { roleVars: {} })
+  } catch (error) {
+    if (error instanceof InventoryError) throw refusal(error.problems, converted.hosts, options.from)
+    throw error
+  }
+  return text
+}
+
+function refusal(problems: readonly Problem[], hosts: readonly ConvertedHost[], from: readonly string[]): AndamioError {
+  const found = problems.map(({ path, message }) => {
+    const [, written, field] = /^hosts\.([^.]+)(?:\.(.+))?$/.exec(path) ?? []
+    const host = hosts.find(({ name }) => name === written) ?? hosts.find(({ name }) => expands(written, name))
+    return host === undefined
+      ? { place: from.join(', '), text: path === '' ? message : `${path}: ${message}` }
+      : { place: host.place, text: `${host.original}: ${field === undefined ? '' : `${field}: `}${message}` }
+  })
+  const [first] = found
+  const lines = found.slice(0, LISTED).map(({ place, text }) => `${place} ${text}`)
+  if (found.length > LISTED) lines.push(`and ${found.length - LISTED} more`)
+  return ansibleError(
+    first?.place ?? from.join(', '),
+    found.length === 1 ? `${first?.text}` : `${found.length} settings cannot be used:\n${lines.join('\n')}`,
+  )
+}
+
+const expands = (range: string | undefined, name: string): boolean =>
+  range !== undefined && expandRange(range).includes(name)
+
+function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOptions): string {
+  const { login, sshConfig, hosts, groups, notes } = converted
+  const settings = { ...login, sshConfig }
+  const common = Object.values(settings).some(value => value !== undefined)
+    ? [`static: ${flow(settings)} # how to log in to all of them`]
+    : []
+  return [
+    comment(`Made from ${from.join(', ')}, an inventory of Ansible's.`),
+    ...settingsFrom.map(source => comment(`Login settings were also read from ${source}.`)),
+    ...notes.map(note => comment(`Not carried over: ${note}`)),
+    `lab: ${lab}`,
+    'provider: static',
+    ...common,
+    'hosts:',
+    ...runs(hosts).flatMap(run => hostLines(run, login)),
+    ...(groups.length > 0 ? ['groups:'] : []),
+    ...merged(groups).flatMap(({ name, original, children, notes }) => [
+      ...notes.map(note => comment(`not carried over: ${note}`, '  ')),
+      `  ${name}: ${children.length > 0 ? `{ children: [${children.join(', ')}] }` : '{}'}${named(name, original)}`,
+    ]),
+    '',
+  ].join('\n')
+}
+
+/** Groups hosts of one range in Ansible's inventory, to write them as a range again. */
+function runs(hosts: readonly ConvertedHost[]): readonly (readonly ConvertedHost[])[] {
+  const found: ConvertedHost[][] = []
+  for (const host of hosts) {
+    const last = found.at(-1)
+    const before = last?.[0]
+    const alike = before !== undefined && before.writtenAs === host.writtenAs && host.writtenAs !== host.original
+    if (alike && JSON.stringify(rest(before)) === JSON.stringify(rest(host))) last?.push(host)
+    else found.push([host])
+  }
+  return found.flatMap(run => (run.length > 1 && rangeOf(run) === undefined ? run.map(host => [host]) : [run]))
+}
+
+const rest = ({ groups, notes, login }: ConvertedHost): unknown => ({ groups, notes, ...login, address: undefined })
+
+/** Returns name and address of several hosts as ranges; undefined if they do not form one. */
+function rangeOf(run: readonly ConvertedHost[]): { readonly name: string; readonly address: string } | undefined {
+  const range = run[0]?.writtenAs.replace(/:\d+$/, '').replaceAll('[:', '[0:') ?? ''
+  const [short = range] = /^(?:\[[^\]]*\]|[^.[\]])+/.exec(range) ?? []
+  const is = (text: string, wanted: readonly (string | undefined)[]): boolean =>
+    JSON.stringify(expandRange(text)) === JSON.stringify(wanted)
+  const names = run.map(({ name }) => name)
+  const dashed = range.replaceAll('.', '-')
+  const name = [short, dashed, short.toLowerCase(), short.replaceAll('_', '-')].find(text => is(text, names))
+  const addresses = run.map(({ login }) => login.address)
+  return name !== undefined && is(range, addresses) ? { name, address: range } : undefined
+}
+
+function hostLines(run: readonly ConvertedHost[], common: Login): readonly string[] {
+  const [host] = run
+  if (host === undefined) return []
+  const { groups, login, notes, original } = host
+  const range = run.length > 1 ? rangeOf(run) : undefined
+  const own = Object.entries({ ...login, address: range?.address ?? login.address }).filter(
+    ([field, value]) => value !== undefined && !Object.hasOwn(common, field),
+  )
+  const name = range?.name ?? host.name
+  // A range or an address already shows the original name.
+  const also = range === undefined && original !== login.address ? named(name, original) : ''
+  return [
+    ...notes.map(note => comment(`not carried over: ${note}`, '  ')),
+    `  ${scalar(name)}: ${flow({ ...(groups.length > 0 ? { groups } : {}), ...Object.fromEntries(own) })}${also}`,
+  ]
+}
+
+/** Merges groups that got the same name. */
+function merged(groups: Converted['groups']): Converted['groups'] {
+  const found = new Map<string, Converted['groups'][number]>()
+  for (const group of groups) {
+    const before = found.get(group.name)
+    found.set(group.name, {
+      ...group,
+      original: before ? `${before.original}, ${group.original}` : group.original,
+      children: [...new Set([...(before?.children ?? []), ...group.children])].filter(child => child !== group.name),
+      notes: [...(before?.notes ?? []), ...group.notes],
+    })
+  }
+  return [...found.values()]
+}
+
+const named = (name: string, original: string): string =>
+  name === original ? '' : ` # ${legible(original)} in Ansible`
+
+/** Makes any text a single line, because names and places come from other people's files. */
+const comment = (text: string, indent = ''): string => `${indent}# ${legible(text)}`
+const legible = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]/gu, '\uFFFD')
+
+const flow = (fields: object): string =>
+  `{ ${Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}: ${Array.isArray(value) ? `[${value.map(scalar).join(', ')}]` : scalar(value)}`)
+    .join(', ')} }`
+
+function scalar(value: unknown): string {
+  if (typeof value !== 'string') return JSON.stringify(value)
+  const plain = /^[A-Za-z~/][\w.~/@-]*$|^\d+(\.\d+){3}$/.test(value)
+  return plain && !/^(true|false|null|~)$/i.test(value) ? value : JSON.stringify(value)
+}

@@ -1,0 +1,66 @@
+import type { Check } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { type CheckedLab, systemsOf } from '../../kube/systems/system.ts'
+import { componentsRun } from '../lessons/checks/cluster.ts'
+import { type Lesson, sideBySide } from '../lessons/checks/lesson.ts'
+import { nodeAffinity, taints } from '../lessons/checks/placement.ts'
+import { autoscaler, usage } from '../metrics/checks.ts'
+import { controlPlaneAlerts } from '../monitoring/checks.ts'
+import { viewerIsReadOnly } from '../monitoring/viewer.ts'
+import { isolation } from '../policies/checks.ts'
+import { installed as ingressController } from '../small-ingress/checks.ts'
+import { trialUntilEnd } from '../trial.ts'
+import { pipeline, rbac, watch } from './checks/api.ts'
+import * as availability from './checks/availability.ts'
+import { restore, snapshot, snapshotTimer } from './checks/backup.ts'
+import { certificates } from './checks/certificates.ts'
+import { clientCertificate, encryption, store, topology } from './checks/etcd.ts'
+import { cni, dns, lostDnsReplica, podNetwork, proxyRules, serviceSpreads } from './checks/network.ts'
+import { kubelets, namespaces, runtime } from './checks/nodes.ts'
+import * as workloads from './checks/workloads.ts'
+
+export function checks(lab: CheckedLab): readonly Check[] {
+  const { run } = lab
+  const trialOf = trialUntilEnd(lab, 'cluster')
+  const inOneNamespace: readonly Lesson[] = [
+    { ...componentsRun, id: 'S4-01' },
+    ...[pipeline, watch, store, encryption(run)],
+    ...[workloads.objectFlow, workloads.reconciliation, workloads.liveness, workloads.resourceFilter],
+    { ...nodeAffinity, id: 'S4-12-labels' },
+    { ...taints, id: 'S4-12-taints' },
+    ...[serviceSpreads, proxyRules(run), podNetwork, dns, cni, runtime, namespaces],
+  ]
+  const own = [
+    ...sideBySide(lab, inOneNamespace, trialOf),
+    ...[topology, clientCertificate, snapshot, snapshotTimer(run), kubelets, certificates, rbac, workloads.limits],
+    ...[availability.controlPlanes(run), availability.leases(run)],
+  ]
+  return [
+    ...own.toSorted((a, b) => a.id.localeCompare(b.id, 'en')),
+    // It ends the pods of the checks above.
+    workloads.namespaceDeletion(trialOf),
+    ofSystem(run, 'metrics', { ...usage, id: 'S4-18' }),
+    ofSystem(run, 'metrics', { ...autoscaler, id: 'S4-19' }),
+    ofSystem(run, 'policies', { ...isolation, id: 'S4-22' }),
+    ofSystem(run, 'monitoring', viewerIsReadOnly),
+    ofSystem(run, 'monitoring', controlPlaneAlerts),
+    ofSystem(run, 'small-ingress', { ...ingressController, id: 'S4-31' }),
+  ]
+}
+
+/** The mildest come first: a lab that does not recover would fail all later ones. */
+export const disruptiveChecks = ({ run }: CheckedLab): readonly Check[] => [
+  restore,
+  lostDnsReplica,
+  availability.stoppedKubelet,
+  availability.lostWorker(run),
+  availability.takeover(run),
+  availability.lostApiServer(run),
+  availability.quorum(run),
+]
+
+function ofSystem(run: Run, name: string, check: Check): Check {
+  const isInstalled = systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === name)
+  return isInstalled ? check : { ...check, skip: `needs vars: { ${name}: { installed: true } }` }
+}

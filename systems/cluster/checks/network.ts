@@ -1,0 +1,173 @@
+import { BlockList } from 'node:net'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { counted } from '../../../engine/report/text.ts'
+import { type Node, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { podReadiness, readiness } from '../../../kube/api/readiness.ts'
+import { apiServiceAddress, flannelPods } from '../../../kube/nodes/pod-network.ts'
+import { addons } from '../../../roles/addons/role.ts'
+import { untilRules } from '../../ingress/load-balancer-checks.ts'
+import { kinds, type Lesson, nodesOf, shortly } from '../../lessons/checks/lesson.ts'
+import { inTrial, type Trial } from '../../trial.ts'
+import { seeStatus } from './etcd.ts'
+import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
+
+/** kubeadm gives the Service `kube-dns` the tenth address of the Services' subnet. */
+export const dnsAddress = '10.96.0.10'
+
+export const serviceSpreads: Lesson = {
+  id: 'S4-15',
+  title: 'kube-proxy spreads the connections to a Service over its pods',
+  async look(trial) {
+    const { pods, clusterIP } = await web(trial)
+    let counts: readonly number[] = []
+    await trial.until('answers of all pods', async () => {
+      const answers = await getFromClient(trial, Array(30).fill(`http://${clusterIP}:${port}`))
+      counts = pods.map(pod => answers.filter(answer => answer === nameOf(pod)).length)
+      return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : true
+    })
+    return `mode ${proxyModeOf(trial.run)}: the pods answered ${counts.join(', ')} of 30 requests to ${clusterIP}`
+  },
+}
+
+const proxyModeOf = (run: Run): string => run.view(sharedTarget).varsOf(addons).proxyMode
+
+export const proxyRules = (run: Run): Lesson => ({
+  id: 'S4-15-rules',
+  title: "Every node has iptables rules that route to a Service's pods",
+  ...(proxyModeOf(run) !== 'iptables' && { skip: `kube-proxy is in mode ${proxyModeOf(run)}` }),
+  async look(trial) {
+    const { pods } = await web(trial)
+    await untilRules(trial, replicas)
+    return `${run.lab.groups.get('cluster')?.join(', ')}: to ${pods.map(({ status }) => status.podIP).join(', ')}`
+  },
+})
+
+export const podNetwork: Lesson = {
+  id: 'S4-17',
+  title: 'Pods reach each other without NAT, and by the name of a Service after a replacement',
+  async look(trial) {
+    const frontend = await client(trial)
+    const podAffinityTerm = { labelSelector: { matchLabels: { app: 'client' } }, topologyKey: 'kubernetes.io/hostname' }
+    const hasOtherNode = nodesOf((await web(trial)).pods).length > 1
+    const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [podAffinityTerm] } }
+    await trial.create(kinds.service, 'backend', { spec: { selector: { app: 'backend' }, ports: [{ port }] } })
+    async function callNewBackend(): Promise<Pod> {
+      const backend = await startPod(trial, 'backend', hasOtherNode ? { affinity } : {})
+      const urls = [backend.status.podIP, 'backend'].map(host => `http://${host}:${port}/peer`)
+      let sources: readonly string[] = []
+      await trial.until('answers of backend', async () => {
+        sources = await getFromClient(trial, urls)
+        return true
+      })
+      const isOwn = sources.length === urls.length && sources.every(source => source === frontend.status.podIP)
+      expect(isOwn, `backend sees ${frontend.status.podIP} as ${sources.join(' and ')}`)
+      return backend
+    }
+    const first = await callNewBackend()
+    await trial.deletePod('backend')
+    const second = await callNewBackend()
+    const place = ({ spec, status }: Pod) => `${status.podIP} on ${spec.nodeName}`
+    return `${place(first)}, then its successor ${place(second)}, saw the client as ${place(frontend)}, by address and by name`
+  },
+}
+
+const dnsPods = { namespace: 'kube-system', labelSelector: 'k8s-app=kube-dns' }
+
+const readyDnsPods = async ({ writer }: Trial): Promise<readonly Pod[]> =>
+  (await writer.list<Pod>(kinds.pod, dnsPods)).filter(pod => podReadiness(pod).ready)
+
+async function twoDnsPods(trial: Trial): Promise<readonly [Pod, ...Pod[]]> {
+  const [first, ...others] = await readyDnsPods(trial)
+  expect(first !== undefined && others.length > 0, `${first ? 'one' : 'no'} pod of CoreDNS is ready`, seeStatus)
+  return [first, ...others]
+}
+
+/** The lines of `toolbox lookup` that do not end as wanted for their name. */
+export const wrongLookups = (wanted: Readonly<Record<string, string>>, output: string): readonly string[] =>
+  Object.entries(wanted).flatMap(([name, result]) => {
+    const line = output.split('\n').find(line => line.startsWith(`${name} `))
+    return line?.endsWith(` ${result}`) ? [] : (line ?? `${name}: no answer`)
+  })
+
+async function lookUp(trial: Trial, wanted: Readonly<Record<string, string>>): Promise<true | string> {
+  await client(trial)
+  return wrongLookups(wanted, await trial.inPod('client', 'lookup', ...Object.keys(wanted))).join('; ') || true
+}
+
+/** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
+const apiName = { 'kubernetes.default.svc.cluster.local.': apiServiceAddress }
+
+export const dns: Lesson = {
+  id: 'S4-20',
+  title: 'CoreDNS resolves a Service by all four forms of its name',
+  async look(trial) {
+    const { length } = await twoDnsPods(trial)
+    const { clusterIP } = await web(trial)
+    const domain = `${trial.namespace}.svc.cluster.local.`
+    const names = ['web', `web.${trial.namespace}`, `web.${trial.namespace}.svc`, `web.${domain}`]
+    // Only then the short forms, which a resolver passes on if they are not found.
+    await trial.until('the full name', () => lookUp(trial, { [`web.${domain}`]: clusterIP }))
+    const forms = Object.fromEntries(names.map(name => [name, clusterIP]))
+    await trial.until('all names', () => lookUp(trial, { ...forms, ...apiName, [`missing.${domain}`]: 'no such host' }))
+    const resolver = await readInPod(trial, 'client', 'read', '/etc/resolv.conf')
+    expect(resolver.includes(`nameserver ${dnsAddress}`), `the pod's resolv.conf: ${resolver}`)
+    return `${length} replicas at ${dnsAddress}: ${names.join(', ')} are ${clusterIP}; kubernetes is ${apiServiceAddress}; an unknown name is not found`
+  },
+}
+
+export const lostDnsReplica: Check = {
+  id: 'S4-20-replica',
+  title: 'Names resolve while a pod of CoreDNS is replaced',
+  look: run =>
+    inTrial(run, 'dns', async trial => {
+      const pods = await twoDnsPods(trial)
+      await trial.until('a first answer', () => lookUp(trial, apiName))
+      await trial.writer.delete(refOf(pods[0]))
+      let lookups = 0
+      const seconds = await trial.until('its successor', async () => {
+        const isGone = !(await trial.writer.get(refOf(pods[0])))
+        const failure = await lookUp(trial, apiName)
+        expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
+        return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
+      })
+      return `${nameOf(pods[0])} was replaced in ${shortly(seconds)}; ${counted(lookups, 'lookup')} meanwhile, none failed`
+    }),
+}
+
+/** Each node needs a ready pod of Flannel, and a subnet that holds the addresses of its pods and of no others. */
+export function judgeSubnets(nodes: readonly Node[], flannel: readonly Pod[], pods: readonly Pod[]): string {
+  for (const node of nodes) {
+    const name = nameOf(node)
+    const hasFlannel = flannel.some(pod => pod.spec.nodeName === name && podReadiness(pod).ready)
+    expect(hasFlannel && readiness(node).ready, `${name}: ${readiness(node).why || 'Flannel is not ready'}`, seeStatus)
+    const [network, bits] = node.spec.podCIDR?.split('/') ?? []
+    expect(network !== undefined, `${name} has no subnet for pods`)
+    const subnet = new BlockList()
+    subnet.addSubnet(network, Number(bits))
+    for (const { spec, status } of pods) {
+      const isInside = subnet.check(status.podIP ?? '')
+      const saw = `${status.podIP} on ${spec.nodeName} is ${isInside ? 'in' : 'outside'} ${node.spec.podCIDR} of ${name}`
+      expect(isInside === (spec.nodeName === name), saw)
+    }
+  }
+  return `Flannel is ready on ${nodes.map(node => `${nameOf(node)} ${node.spec.podCIDR}`).join(', ')}`
+}
+
+export const cni: Lesson = {
+  id: 'S4-21',
+  title: 'The CNI plugin gives each node a subnet, and connects their pods',
+  async look(trial) {
+    const [{ pods }, from] = await Promise.all([web(trial), client(trial)])
+    const where = { namespace: flannelPods.namespace, labelSelector: flannelPods.selector }
+    const [nodes, flannel] = [await trial.writer.list<Node>(kinds.node), await trial.writer.list<Pod>(kinds.pod, where)]
+    const subnets = judgeSubnets(nodes, flannel, [from, ...pods])
+    const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
+    await trial.until('answers of all pods', async () => {
+      const answers = await getFromClient(trial, urls)
+      return String(answers) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${answers.join(', ')}`
+    })
+    return `${subnets}; a pod on ${from.spec.nodeName} reaches pods on ${nodesOf(pods).join(', ')}`
+  },
+}

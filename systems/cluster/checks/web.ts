@@ -1,0 +1,78 @@
+// The workload that most checks of the cluster use: the Deployment and Service `web`, and a pod that calls them.
+
+import { expect } from '../../../engine/play/checks.ts'
+import type { Json } from '../../../engine/report/events.ts'
+import type { EndpointSlice, KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
+import { NoAnswer } from '../../../kube/checks/cluster-reader.ts'
+import { kinds, shared, untilPods } from '../../lessons/checks/lesson.ts'
+import type { Trial } from '../../trial.ts'
+
+export const port = 8080
+export const replicas = 3
+
+export interface Web {
+  readonly pods: readonly Pod[]
+  readonly clusterIP: string
+  readonly nodePort: number
+  /** Until all pods were ready. */
+  readonly seconds: number
+}
+
+/** Starts pods that answer with their names, spread evenly over the nodes that take pods. */
+export async function deployWeb(trial: Trial, count: number, spec: Readonly<Record<string, Json>> = {}): Promise<Web> {
+  const labelSelector = { matchLabels: { app: 'web' } }
+  const spread = { topologyKey: 'kubernetes.io/hostname', maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }
+  const topologySpreadConstraints = [{ ...spread, labelSelector, nodeTaintsPolicy: 'Honor' }]
+  const template = trial.podOf('web', ['serve'], { topologySpreadConstraints, ...spec })
+  await trial.create(kinds.service, 'web', { spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port }] } })
+  const began = performance.now()
+  await trial.create(kinds.deployment, 'web', { spec: { replicas: count, selector: labelSelector, template } })
+  const pods = await untilPods(trial, 'web', count)
+  const seconds = (performance.now() - began) / 1000
+  const service = await trial.writer.get<Service>(trial.ref(kinds.service, 'web'))
+  const [clusterIP, nodePort] = [service?.spec.clusterIP, service?.spec.ports?.[0]?.nodePort]
+  expect(clusterIP !== undefined && nodePort !== undefined, 'the Service web is gone')
+  return { pods, seconds, clusterIP, nodePort }
+}
+
+export const web = shared(trial => deployWeb(trial, replicas))
+
+export async function startPod(trial: Trial, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<Pod> {
+  await trial.pod(name, spec)
+  const [pod] = await trial.untilReady(name)
+  return pod as Pod
+}
+
+export const client = shared(trial => startPod(trial, 'client'))
+
+/** Output of a command in a pod that may be repeated, as it is if the connection to the API was cut. */
+export async function readInPod(trial: Trial, pod: string, ...command: readonly string[]): Promise<string> {
+  let output = ''
+  await trial.until(`an answer of ${pod}`, async () => {
+    output = await trial.inPod(pod, ...command)
+    return true
+  })
+  return output
+}
+
+/** The answers to requests from the pod `client`. If one fails, a wait goes on. */
+export async function getFromClient(trial: Trial, urls: readonly string[]): Promise<readonly string[]> {
+  await client(trial)
+  const output = await trial.inPod('client', 'get', ...urls).catch((error: Error) => {
+    // Without the command, which has every URL.
+    throw new NoAnswer(error.message.replace(/^kubectl .*?: /, ''))
+  })
+  return output.split('\n')
+}
+
+/** The pods to which the Service `web` leads. */
+export async function readyEndpoints({ writer, namespace }: Trial): Promise<readonly string[]> {
+  const slices = await writer.list<EndpointSlice>(
+    { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
+    { namespace, labelSelector: 'kubernetes.io/service-name=web' },
+  )
+  const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).filter(({ conditions }) => conditions?.ready)
+  return ready.flatMap(({ targetRef }) => targetRef?.name ?? [])
+}
+
+export const nameOf = ({ metadata }: KubeObject): string => metadata.name

@@ -1,0 +1,169 @@
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { counted, shortened } from '../../../engine/report/text.ts'
+import { type Event, type KubeObject, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
+import { kindOf } from '../../../kube/checks/namespace.ts'
+import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { flannelPods } from '../../../kube/nodes/pod-network.ts'
+import { kinds, type Lesson, nodesOf, shortly, untilPods } from '../../lessons/checks/lesson.ts'
+import { podFor, untilOn, untilRefused } from '../../lessons/checks/placement.ts'
+import { type Trial, trialNamespace } from '../../trial.ts'
+import { nameOf, port, readyEndpoints, replicas, startPod, web } from './web.ts'
+
+const eventsIn = ({ writer, namespace }: Trial): Promise<readonly Event[]> =>
+  writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace })
+
+/** Waits for an event about an object, and returns its message. */
+async function untilEvent(trial: Trial, name: string, wanted: string): Promise<string> {
+  let found: Event | undefined
+  await trial.until(`the event ${wanted}`, async () => {
+    found = (await eventsIn(trial)).find(
+      ({ involvedObject, reason }) => involvedObject.name === name && reason === wanted,
+    )
+    return found ? true : `${name} has no event ${wanted}`
+  })
+  return found?.message ?? ''
+}
+
+const ownerOf = (object: KubeObject | undefined): string =>
+  object?.metadata.ownerReferences?.map(({ kind, name }) => `${kind} ${name}`).join() ?? 'nobody'
+
+const podSteps = ['Scheduled', 'Pulled', 'Created', 'Started']
+
+/** The steps from a Deployment to its running pods for which there is no event. */
+export function missingSteps(events: readonly Event[], set: string, pods: readonly string[]): readonly string[] {
+  const seen = events.map(({ involvedObject, reason }) => `${reason} for ${involvedObject.name}`)
+  const steps = pods.flatMap(pod => podSteps.map(step => `${step} for ${pod}`))
+  return ['ScalingReplicaSet for web', `SuccessfulCreate for ${set}`, ...steps].filter(step => !seen.includes(step))
+}
+
+export const objectFlow: Lesson = {
+  id: 'S4-03',
+  title: 'A Deployment becomes a ReplicaSet, pods on nodes, and endpoints',
+  async look(trial) {
+    const { pods, seconds } = await web(trial)
+    const [set] = await trial.writer.list({ apiVersion: 'apps/v1', kind: 'ReplicaSet' }, { namespace: trial.namespace })
+    expect(set !== undefined && ownerOf(set) === 'Deployment web', `the ReplicaSet belongs to ${ownerOf(set)}`)
+    for (const pod of pods)
+      expect(ownerOf(pod) === `ReplicaSet ${nameOf(set)}`, `${nameOf(pod)} belongs to ${ownerOf(pod)}`)
+    await trial.until('events and endpoints', async () => {
+      const missing = missingSteps(await eventsIn(trial), nameOf(set), pods.map(nameOf))
+      if (missing.length > 0) return `no event ${missing.join(', ')}`
+      const { length } = await readyEndpoints(trial)
+      return length === replicas ? true : `${length} endpoints`
+    })
+    const events = ['ScalingReplicaSet', 'SuccessfulCreate', ...podSteps].join(', ')
+    return `${nameOf(set)} had ${replicas} pods on ${nodesOf(pods).join(', ')} after ${shortly(seconds)}; events ${events}; ${replicas} endpoints`
+  },
+}
+
+export const reconciliation: Lesson = {
+  id: 'S4-05',
+  title: 'Controllers replace a deleted pod, and follow a new number of replicas',
+  alone: true,
+  async look(trial) {
+    const { pods } = await web(trial)
+    const [victim] = pods as readonly [Pod]
+    const began = performance.now()
+    await trial.deletePod(nameOf(victim))
+    const successor = (await untilPods(trial, 'web', replicas))
+      .map(nameOf)
+      .find(name => !pods.map(nameOf).includes(name))
+    expect(successor !== undefined, 'there is no new pod')
+    const replaced = performance.now()
+    await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: 5 } })
+    await untilPods(trial, 'web', 5)
+    const [first, second] = [replaced - began, performance.now() - replaced].map(time => shortly(time / 1000))
+    return `${successor} replaced ${nameOf(victim)} in ${first}; ${replicas} -> 5 pods in ${second}`
+  },
+}
+
+export const namespaceDeletion = (trialOf: () => Promise<Trial>): Check => ({
+  id: 'S4-05-namespace',
+  title: 'A namespace gets a ServiceAccount, and takes its objects with it',
+  async look() {
+    const trial = await trialOf()
+    await trial.create(kinds.configMap, 'last', {})
+    const listAll = async () => {
+      const lists = ['ServiceAccount', 'ConfigMap', 'Deployment', 'Service', 'Pod'].map(kind =>
+        trial.writer.list(kindOf(kind), { namespace: trial.namespace }),
+      )
+      return (await Promise.all(lists)).flat().map(({ kind, metadata }) => `${kind} ${metadata.name}`)
+    }
+    const before = await listAll()
+    expect(
+      before.includes('ServiceAccount default') && before.includes('ConfigMap last'),
+      `it has ${before.join(', ')}`,
+    )
+    await trial.end()
+    const after = await listAll()
+    expect(after.length === 0, `left: ${after.join(', ')}`)
+    return `${trial.namespace} got the ServiceAccount default; its ${before.length} objects were deleted with it`
+  },
+})
+
+export const resourceFilter: Lesson = {
+  id: 'S4-12',
+  title: 'The scheduler leaves a pod Pending that fits on no node, and says why',
+  async look(trial) {
+    const requesting = (cpu: string) => ({ container: { resources: { requests: { cpu } } } })
+    await podFor(trial, 'small', requesting('1m'))
+    await podFor(trial, 'too-large', requesting('1000'))
+    const node = await untilOn(trial, 'small')
+    await untilRefused(trial, 'too-large')
+    const message = await untilEvent(trial, 'too-large', 'FailedScheduling')
+    expect(message.includes('Insufficient cpu'), message)
+    return `1m CPU: ${node}; 1000 CPUs: FailedScheduling, ${message.split('. ')[0]}`
+  },
+}
+
+export const liveness: Lesson = {
+  id: 'S4-14',
+  title: 'The kubelet restarts a container whose HTTP liveness probe fails',
+  async look(trial) {
+    const livenessProbe = { httpGet: { path: '/', port }, initialDelaySeconds: 10, periodSeconds: 5, timeoutSeconds: 5 }
+    const ref = refOf(await startPod(trial, 'hangs', { container: { livenessProbe } }))
+    const restarts = async () => (await trial.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
+    await trial.until('an answer of the pod', async () => {
+      const answer = await trial.writer.askPod(trial.namespace, 'hangs', port, '/')
+      return answer.trim() === 'hangs' ? true : answer
+    })
+    expect((await restarts()) === 0, 'it was restarted while it answered')
+    await trial.writer.askPod(trial.namespace, 'hangs', port, '/hang')
+    const seconds = await trial.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
+    const message = await untilEvent(trial, 'hangs', 'Killing')
+    expect(message.includes('failed liveness probe'), message)
+    return `0 -> 1 restarts ${shortly(seconds)} after its port closed; event: ${message}`
+  },
+}
+
+/** kubeadm and Flannel set no limits on purpose: a node cannot work without these pods. */
+const isPartOfNode = ({ metadata }: Pod): boolean =>
+  metadata.namespace === flannelPods.namespace ||
+  (metadata.namespace === 'kube-system' &&
+    (metadata.labels?.tier === 'control-plane' || metadata.labels?.['k8s-app'] === 'kube-proxy'))
+
+/** Every container needs a memory limit, and every pod that is meant to run on needs a probe. */
+export function judgeLimits(all: readonly Pod[]): string {
+  const ofLab = all.filter(({ metadata }) => !metadata.namespace?.startsWith(trialNamespace('')))
+  const pods = ofLab.filter(pod => !isPartOfNode(pod))
+  const problems = pods.flatMap(pod => {
+    const name = `${pod.metadata.namespace}/${nameOf(pod)}`
+    const isLimited = valuesAt(pod, 'spec.containers').every(
+      each => valuesAt(each, 'resources.limits.memory').length > 0,
+    )
+    const probes = ['liveness', 'readiness', 'startup'].flatMap(kind => valuesAt(pod, `spec.containers.${kind}Probe`))
+    const needsProbe = probes.length === 0 && stringsAt(pod, 'spec.restartPolicy')[0] === 'Always'
+    const lacks = [...(isLimited ? [] : ['memory limit']), ...(needsProbe ? ['probe'] : [])]
+    return lacks.length > 0 ? `${name} has no ${lacks.join(' and no ')}` : []
+  })
+  expect(pods.length > 0, 'there is no pod to judge')
+  expect(problems.length === 0, shortened(problems, 5).join('; '), 'Add resources.limits.memory and a probe to them.')
+  return `${counted(pods.length, 'pod')}; not judged: ${ofLab.length - pods.length} of the control plane, kube-proxy and Flannel`
+}
+
+export const limits: Check = {
+  id: 'S4-28',
+  title: 'Every pod has memory limits and a probe',
+  look: async run => judgeLimits(await (await clusterOf(run)).list<Pod>(kinds.pod)),
+}

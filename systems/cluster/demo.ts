@@ -1,0 +1,73 @@
+import { type Check, expect } from '../../engine/play/checks.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { counted } from '../../engine/report/text.ts'
+import { followed, onHost, onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
+import type { CheckedLab } from '../../kube/systems/system.ts'
+import { imageOf } from '../../roles/images/role.ts'
+import { kinds, nodesOf, untilPods } from '../lessons/checks/lesson.ts'
+import { trialNamespace, trialUntilEnd } from '../trial.ts'
+import { quorum, takeover } from './checks/availability.ts'
+import { etcdctl, etcdHosts, firstEtcdHost, quorumOf } from './checks/etcd.ts'
+import { replicas } from './checks/web.ts'
+
+const name = 'demo'
+const namespace = trialNamespace(name)
+
+/** Shows and runs a command of etcdctl, whatever its status. */
+async function onEtcd(run: Run, words: string): Promise<void> {
+  typed(run, `etcdctl ${words}`, firstEtcdHost(run))
+  // Lines in braces are the client's own log.
+  printed(run, await etcdctl(run, `${words} 2>&1 | sed '/^{/d'`))
+}
+
+/** Follows one Deployment through the cluster. With several members or control planes, it then stops some. */
+export function demo(lab: CheckedLab): readonly Check[] {
+  const { run } = lab
+  const trialOf = trialUntilEnd(lab, name)
+  const kubectl = (words: string) => onMaster(run, `-n ${namespace} ${words}`)
+  const events = (selector: string) =>
+    kubectl(`get events --field-selector ${selector} -o custom-columns=REASON:.reason,MESSAGE:.message`)
+  const showLeases = () => onMaster(run, '-n kube-system get lease kube-scheduler kube-controller-manager')
+  async function pods() {
+    const trial = await trialOf()
+    expect((await trial.writer.get(trial.ref(kinds.deployment, 'web'))) !== undefined, 'the Deployment was not created')
+    return untilPods(trial, 'web', replicas)
+  }
+  const members = etcdHosts(run).length
+  return [
+    scene('S4-02', 'The API server takes a Deployment', async () => {
+      await trialOf()
+      const create = `create deployment web --replicas ${replicas} --image ${imageOf(run, 'toolbox')}`
+      await kubectl(`${create} -v6 -- /toolbox serve 2>&1 | grep -oE 'verb="POST".*|^[a-z].*'`)
+      await pods()
+    }),
+    scene('S4-06', 'etcd stores it, and what the controllers make of it', async () => {
+      for (const kind of ['deployments', 'replicasets', 'pods'])
+        await onEtcd(run, `get --prefix --keys-only /registry/${kind}/${namespace}/`)
+      await kubectl(
+        'get replicasets,pods -o custom-columns=NAME:.metadata.name,OWNER:.metadata.ownerReferences[0].name',
+      )
+    }),
+    scene('S4-12', 'The scheduler gives each pod a node', () => events('reason=Scheduled')),
+    scene('S4-16', 'The kubelet has containerd start it', async () => {
+      const found = await pods()
+      await events(`reportingComponent=kubelet,involvedObject.name=${found[0]?.metadata.name}`)
+      const filter = `'labels."io.kubernetes.pod.namespace"==${namespace}'`
+      await onHost(run, nodesOf(found)[0] ?? '', `ctr -n k8s.io containers list ${filter} | awk '{ print $2 }'`)
+      await kubectl(
+        'get pods -o custom-columns=NAME:.metadata.name,STATUS:.status.phase,IP:.status.podIP,NODE:.spec.nodeName',
+      )
+    }),
+    scene('S4-08', `etcd has ${counted(members, 'member')}, and a quorum of ${quorumOf(members)}`, () =>
+      onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
+    ),
+    followed(takeover(run), showLeases, showLeases),
+    quorum(run, () => onEtcd(run, `endpoint health --command-timeout 5s --endpoints ${endpointsOf(run)}`)),
+  ]
+}
+
+/** `--cluster` would ask for the members, which needs a quorum. */
+const endpointsOf = (run: Run): string =>
+  etcdHosts(run)
+    .map(host => `https://${run.view(host).lab.addressOf(host).now()}:2379`)
+    .join(',')

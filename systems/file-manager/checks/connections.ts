@@ -1,0 +1,153 @@
+import { randomBytes } from 'node:crypto'
+import { setTimeout as pause } from 'node:timers/promises'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { FileManagerError } from '../../../images/file-manager/protocol/errors.ts'
+import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
+import { connect, type Session } from '../../../images/file-manager/protocol/session.ts'
+import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
+import { namespace, podsOf } from './pods.ts'
+import type { Visit } from './visit.ts'
+
+/** Connects to a server through the broker on `node`; the cluster chooses the server. The caller closes the session. */
+async function meet({ access, run }: Visit, node: string): Promise<Session> {
+  const { authority, token } = access
+  const client = randomBytes(16).toString('hex')
+  const hello = { role: 'client', host: node, client, ...(token !== undefined && { token }) } as const
+  const broker = await connect({ ...(await run.ports.expose(node, brokerPort)), authority, hello })
+  try {
+    const server = await broker.request({ type: 'locate' })
+    return await connect({ ...(await run.ports.expose(server.host, server.port)), authority, hello })
+  } finally {
+    await broker.close()
+  }
+}
+
+/**
+ * Connects through one node after the other until the server of this name answers; returns the result of `use`. A node
+ * may not know the new endpoints yet, so a failed connection counts as one attempt.
+ */
+export async function meetServer<T>(
+  visit: Visit,
+  name: string,
+  attempts: number,
+  use: (session: Session) => Promise<T>,
+): Promise<T> {
+  const { nodes } = visit
+  const met = new Set<string>()
+  for (let attempt = 0; attempt < attempts && !visit.run.signal.aborted; attempt++) {
+    const session = await meet(visit, nodes[attempt % nodes.length] ?? '').catch(unlessMayPass)
+    if (session === undefined) continue
+    try {
+      if (session.welcome.name === name) return await use(session)
+      met.add(session.welcome.name)
+    } finally {
+      await session.close()
+    }
+  }
+  expect(false, `${attempts} connections reached ${[...met].join(', ') || 'no server'}, and never ${name}`)
+}
+
+function unlessMayPass(error: unknown): undefined {
+  if (error instanceof FileManagerError && ['unreachable', 'lost', 'not-ready'].includes(error.errorCode)) return
+  throw error
+}
+
+/** All file names that a server lists. */
+export async function namesBy(session: Session): Promise<readonly string[]> {
+  const names: string[] = []
+  let after: string | undefined
+  do {
+    const { files, next } = await session.request({ type: 'list', ...(after !== undefined && { after }) })
+    names.push(...files.map(({ name }) => name))
+    after = next
+  } while (after !== undefined)
+  return names
+}
+
+const everyMs = 1000
+
+interface One {
+  /** Monotonic milliseconds. */
+  readonly began: number
+  readonly ended: number
+  readonly met: boolean
+}
+
+interface Visited {
+  readonly connections: number
+  readonly failed: number
+  /** Longest time from the start of a failed connection to the end of the next successful one, seconds. */
+  readonly longest: number
+}
+
+/**
+ * Opens a connection every second, through one node after the other, without retries: what impatient users would see.
+ * Continues until it is stopped.
+ */
+export function visitEverySecond(visit: Visit): { stop(): void; readonly visited: Promise<Visited> } {
+  const over = new AbortController()
+  const { nodes } = visit
+  const once = async (node: string): Promise<One> => {
+    const began = performance.now()
+    const met = await meet(visit, node).then(
+      session => session.close().then(() => true),
+      () => false,
+    )
+    return { began, ended: performance.now(), met }
+  }
+  const all = async (): Promise<Visited> => {
+    const visits: Promise<One>[] = []
+    while (!over.signal.aborted) {
+      visits.push(once(nodes[visits.length % nodes.length] ?? ''))
+      await pause(everyMs, undefined, { signal: over.signal }).catch(() => undefined)
+    }
+    return summary(await Promise.all(visits))
+  }
+  return { stop: () => over.abort(), visited: all() }
+}
+
+/** Expects visits in the order in which they started. */
+export function summary(visits: readonly One[]): Visited {
+  const failures = visits.flatMap(({ began, ended, met }, index) => {
+    if (met) return []
+    const next = visits.slice(index + 1).find(later => later.met)
+    return [((next ?? { ended }).ended - began) / 1000]
+  })
+  return { connections: visits.length, failed: failures.length, longest: Math.max(0, ...failures) }
+}
+
+export const describeVisits = ({ connections, failed, longest }: Visited): string =>
+  failed === 0
+    ? `none of ${connections} connections failed meanwhile`
+    : `${failed} of ${connections} connections failed meanwhile, for ${longest.toFixed(1)} s`
+
+/** With so many, the chance that one of three servers gets none is below one in ten million. */
+const connections = 40
+
+/** A18: connections are spread over the servers, and each server's log mentions clients. */
+export const balanced = (visit: Visit): Check => ({
+  id: 'S1-A18',
+  title: 'Every server gets clients',
+  async look() {
+    const reader = await clusterOf(visit.run)
+    const pods = (await podsOf(reader, 'server')).map(({ metadata }) => metadata.name)
+    const met = new Map(pods.map(name => [name, 0]))
+    const { nodes } = visit
+    for (let count = 0; count < connections; count++) {
+      const session = await meet(visit, nodes[count % nodes.length] ?? '')
+      const { name } = session.welcome
+      await session.close()
+      met.set(name, (met.get(name) ?? 0) + 1)
+    }
+    const saw = [...met].map(([name, count]) => `${name} ${count}`).join(', ')
+    expect(
+      [...met.values()].every(count => count > 0) && met.size === pods.length,
+      `of ${connections} connections: ${saw}`,
+    )
+    for (const name of pods) {
+      const log = await reader.logs(namespace, name, 'server', 10)
+      expect(log.includes('client connected from'), `the last 10 lines of ${name} mention no client: ${log}`)
+    }
+    return `of ${connections} connections: ${saw}`
+  },
+})

@@ -1,0 +1,94 @@
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { followed, onHost, onMaster, printed, scene, typed } from '../../../kube/checks/scene.ts'
+import { startClient, trouble } from './client.ts'
+import { balanced } from './connections.ts'
+import { onStorageHost } from './lost.ts'
+import { replacement } from './replaced.ts'
+import { sharedPlace } from './stored.ts'
+import { type Visit, withOutcome } from './visit.ts'
+
+/** Columns like those of `-o wide`, which is too wide for a terminal. */
+const podColumns = '-o custom-columns=POD:.metadata.name,PHASE:.status.phase,ADDRESS:.status.podIP,NODE:.spec.nodeName'
+const volumeColumns =
+  '-o custom-columns=VOLUME:.metadata.name,CLAIM:.spec.claimRef.name,SERVER:.spec.nfs.server,FOLDER:.spec.nfs.path'
+const servers = `get pods --selector app=server ${podColumns}`
+
+/** The presentation, scene by scene: each command as a user would type it, and its output. */
+export function demoScenes(visit: Visit): readonly Check[] {
+  const { run } = visit
+  const [first = '', ...others] = visit.files.map(({ name }) => name)
+  const [node = ''] = visit.nodes
+  const another = visit.nodes.at(-1) ?? ''
+  const [removed, newcomer] = replacement(visit)
+  const master = (words: string) => onMaster(run, words)
+  const client = (address: string, words: readonly string[], place?: string) => asUser(visit, address, words, place)
+  const scenes = [
+    scene('S1-A1', 'The cluster', () => master('get nodes')),
+    scene('S1-A3', 'A broker, three servers', async () => {
+      await master('get deployments,services')
+      await master(`get pv ${volumeColumns}`)
+    }),
+    scene('S1-A4', 'On different workers', () => master(`get pods ${podColumns}`)),
+    scene('S1-A7', 'The broker knows the servers', () =>
+      // The log has a line for each client, which may be thousands.
+      master("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
+    ),
+    scene('S1-A10', 'A client connects through any node', async () => {
+      for (const address of visit.nodes) await session(visit, address)
+    }),
+    scene('S1-A11', 'The files of this machine', () => client(node, ['ls'])),
+    scene('S1-A12', 'The files of the server, before', () => client(node, ['lls'])),
+    scene('S1-A13', 'One file is uploaded', async () => {
+      await client(node, ['upload', first])
+      await client(node, ['lls'])
+    }),
+    scene('S1-A14', 'And the others', async () => {
+      for (const name of others) await client(node, ['upload', name])
+      await client(node, ['lls'])
+    }),
+    followed(onStorageHost(visit), async () => {
+      const { host, folder } = sharedPlace(run)
+      await onHost(run, host, `ls -la ${folder}`)
+    }),
+    scene('S1-A16', 'A second client sees them through another node', async () => {
+      await session(visit, another)
+      await client(another, ['lls'], 'second')
+    }),
+    scene('S1-A17', 'It downloads one', async () => {
+      await client(another, ['download', first], 'second')
+      const content = await readFile(join(await visit.place('second'), first), 'utf8')
+      typed(run, `cat ${first}`)
+      printed(run, content)
+      expect(content === visit.files[0]?.content, `it is not what was uploaded: ${content}`)
+    }),
+    followed(balanced(visit), () => master('logs --selector app=server --prefix --tail 3')),
+    ...(removed
+      ? [
+          followed(
+            removed,
+            () => master(servers),
+            () => master(servers),
+          ),
+        ]
+      : []),
+    ...(newcomer ? [followed(newcomer, () => client(node, ['lls']))] : []),
+  ]
+  return scenes.map(withOutcome)
+}
+
+/** Starts and ends a session; the client itself prints the name of the server. */
+async function session(visit: Visit, node: string): Promise<void> {
+  typed(visit.run, `clienteFileManager ${node}`)
+  const ended = await startClient(visit, node, { commands: ['exit'], json: false })
+  printed(visit.run, `${ended.stderr}${ended.stdout}> exit`)
+  expect(ended.exit === 0, trouble(ended))
+}
+
+async function asUser(visit: Visit, node: string, words: readonly string[], place = 'client'): Promise<void> {
+  typed(visit.run, `clienteFileManager ${node} ${words.join(' ')}`)
+  const ended = await startClient(visit, node, { words, place, json: false })
+  printed(visit.run, ended.stderr + ended.stdout)
+  expect(ended.exit === 0, trouble(ended))
+}

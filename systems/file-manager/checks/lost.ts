@@ -1,0 +1,134 @@
+import { createHash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import { quote } from '../../../engine/shell/quote.ts'
+import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
+import { canStart, rebootHosts, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
+import { clientDoes, listed } from './client.ts'
+import { nodeOf, podRef, podsOf, readyPods, shown } from './pods.ts'
+import { sharedPlace } from './stored.ts'
+import type { Visit } from './visit.ts'
+
+/** Seconds until the pod of a lost node is replaced: 50 s to notice, a minute until eviction, and the start. */
+const limitSeconds = 420
+const rounds = 5
+
+/** A21: a worker is stopped; every file is still available through any other node. */
+export const workerLost = (visit: Visit): Check => ({
+  id: 'S1-A21',
+  title: 'A worker is stopped, and clients continue through the others',
+  async look() {
+    const { run, variant } = visit
+    expect(canStart(run), `provider ${run.provider.name} cannot start a stopped host again`)
+    const writer = await writerOf(run)
+    const brokers = new Set((await podsOf(writer, 'broker')).map(nodeOf))
+    // Not the broker's node: there is one broker, without which no client finds a server; this check is not about it.
+    const victim = (await readyPods(writer, 'server')).find(pod => !brokers.has(nodeOf(pod)))
+    expect(victim !== undefined, "every server runs on the broker's node")
+    const worker = nodeOf(victim)
+    const gone = run.ports.addressOf(worker)
+    const others = visit.nodes.filter(address => address !== gone)
+    const served = new Set<string>()
+    let replaced: number
+    try {
+      await stopHost(run, worker)
+      // The first reads happen while the cluster still considers the worker alive.
+      for (let round = 0; round < rounds; round++)
+        served.add(await downloadsAll(visit, others[round % others.length] ?? '', `lost-${round}`))
+      replaced = await until(run, 'a server in its place', limitSeconds, async () => {
+        const ready = (await readyPods(writer, 'server')).filter(pod => nodeOf(pod) !== worker)
+        return ready.length >= variant.replicas ? true : `${ready.length} servers are ready`
+      })
+      for (let round = 0; round < rounds; round++)
+        served.add(await downloadsAll(visit, others[round % others.length] ?? '', `later-${round}`))
+    } finally {
+      await startHosts(run)
+    }
+    await settled(run)
+    expect(served.size >= 2, `only ${[...served].join(', ')} served`)
+    return `${worker} stopped with ${shown(victim)}; ${served.size} servers gave every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
+  },
+})
+
+/** A22: all servers are deleted and all workers restarted; afterwards the files are still there. */
+export const allRestarted = (visit: Visit): Check => ({
+  id: 'S1-A22',
+  title: 'Files outlive all servers and a restart of all workers',
+  async look() {
+    const { run, variant } = visit
+    const writer = await writerOf(run)
+    const before = listed(await clientDoes(visit, visit.node, ['lls'], 'before'))
+    const pods = await podsOf(writer, 'server')
+    for (const { metadata } of pods) await writer.delete(podRef(metadata.name), metadata.uid)
+    const workers = run.lab.groups.get('workers') ?? []
+    await rebootHosts(run, workers)
+    const seconds = await settled(run)
+    await until(run, 'all servers', limitSeconds, async () => {
+      const ready = await readyPods(writer, 'server')
+      return ready.length === variant.replicas ? true : `${ready.length} servers are ready`
+    })
+    const after = listed(await clientDoes(visit, visit.node, ['lls'], 'after'))
+    const missing = before.filter(name => !after.includes(name))
+    expect(missing.length === 0, `these are gone: ${missing.join(', ')}`)
+    const server = await downloadsAll(visit, visit.node, 'restarted')
+    return `${pods.length} servers deleted, ${workers.join(', ')} rebooted, settled ${seconds.toFixed(0)} s later; ${after.length} files listed, all of ours whole by ${server}`
+  },
+})
+
+/** A15: the files on the storage host's own disk are byte for byte what was uploaded. */
+export const onStorageHost = ({ run, files }: Visit): Check => ({
+  id: 'S1-A15',
+  title: 'The storage host has the files, byte for byte',
+  async look() {
+    const { host, folder } = sharedPlace(run)
+    const paths = files.map(({ name }) => `${folder}/${name}`)
+    const answer = await run.reach().readOn(host, `sha256sum -- ${paths.map(quote).join(' ')}`)
+    expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
+    const wanted = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`)
+    expect(
+      answer.state.trim() === wanted.join('\n'),
+      `${host} has\n${answer.state.trim()}\nand not\n${wanted.join('\n')}`,
+    )
+    return `${host}: ${paths.join(', ')}`
+  },
+})
+
+/** A16: a second client sees the same files, whichever server it gets. */
+export const seenAgain = (visit: Visit): Check => ({
+  id: 'S1-A16',
+  title: 'A second client sees the same files',
+  async look() {
+    const names = visit.files.map(({ name }) => name)
+    const ended = await clientDoes(visit, visit.nodes.at(-1) ?? '', ['lls', 'exit'], 'second')
+    const there = listed(ended)
+    const missing = names.filter(name => !there.includes(name))
+    expect(missing.length === 0, `${ended.server} does not list ${missing.join(', ')}`)
+    return `${names.join(', ')} by ${ended.server}`
+  },
+})
+
+/** A17: a file downloaded into an empty folder equals the uploaded one. */
+export const downloaded = (visit: Visit): Check => ({
+  id: 'S1-A17',
+  title: 'It downloads what was uploaded',
+  async look() {
+    const [file] = visit.files
+    const server = await downloadsAll(visit, visit.nodes.at(-1) ?? '', 'third')
+    return `${file?.name}: ${file?.content.trim()}, by ${server}`
+  },
+})
+
+/** Downloads every file of the visit through `node` into its own folder. The check fails if one differs. */
+async function downloadsAll(visit: Visit, node: string, place: string): Promise<string> {
+  const { files } = visit
+  const ended = await clientDoes(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
+  const folder = await visit.place(place)
+  for (const { name, content } of files) {
+    const got = await readFile(join(folder, name), 'utf8').catch((error: Error) => error.message)
+    expect(got === content, `${name} from ${ended.server} is ${JSON.stringify(got)}`)
+  }
+  return ended.server
+}
+
+const sha256 = (content: string): string => createHash('sha256').update(content).digest('hex')

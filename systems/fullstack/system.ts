@@ -1,0 +1,43 @@
+import { usageError } from '../../engine/errors.ts'
+import { defineSystem } from '../../kube/systems/system.ts'
+import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
+import { checks, demo, disruptiveChecks } from './checks.ts'
+
+/** Of the HorizontalPodAutoscaler. */
+const most = 5
+
+export default defineSystem({
+  name: 'fullstack',
+  summary: 'A lab notebook on the web, with PostgreSQL, a cache, backups and autoscaling.',
+  vars: {
+    /** Replicas without load, 1 to 5; more are added under load. 0: not installed. */
+    replicas: 0,
+  },
+  requires: ['volumes', 'ingress', 'metrics', 'policies'],
+  use({ replicas }, view) {
+    if (replicas === 0) return undefined
+    if (!Number.isInteger(replicas) || replicas < 0 || replicas > most) throw wrongReplicas(replicas)
+    return {
+      images: ['fullstack/api', 'fullstack/postgres', 'fullstack/redis'],
+      manifests: ['fullstack'],
+      data: { replicas, most },
+      credentials: { certificate: [], tokens: ['database'] },
+      needs: { workers: 1, storage: true },
+      disturbs:
+        "This kills pods of the notebook, cuts the power of its database's worker, and sends load until more replicas run.",
+      shows: 'The demo writes into the notebook, and deletes its database pod.',
+      next: () => `https://fullstack.${domainOf(view)} for the lab notebook`,
+    }
+  },
+  checks,
+  disruptiveChecks,
+  demo,
+})
+
+const wrongReplicas = (replicas: number) =>
+  usageError({
+    code: 'fullstack-replicas',
+    message: `The notebook cannot have ${replicas} replicas`,
+    place: 'vars: { fullstack: { replicas } }',
+    next: `Use 1 to ${most}, or 0 for no notebook.`,
+  })

@@ -1,0 +1,118 @@
+import { type Check, expect } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Deployment, ObjectRef } from '../../kube/api/objects.ts'
+import { clusterOf } from '../../kube/checks/cluster-reader.ts'
+import { kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import type { CheckedLab } from '../../kube/systems/system.ts'
+import fullstack from '../fullstack/system.ts'
+
+const release = 'verify'
+const patience = ['--wait', '--timeout', '4m']
+
+/** Output of a command of Helm in its pod; the check fails if the command does. */
+export const helm = (run: Run, ...words: readonly string[]): Promise<string> =>
+  kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...words], 300)
+
+/** Makes the lab's charts known as `lab/NAME`. */
+export async function addCharts(run: Run): Promise<void> {
+  await helm(run, 'repo', 'add', 'lab', 'http://charts')
+  await helm(run, 'repo', 'update')
+}
+
+export const checks = ({ run }: CheckedLab): readonly Check[] =>
+  run.view(sharedTarget).varsOf(fullstack).replicas > 0 ? [twoEnvironments, secondStack] : [twoEnvironments]
+
+const twoEnvironments: Check = {
+  id: 'S5-13',
+  title: 'A chart is installed with the values of two environments, upgraded and rolled back',
+  look: run =>
+    withReleases(run, ['dev', 'prod'], async () => {
+      for (const environment of ['dev', 'prod'])
+        await install(run, 'page', environment, '-f', `/charts/page/values-${environment}.yaml`)
+      const [dev, prod] = [await pageIn(run, 'dev'), await pageIn(run, 'prod')]
+      expect(dev !== prod, `both environments have ${dev}`)
+      const history = await upgradedAndBack(run, 'page', 'prod', ['title=Upgraded'], async () => pageIn(run, 'prod'))
+      return `dev has ${dev}, prod ${prod}; prod: ${history}`
+    }),
+}
+
+const secondStack: Check = {
+  id: 'S5-F7',
+  title: 'Helm installs the notebook a second time, upgrades it and rolls it back',
+  look: run =>
+    withReleases(run, ['fullstack'], async () => {
+      await install(run, 'fullstack-app', 'fullstack')
+      const address = `/api/v1/namespaces/fullstack/services/${release}:80/proxy/api/entries`
+      const { entries } = JSON.parse(await kubectlOf(run, ['get', '--raw', address])) as { entries: readonly object[] }
+      const replicas = async () => `${(await deploymentIn(run, 'fullstack')).spec.replicas} replicas`
+      const history = await upgradedAndBack(run, 'fullstack-app', 'fullstack', ['replicas=2'], replicas)
+      return `it reads ${entries.length} entries of the same database; ${history}`
+    }),
+}
+
+/** Removes the releases afterwards, and before if an interrupted check has left them. */
+async function withReleases(run: Run, namespaces: readonly string[], work: () => Promise<string>): Promise<string> {
+  const uninstall = async () => {
+    for (const namespace of namespaces)
+      await helm(run, 'uninstall', release, '-n', namespace, '--ignore-not-found', ...patience)
+  }
+  await uninstall()
+  try {
+    await addCharts(run)
+    return await work()
+  } finally {
+    await uninstall()
+  }
+}
+
+const install = (run: Run, chart: string, namespace: string, ...values: readonly string[]): Promise<string> =>
+  helm(run, 'install', release, `lab/${chart}`, '-n', namespace, ...values, ...patience)
+
+/** Changes a release, then restores its first revision. `look` describes what the values have made. */
+async function upgradedAndBack(
+  run: Run,
+  chart: string,
+  namespace: string,
+  values: readonly string[],
+  look: () => Promise<string>,
+): Promise<string> {
+  const before = await look()
+  const changes = values.flatMap(value => ['--set', value])
+  await helm(run, 'upgrade', release, `lab/${chart}`, '-n', namespace, ...changes, ...patience)
+  const upgraded = await look()
+  expect(upgraded !== before, `after the upgrade there is still ${before}`)
+  await helm(run, 'rollback', release, '1', '-n', namespace, ...patience)
+  const restored = await look()
+  expect(restored === before, `before the upgrade: ${before}; after the rollback: ${restored}`)
+  const history = JSON.parse(await helm(run, 'history', release, '-n', namespace, '-o', 'json')) as readonly object[]
+  expect(history.length === 3, `the history has ${history.length} revisions`)
+  return `${upgraded} after an upgrade, ${restored} after the rollback, ${history.length} revisions`
+}
+
+/** `2 of "Production"`. */
+async function pageIn(run: Run, namespace: string): Promise<string> {
+  const { replicas, template } = (await deploymentIn(run, namespace)).spec
+  return `${replicas} of "${template.spec?.containers[0]?.args?.[0]}"`
+}
+
+async function deploymentIn(run: Run, namespace: string): Promise<Deployment> {
+  const ref: ObjectRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: release, namespace }
+  const found = await (await clusterOf(run)).get<Deployment>(ref)
+  expect(found !== undefined, `there is no Deployment ${release} in ${namespace}`)
+  return found
+}
+
+export const demo = ({ run }: CheckedLab): readonly Check[] => {
+  const inPod = (words: string) => onMaster(run, `exec deploy/helm -- helm ${words}`)
+  return [
+    scene('S5-13', 'A chart is installed, upgraded and rolled back', async () => {
+      await inPod('repo add lab http://charts')
+      await inPod('install demo lab/page -f /charts/page/values-dev.yaml --wait')
+      await inPod('upgrade demo lab/page --set replicas=2 --wait')
+      await inPod('rollback demo --wait')
+      await inPod('history demo')
+      await inPod('uninstall demo')
+    }),
+  ]
+}

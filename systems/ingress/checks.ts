@@ -1,0 +1,26 @@
+import { type Check, expect } from '../../engine/play/checks.ts'
+import { ask } from '../../kube/checks/http.ts'
+import { siteOf } from '../site-address.ts'
+
+export const checks = (): readonly Check[] => [
+  {
+    id: 'S5-G3',
+    title: "HTTPS is valid for the lab's CA on every worker, and HTTP is redirected",
+    async look(run) {
+      const workers = run.lab.groups.get('workers') ?? []
+      const seen = workers.map(async worker => {
+        const { url, ...way } = await siteOf(run, 'verify', worker)
+        const options = { ...way, limitMs: 20_000, run }
+        // No Ingress has this name: the answer is 404, by a connection that had to be valid first.
+        const secure = await ask('GET', url, options)
+        secure.destroy()
+        const plain = await ask('GET', url.replace('https:', 'http:'), options)
+        plain.destroy()
+        const { location } = plain.headers
+        expect(location === url, `${worker} answers HTTP with ${plain.statusCode}, location ${location}`)
+        return `${worker} ${plain.statusCode}`
+      })
+      return `${(await Promise.all(seen)).join(', ')} to HTTPS`
+    },
+  },
+]

@@ -1,0 +1,202 @@
+import { type Check, expect, skipUnless } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { conditionOf, type Node, type Pod } from '../../kube/api/objects.ts'
+import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
+import { resolveAt } from '../../kube/checks/dns.ts'
+import { needsSpareWorker, settled, startHosts, stopHost } from '../../kube/checks/hosts.ts'
+import { ask, readBodyPrefix, type Way } from '../../kube/checks/http.ts'
+import { describeLoad, underLoad } from '../../kube/checks/load.ts'
+import { kubectlOf } from '../../kube/checks/scene.ts'
+import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
+import { nameServer } from '../../roles/name-server/role.ts'
+import { siteOf } from '../site-address.ts'
+import { inTrial, type Trial } from '../trial.ts'
+
+const limitMs = 20_000
+
+/** The ways to the ingress controller, from any node to the name of an application. */
+export const checks = (run: Run): readonly Check[] => [everyNode, netfilter, needsDnsAndHaproxy(run, newApplication)]
+
+export const disruptiveChecks = (run: Run): readonly Check[] => [
+  needsDnsAndHaproxy(run, needsSpareWorker(run, lostNode)),
+]
+
+function needsDnsAndHaproxy(run: Run, check: Check): Check {
+  const balancer = balancerOf(run.view(sharedTarget))
+  const installed = balancer !== undefined && run.view(balancer).varsOf(nameServer).installed
+  return skipUnless(installed, 'needs the roles name-server and load-balancer', check)
+}
+
+const everyNode: Check = {
+  id: 'S3-09',
+  title: 'Every node serves an application at the NodePorts of the ingress controller',
+  look: run =>
+    inTrial(run, 'node-ports', async trial => {
+      const ports = nodePorts(run.view(sharedTarget))
+      const { url, ca, address } = await siteOf(run, trial.namespace)
+      await publishAt(trial, { host: new URL(url).hostname, address })
+      const nodes = nodeAddresses(run)
+      for (const [node, address] of nodes)
+        await trial.until(`the application on ${node}`, async () => {
+          const get = async (url: string) => (await ask('GET', url, { address, ca, limitMs, run })).destroy()
+          const { statusCode } = await get(withPort(url, ports.https))
+          if (statusCode !== 200) return `port ${ports.https} answers with ${statusCode}`
+          const { location } = (await get(withPort(url.replace('https:', 'http:'), ports.http))).headers
+          return location === url ? true : `port ${ports.http} redirects to ${location}`
+        })
+      return `${[...nodes.keys()].join(', ')}: 200 at ${ports.https}, a redirect to HTTPS at ${ports.http}`
+    }),
+}
+
+const withPort = (url: string, port: number): string => url.replace(/\/$/, `:${port}/`)
+
+/** What a new Ingress object gets without any further work. */
+const newApplication: Check = {
+  id: 'S3-12',
+  title: 'A new application has a name and a valid certificate at once',
+  look: run =>
+    inTrial(run, 'names', async trial => {
+      const { saw, ...way } = await publish(trial)
+      const answer = await ask('GET', way.url, { ...way, limitMs, run })
+      return `${saw}, ${way.url} answers with ${answer.statusCode}: ${await readBodyPrefix(answer)}`
+    }),
+}
+
+type Site = Way & { readonly url: string }
+
+/** Starts a pod with a Service and an Ingress, and finds the way to it as a client on the company's network does. */
+async function publish(trial: Trial, worker?: string): Promise<Site & { readonly saw: string }> {
+  const host = new URL((await siteOf(trial.run, `${trial.namespace}-${Date.now()}`)).url).hostname
+  const address = await addressOf(trial.run, host)
+  return { ...(await publishAt(trial, { host, address, worker })), saw: `${host} is ${address}` }
+}
+
+/** Starts a pod with a Service and an Ingress, and waits until it answers at this address. */
+export async function publishAt(
+  trial: Trial,
+  { host, address, worker }: { readonly host: string; readonly address: string; readonly worker?: string | undefined },
+): Promise<Site> {
+  const { run } = trial
+  const readinessProbe = { httpGet: { path: '/', port: 8080 } }
+  await trial.pod('app', { container: { readinessProbe }, ...(worker !== undefined && { nodeName: worker }) })
+  await trial.create({ apiVersion: 'v1', kind: 'Service' }, 'app', {
+    spec: { selector: { app: 'app' }, ports: [{ port: 80, targetPort: 8080 }] },
+  })
+  const backend = { service: { name: 'app', port: { number: 80 } } }
+  await trial.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
+    spec: {
+      ingressClassName: 'traefik',
+      tls: [{ hosts: [host] }],
+      rules: [{ host, http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
+    },
+  })
+  await trial.untilReady('app')
+  const way = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
+  await trial.until(way.url, async () => {
+    const answer = await ask('GET', way.url, { ...way, limitMs, run })
+    answer.destroy()
+    return answer.statusCode === 200 ? true : `status ${answer.statusCode}`
+  })
+  return way
+}
+
+/** Asks the lab's name server. */
+async function addressOf(run: Run, host: string): Promise<string> {
+  const balancer = balancerOf(run.view(sharedTarget)) ?? ''
+  const server = run.ports.addressOf(balancer)
+  expect(server !== undefined, `${balancer} is not running`)
+  const [address = ''] = await resolveAt(run.ports, server, host).catch((error: Error) => {
+    expect(false, `${server} does not know ${host}: ${error.message}`)
+    return []
+  })
+  return address
+}
+
+/** One node is powered off, while clients open new connections all the time. */
+const lostNode: Check = {
+  id: 'S3-11',
+  title: 'A node is lost, and applications stay reachable by their names',
+  look: run =>
+    inTrial(run, 'names', async trial => {
+      const [worker, victim] = run.lab.groups.get('workers') ?? []
+      expect(victim !== undefined, 'this check needs two workers')
+      const way = await publish(trial, worker)
+      return withoutNode(trial, victim, way, 10)
+    }),
+}
+
+/** Powers a node off under load until the cluster counts it as lost, and starts it again. */
+export async function withoutNode(trial: Trial, victim: string, site: Site, mostPause: number): Promise<string> {
+  const { run } = trial
+  try {
+    const load = await underLoad(run, site, async () => {
+      await stopHost(run, victim)
+      await trial.until(`${victim} to count as lost`, async () => {
+        const node = (await trial.writer.get({ apiVersion: 'v1', kind: 'Node', name: victim })) as Node | undefined
+        return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : true
+      })
+    })
+    const saw = `${victim} powered off: ${describeLoad(load)}`
+    expect(load.pauseSeconds < mostPause, saw)
+    return saw
+  } finally {
+    await startHosts(run)
+    await settled(run)
+  }
+}
+
+/** Rules are read as people would read them: with the program in kube-proxy's pods. */
+const netfilter: Check = {
+  id: 'S3-17',
+  title: 'Every node has the iptables rules that route a Service to its pods, and they follow its replicas',
+  look: run =>
+    inTrial(run, 'rules', async trial => {
+      const selector = { app: 'web' }
+      await trial.create(deployment, 'web', {
+        spec: { selector: { matchLabels: selector }, template: trial.podOf('web', ['serve']) },
+      })
+      await trial.create({ apiVersion: 'v1', kind: 'Service' }, 'web', { spec: { selector, ports: [{ port: 8080 }] } })
+      for (const replicas of [1, 3]) {
+        await trial.writer.patch(trial.ref(deployment, 'web'), { spec: { replicas } })
+        await untilRules(trial, replicas)
+      }
+      const { http } = nodePorts(run.view(sharedTarget))
+      const nodes = [...(await rulesOf(run)).entries()]
+      const lacking = nodes.filter(([, rules]) => !rules.some(rule => rule.includes(`--dport ${http} `)))
+      expect(lacking.length === 0, `no rule for ${http} on ${lacking.map(([node]) => node).join(', ')}`)
+      return `${nodes.map(([node]) => node).join(', ')}: to one pod, to three after scaling; port ${http} to the ingress controller`
+    }),
+}
+
+/** Waits until the rules of every node name exactly the pods of the Service `web`, which are of this number. */
+export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
+  trial.until(`rules for ${replicas} pods`, async () => {
+    const pods = await trial.writer.list<Pod>(
+      { apiVersion: 'v1', kind: 'Pod' },
+      { namespace: trial.namespace, labelSelector: 'app=web' },
+    )
+    const wanted = pods.flatMap(({ status }) => (status.podIP ? `${status.podIP}:8080` : []))
+    if (wanted.length !== replicas) return `${wanted.length} of ${replicas} pods have an address`
+    const target = new RegExp(`"${trial.namespace}/web -> ([\\d.:]+)"`)
+    for (const [node, rules] of await rulesOf(trial.run)) {
+      const targets = new Set(rules.flatMap(rule => target.exec(rule)?.[1] ?? []))
+      if (targets.size !== replicas || !wanted.every(address => targets.has(address)))
+        return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${wanted.join(', ')}`
+    }
+    return true
+  })
+
+/** Address translation of every node. */
+async function rulesOf(run: Run): Promise<ReadonlyMap<string, readonly string[]>> {
+  const reader = await clusterOf(run)
+  const where = { namespace: 'kube-system', labelSelector: 'k8s-app=kube-proxy' }
+  const proxies = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
+  const read = proxies.map(async ({ metadata: { name }, spec: { nodeName = '' } }) => {
+    const words = ['-n', 'kube-system', 'exec', name, '--', 'iptables-save', '-t', 'nat']
+    return [nodeName, (await kubectlOf(run, words)).split('\n')] as const
+  })
+  return new Map(await Promise.all(read))
+}
+
+const deployment = { apiVersion: 'apps/v1', kind: 'Deployment' }

@@ -1,0 +1,70 @@
+import { usageError } from '../../engine/errors.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
+import { type AnySystem, defineSystem, type SystemView, systemsFact } from '../../kube/systems/system.ts'
+import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
+import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
+import { browserAccess, wayIn } from './browser.ts'
+import { checks } from './checks.ts'
+import * as ways from './load-balancer-checks.ts'
+import { nginxClass } from './nginx.ts'
+
+export default defineSystem({
+  name: 'ingress',
+  summary: 'Traefik: routes https://NAME.lab.test to the Service that an Ingress object names.',
+  vars,
+  use({ installed, domain }, view) {
+    if (!installed && view.requiredBy.length === 0) return undefined
+    if (!/^[a-z0-9-]+(\.[a-z0-9-]+)*$/.test(domain)) throw noDomain(domain)
+    const ports = nodePorts(view)
+    if (!isNodePort(ports.http) || ports.http === ports.https) throw wrongPort(ports)
+    return {
+      images: ['ingress', 'toolbox'],
+      manifests: ['ingress'],
+      data: {
+        domain,
+        ports,
+        nginxClass: hasNginxIngress(view) ? nginxClass : '',
+        // The system load-balancers gives it an address of its own.
+        type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
+      },
+      credentials: { certificate: [`*.${domain}`, domain], tokens: [] },
+      opens: { HTTP: 80, HTTPS: 443 },
+      needs: { workers: 1 },
+      ...(balancerOf(view) && {
+        disturbs: 'This powers off a worker, and starts it again.',
+        shows: 'The demo follows a request from the name server to a pod.',
+      }),
+      next: node => wayIn(view, node),
+    }
+  },
+  access: browserAccess,
+  checks: ({ run }) => [...checks(), ...ways.checks(run)],
+  disruptiveChecks: ({ run }) => ways.disruptiveChecks(run),
+  demo: ({ run }) => ways.checks(run),
+})
+
+/** Only then does Traefik get its second provider, and the right to read ConfigMaps. */
+const hasNginxIngress = (view: SystemView): boolean =>
+  (view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? [])
+    .filter(({ name }) => view.requiredBy.includes(name))
+    .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] })?.documents ?? [])
+    .some(({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass))
+
+const noDomain = (domain: string) =>
+  usageError({
+    code: 'ingress-domain',
+    message: `${JSON.stringify(domain)} is not a domain`,
+    place: 'vars: { ingress: { domain } }',
+    cause: 'It consists of lower-case letters, digits, dashes and dots, without `*` and `https://`.',
+    next: 'Use a domain that the internet does not have, such as lab.test.',
+  })
+
+const isNodePort = (port: number): boolean => Number.isInteger(port) && port >= 30000 && port <= 32767
+
+const wrongPort = ({ http, https }: ReturnType<typeof nodePorts>) =>
+  usageError({
+    code: 'ingress-port',
+    message: `${http} cannot be the NodePort for HTTP`,
+    place: 'vars: { ingress: { nodePort } }',
+    next: `Use one from 30000 to 32767; HTTPS has ${https}.`,
+  })

@@ -1,0 +1,146 @@
+import { expect } from '../../../engine/play/checks.ts'
+import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../kube/api/objects.ts'
+import { podStanding } from '../../../kube/api/readiness.ts'
+import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
+import type { Trial } from '../../trial.ts'
+import { kinds, type Lesson, namespace, podLike, shared, shortly } from './lesson.ts'
+
+/** File that makes a `patient` well, in terms of its probes. */
+const well = '/state/well'
+
+/** What the kubelet reports when each probe of `patient` fails: one asks by a command, one by HTTP, one by TCP. */
+const failures = { Startup: 'no such file', Readiness: 'statuscode: 404', Liveness: 'connection refused' }
+
+const slowStart = shared(async trial => {
+  const selector = { app: 'patient' }
+  await trial.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
+  // Without the init container that makes it well, it does not get ready.
+  await podLike(trial, 'patient', 'patient')
+  await untilRestarted(trial, 0)
+  const { startedAt = '', finishedAt = '' } = (await patientIn(trial)).lastState?.terminated ?? {}
+  const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
+  // Five failures, one every three seconds, the first one at once; times are in whole seconds.
+  expect(ran >= 11, `restarted after ${ran} s`)
+  await trial.inPod('patient', 'write', well, 'yes')
+  await untilServing(trial, true)
+  return `not started: restarted after ${ran} s`
+})
+
+const notReady = shared(async trial => {
+  await slowStart(trial)
+  const { restartCount } = await patientIn(trial)
+  await trial.inPod('patient', 'remove', well)
+  const out = await untilServing(trial, false)
+  await trial.inPod('patient', 'write', well, 'yes')
+  const back = await untilServing(trial, true)
+  const { restartCount: after } = await patientIn(trial)
+  expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
+  return `not ready: out of its Service after ${shortly(out)}, back after ${shortly(back)}, not restarted`
+})
+
+const hanging = shared(async trial => {
+  await notReady(trial)
+  const { restartCount } = await patientIn(trial)
+  await trial.writer.askPod(trial.namespace, 'patient', 8080, '/hang')
+  const hung = await untilRestarted(trial, restartCount)
+  await untilServing(trial, true)
+  return `hung: restarted after ${shortly(hung)}`
+})
+
+export const health: readonly Lesson[] = [
+  { id: 'S3-24', title: 'A startup probe gives a slow container its time, and no more', look: slowStart },
+  { id: 'S3-26', title: 'A readiness probe takes a pod out of its Service, without a restart', look: notReady },
+  { id: 'S3-25', title: 'A liveness probe restarts a container that hangs', look: hanging },
+  {
+    id: 'S3-27',
+    title: 'Exec, HTTP and TCP probes work',
+    look: trial => hanging(trial).then(() => failedProbes(trial)),
+  },
+  {
+    id: 'S5-11',
+    title: 'The failure of each probe has its own effect',
+    look: async trial => (await Promise.all([slowStart, notReady, hanging].map(part => part(trial)))).join('; '),
+  },
+  {
+    id: 'S3-28',
+    title: 'The log of a container has its stdout and stderr, and not those of other containers',
+    async look({ writer }) {
+      const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=patient' })
+      expect(pod !== undefined, 'there is no pod patient')
+      const { name } = pod.metadata
+      await writer.askPod(namespace, name, 8080, '/?work=never')
+      const [own = '', other = ''] = await Promise.all(
+        ['patient', 'visitor'].map(container => writer.logs(namespace, name, container, 100)),
+      )
+      const [output, error] = ['serves on port 8080', 'refuses work="never"']
+      expect(own.includes(output) && own.includes(error), `patient: ${own}`)
+      expect(!other.includes(error), `visitor: ${other}`)
+      return `patient: "${output}" and "${error}"; visitor: neither`
+    },
+  },
+  {
+    id: 'S5-19',
+    title: 'The cluster says why a pod does not run',
+    async look(trial) {
+      const { containers } = trial.podOf('any', []).spec
+      const image = `${containers[0]?.image.replace(/:[^:]*$/, '')}:none`
+      await trial.pod('no-image', { container: { image } })
+      await trial.pod('crashes', { container: { args: ['serv'] } })
+      await trial.pod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
+      const causes = [
+        ['no-image', /^(ErrImagePull|ImagePullBackOff)$/, 'not found'],
+        // The kubelet may show the last exit for most of the pause before a restart.
+        ['crashes', /^(Error|CrashLoopBackOff)$/, 'unknown command'],
+        ['too-large', /^Unschedulable$/, 'Insufficient cpu'],
+      ] as const
+      const summary = causes.map(async ([name, reasons, cause]) => {
+        let reason = ''
+        await trial.until(`${name} to fail`, async () => {
+          const pod = await trial.writer.get<Pod>(trial.ref(kinds.pod, name))
+          // What a person reads in `kubectl describe pod` and `kubectl logs --previous`.
+          const [trouble = 'it runs'] = pod ? await podTroubles(trial.writer, [pod]) : []
+          reason = (pod && podStanding(pod).reason) ?? ''
+          return reasons.test(reason) && trouble.includes(cause) ? true : trouble
+        })
+        return `${name}: ${reason}, ${cause}`
+      })
+      return (await Promise.all(summary)).join('; ')
+    },
+  },
+]
+
+async function patientIn(trial: Trial): Promise<Partial<ContainerStatus> & { readonly restartCount: number }> {
+  const found = await trial.writer.get<Pod>(trial.ref(kinds.pod, 'patient'))
+  return found?.status.containerStatuses?.[0] ?? { restartCount: 0 }
+}
+
+/** Waits for one more restart. The kubelet counts it a moment before it says how the container ended. */
+const untilRestarted = (trial: Trial, before: number): Promise<number> =>
+  trial.until('a restart of patient', async () => {
+    const { restartCount, lastState } = await patientIn(trial)
+    return restartCount > before && lastState?.terminated ? true : `${restartCount} restarts`
+  })
+
+/** Waits until the Service of `patient` has the pod, or has lost it. */
+const untilServing = (trial: Trial, wanted: boolean): Promise<number> =>
+  trial.until(`patient to be ${wanted ? 'in' : 'out of'} its Service`, async () => {
+    const slices = await trial.writer.list<EndpointSlice>(
+      { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
+      { namespace: trial.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
+    )
+    const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
+    return ready === wanted ? true : `it is ${ready ? 'in' : 'out'}`
+  })
+
+async function failedProbes({ writer, namespace }: Trial): Promise<string> {
+  const fieldSelector = 'reason=Unhealthy'
+  const events = await writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
+  const summary = Object.entries(failures).map(([probe, cause]) => {
+    const isReported = events.some(
+      ({ message = '' }) => message.startsWith(`${probe} probe`) && message.includes(cause),
+    )
+    expect(isReported, `no event says that a ${probe.toLowerCase()} probe failed with "${cause}"`)
+    return `${probe} probe: ${cause}`
+  })
+  return `events say: ${summary.join('; ')}`
+}

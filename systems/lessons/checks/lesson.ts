@@ -1,0 +1,106 @@
+import { setMaxListeners } from 'node:events'
+import { type Check, expect } from '../../../engine/play/checks.ts'
+import type { Json } from '../../../engine/report/events.ts'
+import { type KindRef, type Pod, showRef } from '../../../kube/api/objects.ts'
+import { podReadiness } from '../../../kube/api/readiness.ts'
+import type { CheckedLab } from '../../../kube/systems/system.ts'
+import type { Trial } from '../../trial.ts'
+
+/** A check that works in the namespace of all lessons' checks, at the same time as the others. */
+export interface Lesson {
+  readonly id: string
+  readonly title: string
+  /** Starts after all others, because it would change their results. */
+  readonly alone?: true
+  /** Why it cannot run on this lab. */
+  readonly skip?: string
+  look(trial: Trial): Promise<string>
+}
+
+/**
+ * Makes checks of lessons. All that will run begin with the first one: they mostly wait, for pods to start and for
+ * probes to fail.
+ */
+export function sideBySide(
+  { run, ids }: Pick<CheckedLab, 'run' | 'ids'>,
+  lessons: readonly Lesson[],
+  trialOf: () => Promise<Trial>,
+): readonly Check[] {
+  const together = lessons.filter(({ id, alone, skip }) => !alone && skip === undefined && (ids?.includes(id) ?? true))
+  let results: Map<Lesson, Promise<string>> | undefined
+  async function resultOf(lesson: Lesson): Promise<string> {
+    const trial = await trialOf()
+    // Node warns about more than ten at a time.
+    setMaxListeners(0, run.signal)
+    results ??= new Map(together.map(one => [one, begunNow(one.look(trial))]))
+    return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(trial))
+  }
+  return lessons.map(lesson => ({ ...lesson, look: () => resultOf(lesson) }))
+}
+
+/** A failure is reported when it is the check's turn, and is no unhandled one until then. */
+function begunNow(result: Promise<string>): Promise<string> {
+  result.catch(() => undefined)
+  return result
+}
+
+/** One experiment for several lessons: the first one starts it, and all get its result. */
+export function shared<T>(experiment: (trial: Trial) => Promise<T>): (trial: Trial) => Promise<T> {
+  const results = new WeakMap<Trial, Promise<T>>()
+  return trial => {
+    const result = results.get(trial) ?? experiment(trial)
+    results.set(trial, result)
+    return result
+  }
+}
+
+/** Namespace of what students see. */
+export const namespace = 'lessons'
+
+export const kinds = {
+  claim: { apiVersion: 'v1', kind: 'PersistentVolumeClaim' },
+  configMap: { apiVersion: 'v1', kind: 'ConfigMap' },
+  daemonSet: { apiVersion: 'apps/v1', kind: 'DaemonSet' },
+  deployment: { apiVersion: 'apps/v1', kind: 'Deployment' },
+  node: { apiVersion: 'v1', kind: 'Node' },
+  pod: { apiVersion: 'v1', kind: 'Pod' },
+  service: { apiVersion: 'v1', kind: 'Service' },
+  statefulSet: { apiVersion: 'apps/v1', kind: 'StatefulSet' },
+  volume: { apiVersion: 'v1', kind: 'PersistentVolume' },
+} as const satisfies Readonly<Record<string, KindRef>>
+
+type Fields = { readonly [field: string]: Json }
+
+/** The `spec` of an object in the namespace `lessons`. */
+export async function specOf(trial: Trial, kind: KindRef, name: string): Promise<Fields> {
+  const ref = { ...kind, name, namespace }
+  const found = await trial.writer.get(ref)
+  expect(found !== undefined, `there is no ${showRef(ref)}`, 'Run up.')
+  return found.spec as Fields
+}
+
+/** Creates a single pod with the first container of a workload in `lessons`, under another name. */
+export async function podLike(trial: Trial, workload: string, name: string): Promise<void> {
+  const { template } = await specOf(trial, kinds.deployment, workload)
+  const { containers, initContainers: _, ...spec } = (template as { readonly spec: Fields }).spec
+  const [first = null] = containers as readonly Json[]
+  const metadata = { name, namespace: trial.namespace, labels: { app: name } }
+  await trial.writer.create({ ...kinds.pod, metadata, spec: { ...spec, containers: [first] } })
+}
+
+/** Waits until this number of pods with the label is there, all of them ready, and returns them. */
+export async function untilPods(trial: Trial, app: string, wanted: number): Promise<readonly Pod[]> {
+  let found: readonly Pod[] = []
+  await trial.until(`${wanted} pods ${app}`, async () => {
+    found = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: `app=${app}` })
+    const waiting = found.map(podReadiness).filter(({ ready }) => !ready)
+    if (found.length === wanted && waiting.length === 0) return true
+    return `${found.length - waiting.length} of ${wanted} pods ${app} are ready${waiting[0] ? `: ${waiting[0].why}` : ''}`
+  })
+  return found
+}
+
+export const nodesOf = (pods: readonly Pod[]): readonly string[] =>
+  [...new Set(pods.map(({ spec }) => spec.nodeName ?? '?'))].sort()
+
+export const shortly = (seconds: number): string => `${seconds.toFixed(0)} s`

@@ -1,0 +1,147 @@
+import { expect } from '../../../engine/play/checks.ts'
+import {
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  refOf,
+  type StorageClass,
+} from '../../../kube/api/objects.ts'
+import { nfsClient } from '../../../roles/nfs-client/role.ts'
+import type { Trial } from '../../trial.ts'
+import { kinds, type Lesson, namespace, specOf } from './lesson.ts'
+
+/** Volumes that a check has written by hand are called like the namespace, which does not take them along. */
+const isByHand = ({ metadata }: PersistentVolume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
+
+/** Volumes of the checks' claims, and those that were written by hand. */
+export const volumesOf = async (trial: Trial): Promise<readonly PersistentVolume[]> =>
+  (await trial.writer.list<PersistentVolume>(kinds.volume)).filter(
+    volume => volume.spec.claimRef?.namespace === trial.namespace || isByHand(volume, trial),
+  )
+
+/** Deletes the checks' namespace, and waits until its volumes are gone, too. Returns the seconds it took. */
+export async function removeAll(trial: Trial): Promise<number> {
+  const began = performance.now()
+  await trial.end()
+  await trial.until('its volumes to be gone', async () => {
+    const left = await volumesOf(trial)
+    for (const volume of left) if (isByHand(volume, trial)) await trial.writer.delete(refOf(volume))
+    return left.length === 0 ? true : `${left.length} volumes are left`
+  })
+  return (performance.now() - began) / 1000
+}
+
+const claim = (trial: Trial, name: string, storageClassName: string, mode = 'ReadWriteOnce'): Promise<void> =>
+  trial.create(kinds.claim, name, {
+    spec: { accessModes: [mode], storageClassName, resources: { requests: { storage: '10Mi' } } },
+  })
+
+const claimOf = (trial: Trial, name: string) => trial.writer.get<PersistentVolumeClaim>(trial.ref(kinds.claim, name))
+
+async function untilBound(trial: Trial, name: string): Promise<string> {
+  let volume = ''
+  await trial.until(`a volume for ${name}`, async () => {
+    const { spec, status } = (await claimOf(trial, name)) ?? {}
+    volume = spec?.volumeName ?? ''
+    return status?.phase === 'Bound' ? true : `the claim is ${status?.phase}`
+  })
+  return volume
+}
+
+/** Claims a shared volume and returns its name. Claims of the other classes would wait for a pod. */
+export async function newVolume(trial: Trial, name: string): Promise<string> {
+  await claim(trial, name, 'lento-compartido', 'ReadWriteMany')
+  return untilBound(trial, name)
+}
+
+export const storage: readonly Lesson[] = [
+  {
+    id: 'S3-01',
+    title: 'A PVC binds to a statically provisioned PV',
+    async look({ writer }) {
+      const [volume, claim] = await Promise.all([
+        writer.get<PersistentVolume>({ ...kinds.volume, name: 'volumen1' }),
+        writer.get<PersistentVolumeClaim>({ ...kinds.claim, name: 'pvc-datos-mariadb', namespace }),
+      ])
+      const [phase, capacity] = [claim?.status.phase, claim?.status.capacity?.storage]
+      const summary = `volume ${volume?.status.phase} to ${volume?.spec.claimRef?.name}, claim ${phase} to ${claim?.spec.volumeName}`
+      expect(volume?.spec.claimRef?.name === claim?.metadata.name && claim?.spec.volumeName === 'volumen1', summary)
+      expect(phase === 'Bound' && capacity === '20Gi', `the claim is ${phase}, with ${capacity}`)
+      return `${summary}, which asked for ${claim?.spec.resources?.requests?.storage} and has ${capacity}`
+    },
+  },
+  {
+    id: 'S3-02',
+    title: 'An unbound PV stays Available, and an unbound PVC Pending',
+    async look(trial) {
+      const { claimRef: _, ...spec } = await specOf(trial, kinds.volume, 'volumen1')
+      const volume = (name: string) =>
+        trial.writer.create({ ...kinds.volume, metadata: { name }, spec: { ...spec, storageClassName: name } })
+      const [first, second] = [`${trial.namespace}-1`, `${trial.namespace}-2`]
+      await volume(first)
+      await claim(trial, 'early', second)
+      const phases = async () => [
+        (await trial.writer.get<PersistentVolume>({ ...kinds.volume, name: first }))?.status.phase,
+        (await claimOf(trial, 'early'))?.status.phase,
+      ]
+      await trial.until('both to wait', async () => {
+        const summary = (await phases()).join(' and ')
+        return summary === 'Available and Pending' ? true : summary
+      })
+      await Promise.all([claim(trial, 'late', first), volume(second)])
+      await Promise.all([untilBound(trial, 'late'), untilBound(trial, 'early')])
+      return 'volume Available, claim Pending; both Bound once the missing halves were there'
+    },
+  },
+  {
+    id: 'S3-03',
+    title: 'A PVC gets a dynamically provisioned volume',
+    async look(trial) {
+      const name = await newVolume(trial, 'alone')
+      const volume = await trial.writer.get<PersistentVolume>({ ...kinds.volume, name })
+      return `a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
+    },
+  },
+  {
+    id: 'S3-04',
+    title: 'Each storage class names its provisioner',
+    async look({ writer }) {
+      const classes = await writer.list<StorageClass>({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass' })
+      const summary = ['rapidito', 'lento', 'lento-compartido'].map(name => {
+        const found = classes.find(({ metadata }) => metadata.name === name)
+        expect(found !== undefined, `there is no class ${name}`)
+        return `${name} by ${found.provisioner}`
+      })
+      return summary.join(', ')
+    },
+  },
+  {
+    id: 'S3-05',
+    title: 'Every node has the storage clients, and writes to the same volume',
+    async look({ run, writer }) {
+      const nodes = run.lab.groups.get('cluster') ?? []
+      const packages = await Promise.all(
+        nodes.map(async node => {
+          // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own placeholders.
+          const format = "-Wf '${db:Status-Status} ${Package}\\n'"
+          const answer = await run
+            .reach()
+            .readOn(node, `dpkg-query ${format} nfs-common open-iscsi 2>/dev/null || true`)
+          const lines = answer.is === 'present' ? answer.state.trim().split('\n') : []
+          const installed = lines.flatMap(line => /^installed (.*)/.exec(line)?.[1] ?? [])
+          const wanted = ['nfs-common', ...(run.view(node).varsOf(nfsClient).iscsi ? ['open-iscsi'] : [])]
+          expect(
+            wanted.every(name => installed.includes(name)),
+            `${node} has ${installed.join(', ')}`,
+          )
+          return `${node} ${installed.join(' and ')}`
+        }),
+      )
+      const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=every-node' })
+      const files = await writer.askPod(namespace, pod?.metadata.name ?? '', 8080, '/files/')
+      const missing = nodes.filter(node => !files.includes(`>${node}<`))
+      expect(missing.length === 0, `the shared volume has no file of ${missing.join(', ')}`)
+      return `${packages.join(', ')}; the shared volume has a file of each`
+    },
+  },
+]

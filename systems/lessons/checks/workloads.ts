@@ -1,0 +1,112 @@
+import { expect } from '../../../engine/play/checks.ts'
+import { type Pod, refOf } from '../../../kube/api/objects.ts'
+import { podReadiness } from '../../../kube/api/readiness.ts'
+import { kinds, type Lesson, namespace, nodesOf, shared, shortly, specOf, untilPods } from './lesson.ts'
+
+const most = 4
+
+const scaled = shared(async trial => {
+  const spec = await specOf(trial, kinds.deployment, 'web')
+  await trial.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
+  await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: most } })
+  return untilPods(trial, 'web', most)
+})
+
+const healed = shared(async trial => {
+  const pods = await scaled(trial)
+  const [victim = ''] = pods.map(({ metadata }) => metadata.name)
+  await trial.writer.delete(trial.ref(kinds.pod, victim))
+  let successor: Pod | undefined
+  const seconds = await trial.until('another pod', async () => {
+    const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
+    successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
+    return successor ? podReadiness(successor).why || true : 'there is none yet'
+  })
+  // Leaves its room to the checks that still wait for pods.
+  await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
+  return `1 -> ${most} pods; ${successor?.metadata.name} was ready ${shortly(seconds)} after ${victim} was deleted`
+})
+
+export const workloads: readonly Lesson[] = [
+  { id: 'S3-18', title: 'A Deployment keeps the desired number of replicas', look: healed },
+  { id: 'S5-02', title: 'A deleted pod of a Deployment is replaced', look: healed },
+  {
+    id: 'S3-32',
+    title: 'Pod anti-affinity spreads a Deployment over the nodes',
+    async look(trial) {
+      const workers = trial.run.lab.groups.get('workers') ?? []
+      const nodes = nodesOf(await scaled(trial))
+      const saw = `${most} pods on ${nodes.join(', ')}`
+      expect(nodes.length === Math.min(most, workers.length), saw)
+      return saw
+    },
+  },
+  {
+    id: 'S3-19',
+    title: 'A pod of a StatefulSet keeps its name and its volume when it is replaced',
+    async look(trial) {
+      const spec = await specOf(trial, kinds.statefulSet, 'store')
+      // Both at once, to save time. By default, the second pod waits for the first.
+      const copy = { ...spec, replicas: 2, podManagementPolicy: 'Parallel' }
+      await trial.create(kinds.statefulSet, 'store', { spec: copy })
+      const pods = await untilPods(trial, 'store', 2)
+      const victim = pods.find(({ metadata }) => metadata.name === 'store-1')
+      expect(victim !== undefined, `the pods are ${pods.map(({ metadata }) => metadata.name).join(' and ')}`)
+      await trial.inPod('store-1', 'write', '/data/note', 'mine')
+      await trial.writer.delete(refOf(victim))
+      await trial.until('another store-1', async () => {
+        const found = await trial.writer.get<Pod>(refOf(victim))
+        if (!found || found.metadata.uid === victim.metadata.uid) return 'the old one ends'
+        return podReadiness(found).why || true
+      })
+      const read = await trial.writer.askPod(trial.namespace, 'store-1', 8080, '/files/note')
+      expect(read === 'mine', `the new store-1 reads ${JSON.stringify(read)}`)
+      return 'store-0 and store-1 have a volume each; another pod store-1 reads what the deleted one wrote'
+    },
+  },
+  {
+    id: 'S5-03',
+    title: 'A ConfigMap as a variable and as a file: only the file follows a change',
+    async look(trial) {
+      const [before, after] = ['hello', 'good evening']
+      await untilPods(trial, 'page', 1)
+      const file = () => trial.writer.askPod(trial.namespace, 'page', 8080, '/files/greeting')
+      const first = await file()
+      expect(first === before, `the file says ${first}`)
+      await trial.writer.patch(trial.ref(kinds.configMap, 'web'), { data: { greeting: after } })
+      // The kubelet looks at the files of a pod about once a minute, and at once if the pod itself has changed.
+      await trial.writer.patch(trial.ref(kinds.pod, 'page'), { metadata: { annotations: { look: 'now' } } })
+      const seconds = await trial.until('the changed file', async () => {
+        const text = await file()
+        return text === after ? true : `the file still says ${text}`
+      })
+      const variables = (await trial.inPod('page', 'read', '/proc/self/environ')).split('\0')
+      expect(variables.includes(`GREETING=${before}`), variables.join(' '))
+      return `the file says "${after}" ${shortly(seconds)} after the change, the variable still "${before}"`
+    },
+  },
+  {
+    id: 'S3-20',
+    title: 'A DaemonSet has a pod on every node, and sets vm.max_map_count there',
+    async look(trial) {
+      const { run, writer } = trial
+      const nodes = run.lab.groups.get('cluster') ?? []
+      const found = await writer.get({ ...kinds.daemonSet, name: 'every-node', namespace })
+      const { desiredNumberScheduled = 0, numberReady = 0 } = (found?.status ?? {}) as Readonly<Record<string, number>>
+      const counts = `${numberReady} of ${desiredNumberScheduled} pods ready on ${nodes.length} nodes`
+      expect(numberReady === nodes.length && desiredNumberScheduled === nodes.length, counts)
+      const values = await Promise.all(
+        nodes.map(async node => {
+          const answer = await run.reach().readOn(node, 'cat /proc/sys/vm/max_map_count')
+          return [node, answer.is === 'present' ? Number(answer.state) : 0] as const
+        }),
+      )
+      const summary = values.map(([node, value]) => `${node} ${value}`).join(', ')
+      expect(
+        values.every(([, value]) => value >= 262_144),
+        summary,
+      )
+      return `${counts}; ${summary}`
+    },
+  },
+]

@@ -1,0 +1,104 @@
+import { BlockList } from 'node:net'
+import { type Check, expect } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { KubeObject, Service } from '../../kube/api/objects.ts'
+import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
+import { needsSpareWorker } from '../../kube/checks/hosts.ts'
+import { manifestObjects } from '../../roles/manifests/role.ts'
+import { publishAt, withoutNode } from '../ingress/load-balancer-checks.ts'
+import { siteOf } from '../site-address.ts'
+import { inTrial } from '../trial.ts'
+
+const limitSeconds = 120
+
+/** MetalLB's note of the node that answers for a Service. */
+interface Announcement extends KubeObject {
+  readonly status?: { readonly node?: string; readonly serviceName?: string }
+}
+
+interface AddressPool extends KubeObject {
+  readonly spec: { readonly addresses: readonly string[] }
+}
+
+const service = { apiVersion: 'v1', kind: 'Service' }
+const showService = ({ metadata: { namespace, name } }: KubeObject): string => `${namespace}/${name}`
+
+export const checks = (): readonly Check[] => [hasAddress, census]
+export const disruptiveChecks = ({ run }: { readonly run: Run }): readonly Check[] => [
+  needsSpareWorker(run, addressMoves),
+]
+
+/** Address of the ingress controller's Service, and the node that answers for it. */
+async function announced(run: Run): Promise<{ readonly address: string; readonly node: string }> {
+  const reader = await clusterOf(run)
+  let found = { address: '', node: '' }
+  await until(run, 'the address of the load balancer', limitSeconds, async () => {
+    const ingress = (await reader.get({ ...service, name: 'ingress', namespace: 'ingress' })) as Service | undefined
+    const [given] = ingress?.status.loadBalancer?.ingress ?? []
+    if (!given?.ip) return 'the Service ingress/ingress has no external address'
+    const list = await reader.list<Announcement>({ apiVersion: 'metallb.io/v1beta1', kind: 'ServiceL2Status' })
+    const node = list.find(({ status }) => status?.serviceName === 'ingress')?.status?.node
+    if (!node) return `no node answers for ${given.ip}`
+    found = { address: given.ip, node }
+    return true
+  })
+  return found
+}
+
+const hasAddress: Check = {
+  id: 'S3-10',
+  title: 'The load balancer of the cluster has an address from its pool, and answers there',
+  look: run =>
+    inTrial(run, 'address', async trial => {
+      const { address, node } = await announced(run)
+      const pools = await trial.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
+      const ranges = pools.flatMap(({ spec }) => spec.addresses)
+      expect(isInRanges(address, ranges), `${address} is not in ${ranges.join(', ') || 'any pool'}`)
+      const host = new URL((await siteOf(run, trial.namespace)).url).hostname
+      const { url } = await publishAt(trial, { host, address })
+      return `${address} of ${ranges.join(', ')}, announced by ${node}: 200 for ${url}`
+    }),
+}
+
+/** Each range is `first-last` or a CIDR block. */
+export function isInRanges(address: string, ranges: readonly string[]): boolean {
+  const list = new BlockList()
+  for (const range of ranges) {
+    const [first = '', last = ''] = range.split(/[-/]/)
+    if (range.includes('/')) list.addSubnet(first, Number(last))
+    else list.addRange(first, last)
+  }
+  return list.check(address)
+}
+
+const addressMoves: Check = {
+  id: 'S3-10-node',
+  title: 'The node with that address is lost, and another one takes it over',
+  look: run =>
+    inTrial(run, 'address', async trial => {
+      const { address, node } = await announced(run)
+      const worker = run.lab.groups.get('workers')?.find(name => name !== node)
+      expect(worker !== undefined, 'there is no other worker')
+      const host = new URL((await siteOf(run, `${trial.namespace}-${Date.now()}`)).url).hostname
+      const site = await publishAt(trial, { host, address, worker })
+      return `${address}, ${await withoutNode(trial, node, site, 30)}`
+    }),
+}
+
+const census: Check = {
+  id: 'S3-13',
+  title: 'The only Service that is open to the outside is the load balancer of the ingress controller',
+  async look(run) {
+    const reader = await clusterOf(run)
+    const services = await reader.list<Service>(service)
+    const of = (type: string) => services.filter(({ spec }) => spec.type === type).map(showService)
+    // Some applications of a lab are there to show a NodePort.
+    const declared = manifestObjects(run.view(sharedTarget)) as readonly KubeObject[] as readonly Service[]
+    const known = declared.filter(({ kind, spec }) => kind === 'Service' && spec.type === 'NodePort').map(showService)
+    const [balancers, nodePorts] = [of('LoadBalancer'), of('NodePort')]
+    const saw = `${of('ClusterIP').length} of type ClusterIP, ${nodePorts.length} NodePort${nodePorts.length > 0 ? ` (${nodePorts.join(', ')})` : ''}, ${balancers.length} LoadBalancer (${balancers.join(', ')})`
+    expect(balancers.join() === 'ingress/ingress' && nodePorts.every(name => known.includes(name)), saw)
+    return saw
+  },
+}

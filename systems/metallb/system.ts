@@ -1,0 +1,59 @@
+import { isIPv4 } from 'node:net'
+import { usageError } from '../../engine/errors.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { defineSystem } from '../../kube/systems/system.ts'
+import { checks, disruptiveChecks } from './checks.ts'
+
+export default defineSystem({
+  name: 'load-balancers',
+  summary: 'MetalLB: gives Services of type LoadBalancer an address in the network of the nodes.',
+  vars: {
+    installed: false,
+    /** `10.20.0.200-10.20.0.210` or `10.20.0.64/28`; empty: ten addresses at the end of the nodes' network. */
+    addresses: '',
+  },
+  requires: ['ingress'],
+  use({ installed, addresses }, { lab, requiredBy }) {
+    if (!installed && requiredBy.length === 0) return undefined
+    if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)
+    const [master = ''] = lab.hostsOf('control-plane')
+    const lastOf = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')
+    return {
+      images: ['load-balancers/controller', 'load-balancers/speaker', 'toolbox'],
+      manifests: ['load-balancers'],
+      data: { addresses: addresses || lab.addressOf(master).map(lastOf) },
+      credentials: { certificate: [], tokens: ['speakers'] },
+      needs: { workers: 1 },
+      // An app that only requires it still works there, through its NodePorts.
+      ...(installed && { unsupportedOn: { ec2: noArp } }),
+      disturbs: 'This powers off the worker that answers for the load balancer, and starts it again.',
+      shows: 'The demo shows which node answers for the load balancer.',
+    }
+  },
+  checks,
+  disruptiveChecks,
+  demo: checks,
+})
+
+/** MetalLB runs without its webhook, so the cluster would accept any text, and no Service would get an address. */
+export function isRange(text: string): boolean {
+  const [, first = '', sign, last = ''] = /^([\d.]+)([-/])([\d.]+)$/.exec(text) ?? []
+  if (!isIPv4(first)) return false
+  if (sign === '/') return /^\d+$/.test(last) && Number(last) <= 32
+  return isIPv4(last) && first.localeCompare(last, 'en', { numeric: true }) <= 0
+}
+
+const noArp: Failure = {
+  code: 'ec2-no-metallb',
+  message: 'MetalLB (load-balancers) cannot work on EC2',
+  cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
+  next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
+}
+
+const noRange = (addresses: string) =>
+  usageError({
+    code: 'load-balancers-addresses',
+    message: `${JSON.stringify(addresses)} is not a range of addresses`,
+    place: 'vars: { load-balancers: { addresses } }',
+    next: 'Write the first and the last one, such as 10.20.0.200-10.20.0.210, or a network, such as 10.20.0.64/28.',
+  })

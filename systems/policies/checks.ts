@@ -1,0 +1,75 @@
+import { type Check, expect, oncePerRun } from '../../engine/play/checks.ts'
+import type { KindRef } from '../../kube/api/objects.ts'
+import { inTrial, type Trial } from '../trial.ts'
+
+/** Pods that answer on a port, each with a Service of its name. */
+const names = ['web', 'friend', 'stranger']
+const port = 8080
+/** Every connection between two of them. */
+const all = names.flatMap(from => names.filter(to => to !== from).map(to => `${from} -> ${to}`))
+const allowed = 'friend -> web'
+
+/** Connections between three pods without a policy, with one that denies all of them, and with one for a single pair. */
+export const isolation: Check = {
+  id: 'S5-18',
+  title: 'NetworkPolicies decide which pods can connect',
+  look: oncePerRun(run =>
+    inTrial(run, 'policies', async trial => {
+      for (const name of names) await serve(trial, name)
+      await untilOnly(trial, all)
+      await trial.create(policy, 'default-deny', {
+        spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'], egress: [{ ports: dns }] },
+      })
+      const seconds = await untilOnly(trial, [])
+      await trial.create(policy, 'web', {
+        spec: {
+          podSelector: labels('web'),
+          ingress: [{ from: [{ podSelector: labels('friend') }], ports: [{ port }] }],
+        },
+      })
+      await trial.create(policy, 'friend', {
+        spec: {
+          podSelector: labels('friend'),
+          policyTypes: ['Egress'],
+          egress: [{ to: [{ podSelector: labels('web') }] }],
+        },
+      })
+      await untilOnly(trial, [allowed])
+      // The kubelet's probes must pass in spite of the policies.
+      for (const name of names) await trial.untilReady(name)
+      return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after one that denies them; then only ${allowed}; names resolve throughout`
+    }),
+  ),
+}
+
+async function serve(trial: Trial, name: string): Promise<void> {
+  await trial.pod(name, { container: { readinessProbe: { httpGet: { path: '/', port }, timeoutSeconds: 10 } } })
+  await trial.create({ apiVersion: 'v1', kind: 'Service' }, name, {
+    spec: { selector: { app: name }, ports: [{ port }] },
+  })
+  await trial.untilReady(name)
+}
+
+/** Waits until exactly these connections are possible: nodes take a moment to learn of a policy. */
+const untilOnly = (trial: Trial, wanted: readonly string[]): Promise<number> =>
+  trial.until(`${wanted.length} of ${all.length} connections`, async () => {
+    const found = (await Promise.all(names.map(from => reached(trial, from)))).flat()
+    const wrong = all.filter(pair => found.includes(pair) !== wanted.includes(pair))
+    return wrong.length === 0 ? true : `${wrong.join(', ')} ${wanted.length > 0 ? 'not as wanted' : 'possible'}`
+  })
+
+/** The other pods that one can connect to. The check fails if it cannot resolve their names. */
+async function reached(trial: Trial, from: string): Promise<readonly string[]> {
+  const others = names.filter(to => to !== from)
+  const lines = (await trial.inPod(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')
+  const unresolved = lines.find(line => line.includes('lookup'))
+  expect(unresolved === undefined, `${from} cannot resolve a name: ${unresolved}`)
+  return others.filter((_, index) => lines[index]?.startsWith('yes')).map(to => `${from} -> ${to}`)
+}
+
+const policy: KindRef = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }
+const labels = (app: string) => ({ matchLabels: { app } })
+const dns = [
+  { protocol: 'UDP', port: 53 },
+  { protocol: 'TCP', port: 53 },
+]

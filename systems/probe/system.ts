@@ -1,0 +1,28 @@
+import type { Check } from '../../engine/play/checks.ts'
+import { boundTo } from '../../kube/checks/cluster-reader.ts'
+import { defineSystem } from '../../kube/systems/system.ts'
+import { manifests } from '../../roles/manifests/role.ts'
+import { nodePorts } from './node-port.ts'
+import { probe, transfers } from './transfers.ts'
+
+/** As A6: the volume on the NFS export is bound to its claim. */
+const volumeBound: Check = {
+  id: 'S1-A6-probe',
+  title: "The probe's volume is bound",
+  look: run => boundTo(run, probe),
+}
+
+/** On every lab whose inventory does not remove it from the variables `folders` and `names`. */
+export default defineSystem({
+  name: 'probe',
+  summary: 'Three small servers with a shared volume, with which `verify` tests the lab itself.',
+  vars: {},
+  use: (_, view) => (view.varsOf(manifests).folders.includes(probe.folder) ? { needs: { storage: true } } : undefined),
+  checks: () => [
+    nodePorts,
+    volumeBound,
+    transfers(5, { bothWays: true }),
+    // Larger than every buffer on the way. One direction only, because it takes long on a small machine.
+    transfers(100, { bothWays: false }),
+  ],
+})

@@ -1,0 +1,177 @@
+import { createCipheriv, createHash, randomBytes } from 'node:crypto'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { type Check, expect } from '../../engine/play/checks.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { nodePortsOf } from '../../kube/api/errors.ts'
+import type { Pod } from '../../kube/api/objects.ts'
+import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
+import { ask, readBodyPrefix, reason } from '../../kube/checks/http.ts'
+
+const limitMs = 180_000
+
+/** Read from the cluster, because the probe gives its usual ports to apps that want them. */
+async function nodePortOf(run: Run, name: string): Promise<number> {
+  const service = await (await clusterOf(run)).get({
+    apiVersion: 'v1',
+    kind: 'Service',
+    namespace: probe.namespace,
+    name,
+  })
+  const [port] = service ? nodePortsOf(service) : []
+  expect(port !== undefined, `there is no Service ${probe.namespace}/${name} with a NodePort`)
+  return port
+}
+
+/**
+ * A9: other pods read byte for byte what one pod writes, also through other nodes; with `bothWays` the data is also
+ * written through them.
+ */
+export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }): Check {
+  return {
+    id: `S1-A9-${megabytes}MB`,
+    title: `${megabytes} MB written on one node are equal on the others and through every NodePort`,
+    async look(run: Run): Promise<string> {
+      const addresses = nodeAddresses(run)
+      const nodes = await nodesWithPods(run)
+      // As many as manifests/probe asks for.
+      const expected = Math.min(3, run.lab.groups.get('workers')?.length ?? 0)
+      expect(
+        nodes.length >= expected && nodes.length > 0 && new Set(nodes).size === nodes.length,
+        `probe pods run on ${nodes.join(', ') || 'no node'}; expected: ${expected} different nodes`,
+      )
+      const bytes = new TestBytes(megabytes * 1_000_000)
+      const sha256 = bytes.digest()
+      const [writer = '', ...readers] = nodes
+      const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
+      const [port, localPort] = [await nodePortOf(run, probe.service), await nodePortOf(run, probe.localService)]
+      const began = performance.now()
+      await put(at(writer, localPort), bytes, sha256, run)
+      const wroteIn = (performance.now() - began) / 1000
+      // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
+      const reads = [
+        ...(bothWays ? readers : []).map(node => at(node, localPort)),
+        ...[...addresses.keys()].map(node => at(node, port)),
+      ]
+      for (const url of reads) await sameBytes(url, sha256, run)
+      for (const node of bothWays ? addresses.keys() : []) {
+        await put(at(node, port), bytes, sha256, run)
+        await sameBytes(at(writer, localPort), sha256, run)
+      }
+      return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
+    },
+  }
+}
+
+async function nodesWithPods(run: Run): Promise<string[]> {
+  const reader = await clusterOf(run)
+  const pods = await reader.list<Pod>(
+    { apiVersion: 'v1', kind: 'Pod' },
+    { namespace: probe.namespace, labelSelector: 'app=probe' },
+  )
+  return pods
+    .filter(({ status }) => status.phase === 'Running')
+    .map(({ spec }) => spec.nodeName ?? '')
+    .sort()
+}
+
+async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Promise<void> {
+  const headers = {
+    'Content-Digest': `sha-256=:${sha256}:`,
+    'Content-Type': 'application/octet-stream',
+    'Content-Length': bytes.length,
+  }
+  const answer = await ask('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
+  const words = await readBodyPrefix(answer)
+  expect(answer.statusCode === 201, `PUT ${url}: ${answer.statusCode} ${words}`)
+}
+
+/** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
+export async function sameBytes(url: string, sha256: string, run: Run): Promise<void> {
+  const answer = await ask('GET', url, { limitMs, run })
+  if (answer.statusCode !== 200) expect(false, `GET ${url}: ${answer.statusCode} ${await readBodyPrefix(answer)}`)
+  const hash = createHash('sha256')
+  let bytes = 0
+  try {
+    for await (const chunk of answer) {
+      hash.update(chunk)
+      bytes += chunk.length
+      doneWith(chunk.length)
+    }
+  } catch (error) {
+    expect(false, `GET ${url}: cut after ${bytes} bytes: ${reason(error)}`)
+  }
+  const got = hash.digest('base64')
+  expect(got === sha256, `GET ${url}: SHA-256 ${got}, sent ${sha256}`)
+}
+
+/** Bytes after which used buffers are collected: a compromise between memory and time. */
+const mostBytes = 4_000_000
+
+let collect: (() => void) | undefined
+let left = 0
+
+/**
+ * Called with each chunk after use. On its own, the runtime keeps some 60 MB of them before it collects garbage,
+ * because it does not count the buffers behind its objects; that is half of all memory that a run may take.
+ */
+function doneWith(bytes: number): void {
+  left += bytes
+  if (left < mostBytes) return
+  left = 0
+  collect ??= collector()
+  collect()
+}
+
+/** `gc` exists only in contexts created after the flag is set. */
+function collector(): () => void {
+  setFlagsFromString('--expose-gc')
+  return runInNewContext('gc') as () => void
+}
+
+const pieceBytes = 65_536
+
+/**
+ * Random bytes that no cache has seen and that do not compress, the same at every reading. Generated in chunks, twice
+ * if their hash is sent first, so that they are never in memory as a whole.
+ */
+export class TestBytes {
+  readonly length: number
+  readonly #key: Buffer
+
+  constructor(length: number, key: Buffer = randomBytes(32)) {
+    this.length = length
+    this.#key = key
+  }
+
+  *pieces(): Generator<Buffer> {
+    const stream = createCipheriv('aes-256-ctr', this.#key, Buffer.alloc(16))
+    const zeros = Buffer.alloc(pieceBytes)
+    for (let left = this.length; left > 0; left -= pieceBytes) {
+      yield stream.update(zeros.subarray(0, left))
+      doneWith(pieceBytes)
+    }
+  }
+
+  /** SHA-256, in base64 as in a Content-Digest. */
+  digest(): string {
+    const hash = createHash('sha256')
+    for (const piece of this.pieces()) hash.update(piece)
+    return hash.digest('base64')
+  }
+}
+
+/** Objects of manifests/probe: three pods of images/probe on three nodes, one volume, two Services. */
+export const probe = {
+  namespace: 'probe',
+  volume: 'probe-volume',
+  claim: 'probe-claim',
+  /** Service that any node forwards to any pod. */
+  service: 'probe',
+  /** Service that a node forwards to its own pod only. */
+  localService: 'probe-local',
+  nodePort: 30080,
+  localNodePort: 30081,
+  /** Folder of the export that its pods see. */
+  folder: 'probe',
+} as const

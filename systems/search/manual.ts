@@ -1,0 +1,50 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+/** Part of a page of the manual, with its heading. */
+export interface Section {
+  /** `docs/systems/platform.md` */
+  readonly page: string
+  /** `Platform systems: volumes` */
+  readonly title: string
+  readonly text: string
+}
+
+const folder = fileURLToPath(new URL('../../docs', import.meta.url))
+/** The output of a whole run has all words and explains none. */
+const left = ['reference/transcript.md']
+
+/** All sections of this project's manual. */
+export const readManual = (): readonly Section[] =>
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter(name => name.endsWith('.md') && !left.includes(name))
+    .sort()
+    .flatMap(name => sectionsOf(`docs/${name}`, readFileSync(join(folder, name), 'utf8')))
+
+/** Cuts a page at its headings. Those without a text of their own only group the next ones. */
+export function sectionsOf(page: string, markdown: string): readonly Section[] {
+  const sections: { page: string; title: string; text: string }[] = []
+  let part = ''
+  let inExample = false
+  for (const line of markdown.split('\n')) {
+    if (line.startsWith('```')) inExample = !inExample
+    const [, level, heading = ''] = (!inExample && /^(#+) (.+)/.exec(line)) || []
+    const last = sections.at(-1)
+    if (level === '#') part = heading
+    if (level !== undefined) sections.push({ page, title: level === '#' ? part : `${part}: ${heading}`, text: '' })
+    else if (last) last.text += `${inExample ? line : plain(line)}\n`
+  }
+  return sections.map(section => ({ ...section, text: section.text.trim() })).filter(({ text }) => text !== '')
+}
+
+/** Links and rows of tables as ordinary text. */
+const plain = (line: string): string =>
+  line
+    .replaceAll('**', '')
+    .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+    .replace(/^\|(.*)\|$/, (_, row: string) => {
+      const cells = row.split(/(?<!\\)\|/).map(cell => cell.trim())
+      const words = cells.filter(cell => !/^-*$/.test(cell))
+      return words.length === 0 ? '' : `- ${words.join(': ')}`
+    })

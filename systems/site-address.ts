@@ -1,0 +1,21 @@
+import { existingAuthority } from '../engine/pki/authority.ts'
+import { expect } from '../engine/play/checks.ts'
+import { sharedTarget } from '../engine/play/hosts.ts'
+import type { Run } from '../engine/play/run.ts'
+import type { Way } from '../kube/checks/http.ts'
+import { domainOf } from '../roles/load-balancer/ingress-vars.ts'
+
+/**
+ * URL of a name of the lab, such as `shop` for https://shop.lab.test, with the address of a worker and the lab's
+ * authority: requests from this machine then need neither name resolution nor trust.
+ */
+export async function siteOf(
+  run: Run,
+  name: string,
+  worker = run.lab.groups.get('workers')?.[0] ?? '',
+): Promise<Required<Way> & { readonly url: string }> {
+  const [address, authority] = [run.ports.addressOf(worker), await existingAuthority(run.stateFolder)]
+  expect(address !== undefined, `${worker} is not running`)
+  expect(authority !== undefined, 'the lab has no certificate authority')
+  return { url: `https://${name}.${domainOf(run.view(sharedTarget))}/`, address, ca: authority.certificate }
+}

@@ -1,0 +1,216 @@
+import { type Check, expect, skipUnless } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { CronJob, Job, Service } from '../../kube/api/objects.ts'
+import { until, writerOf } from '../../kube/checks/cluster-reader.ts'
+import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
+import { ask } from '../../kube/checks/http.ts'
+import { noneLost, underWrites } from '../../kube/checks/load.ts'
+import { kindOf, Namespace, withCommand } from '../../kube/checks/namespace.ts'
+import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
+import type { CheckedLab } from '../../kube/systems/system.ts'
+import { balancerOf } from '../../roles/load-balancer/role.ts'
+import { siteOf } from '../site-address.ts'
+
+type Lab = CheckedLab<{ readonly replicas: number }>
+
+export const namespace = 'site'
+const site = new Namespace(namespace)
+
+export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
+  {
+    id: 'S3-08',
+    title: 'The DNS name of the database resolves to its Service, which maps port 3307 to 3306',
+    look: serviceFound,
+  },
+  { id: 'S3-15', title: 'The Ingress routes its hostname to WordPress, and no other hostname', look: onlyItsName },
+  { id: 'S3-22', title: 'A backup that fails at first is tried again, and restored', look: backupRestored },
+  { id: 'S3-23', title: 'A CronJob starts its Job on time', look: startedOnTime },
+  {
+    id: 'site-uploads',
+    title: 'A file that one pod has received is sent by all',
+    look: run => uploadShared(run, replicas),
+  },
+]
+
+export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
+  databaseKilled,
+  needsSpareWorker(run, powerFailure),
+  skipUnless(balancerOf(run.view(sharedTarget)) !== undefined, 'needs the role load-balancer', balancerRestarted),
+]
+
+export const demo = (lab: Lab): readonly Check[] => {
+  const { run } = lab
+  const pods = () => onMaster(run, `-n ${namespace} get pods -o wide --no-headers`)
+  return [
+    scene('site-parts', 'A site of several web servers and a database', async () => {
+      await pods()
+      await onMaster(run, `-n ${namespace} get services,ingresses`)
+    }),
+    ...checks(lab),
+    followed(databaseKilled, pods),
+  ]
+}
+
+/** S3-08. That the address stays when the pod is replaced is seen by S3-21. */
+async function serviceFound(run: Run): Promise<string> {
+  const address = await databaseAddress(run)
+  const php = `echo gethostbyname('mariadb-service'), ' ', DB_HOST, ' ', $wpdb->get_var('SELECT @@port');`
+  const saw = await inWordPress(run, php)
+  expect(saw === `${address} mariadb-service:3307 3306`, `the Service has ${address}; WordPress sees ${saw}`)
+  return `mariadb-service is ${address}; behind its port 3307, MariaDB listens on 3306`
+}
+
+async function onlyItsName(run: Run): Promise<string> {
+  const [own, other] = [await page(run, 'app1'), await page(run, 'verify')]
+  const saw = `${own.url} ${own.status}, ${other.url} ${other.status}`
+  expect(own.status === 200 && own.madeByWordPress && other.status === 404, saw)
+  return `${saw}; WordPress answers in ${own.pod}`
+}
+
+/** S3-22: the entry that it restores is a new one. */
+async function backupRestored(run: Run): Promise<string> {
+  const title = `verify ${new Date().toISOString()}`
+  const number = await inWordPress(run, `echo wp_insert_post(['post_title' => '${title}']);`)
+  try {
+    const failsOnce = 'cd /backups; if mkdir tried; then echo The first try fails; exit 1; fi; rmdir tried; backup.sh'
+    const backup = await site.runJob(run, 'job-backup-mariadb', 'cronjob-backup-mariadb', ['bash', '-c', failsOnce])
+    expect(backup.restarts === 1, `the backup took ${backup.restarts + 1} tries`)
+    const restore = await site.runJob(run, 'verify-restore', 'cronjob-restore-mariadb')
+    const restored = await inWordPress(
+      run,
+      `echo $wpdb->get_var('SELECT post_title FROM restored.wp_posts WHERE ID = ${number}');
+       $wpdb->query('DROP DATABASE restored');`,
+    )
+    expect(restored === title, `entry ${number} is ${JSON.stringify(restored)} in the restored database`)
+    return `second try: ${backup.log}; ${restore.log}`
+  } finally {
+    await inWordPress(run, `wp_delete_post(${number}, true);`)
+  }
+}
+
+/** S3-23: a copy of the CronJob is due every minute. It writes no backup. */
+async function startedOnTime(run: Run): Promise<string> {
+  const { schedule, ...spec } = (await site.get<CronJob>(run, 'CronJob', 'cronjob-backup-mariadb')).spec
+  expect(schedule === '0 2 * * *', `the schedule is ${schedule}`)
+  const writer = await writerOf(run)
+  const copy = site.ref('CronJob', 'verify-schedule')
+  await writer.delete(copy)
+  const jobTemplate = { spec: withCommand(spec.jobTemplate.spec, ['date']) }
+  const due = { ...spec, schedule: '* * * * *', jobTemplate }
+  await writer.create({ ...kindOf('CronJob'), metadata: { name: copy.name, namespace }, spec: due })
+  let saw = ''
+  try {
+    await until(run, 'a Job of the next minute', 180, async () => {
+      const jobs = await writer.list<Job>(kindOf('Job'), { namespace })
+      const job = jobs.find(({ metadata, status }) => metadata.name.startsWith(copy.name) && status?.startTime)
+      saw = `a copy for every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
+      return job ? true : 'there is none yet'
+    })
+  } finally {
+    await writer.delete(copy)
+  }
+  return `the backups have the schedule ${schedule}; ${saw}`
+}
+
+async function uploadShared(run: Run, replicas: number): Promise<string> {
+  const php = `$file = wp_upload_bits('verify.txt', null, 'shared'); echo gethostname(), wp_parse_url($file['url'], PHP_URL_PATH);`
+  const [, writer, path] = /^([^/]+)\/(.*)$/.exec(await inWordPress(run, php)) ?? []
+  expect(path !== undefined, 'the file was not stored')
+  const pods = new Set<string>()
+  try {
+    await until(run, 'the file from all pods', 120, async () => {
+      const { url, status, pod } = await page(run, 'app1', path)
+      expect(status === 200, `${url} ${status} from ${pod}`)
+      pods.add(pod)
+      return pods.size >= replicas ? true : `${pods.size} of ${replicas} pods have sent it`
+    })
+    return `stored by ${writer}, sent by ${[...pods].join(', ')}`
+  } finally {
+    await inWordPress(run, `unlink('/var/lib/wordpress/${path}');`)
+  }
+}
+
+const databaseKilled: Check = {
+  id: 'S3-21',
+  title: 'The database pod is killed while entries are written: a new one takes over, and none is lost',
+  async look(run) {
+    const address = await databaseAddress(run)
+    const saw = await whileWriting(run, () => site.replacePod(run, 'mariadb-0'))
+    expect((await databaseAddress(run)) === address, `the Service had the address ${address}, and has another one now`)
+    return `${saw}; mariadb-service is ${address} as before`
+  },
+}
+
+const powerFailure: Check = {
+  id: 'site-worker',
+  title: 'The worker of the database loses power while entries are written, and none is lost',
+  look: async run => underPowerFailure(run, await site.nodeOf(run, 'mariadb-0'), whileWriting),
+}
+
+const balancerRestarted: Check = {
+  id: 'site-balancer',
+  title: 'The load balancer restarts while entries are written, and none is lost',
+  look: run =>
+    whileWriting(run, async () => {
+      const { connection } = await run.session(balancerOf(run.view(sharedTarget)) ?? '')
+      const stdin = 'systemctl restart haproxy'
+      const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60 })
+      expect(code === 0, `${stdin}: ${stderr}`)
+    }),
+}
+
+/** Writes entries during a fault: through the load balancer if there is one, otherwise through a worker. */
+async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
+  const title = `verify ${new Date().toISOString()}`
+  const { url, ...way } = await siteOf(run, 'app1', balancerOf(run.view(sharedTarget)) ?? worker)
+  // A password for programs, as people create it in their profile.
+  const created = await inWordPress(
+    run,
+    `[$password, $item] = WP_Application_Passwords::create_new_application_password(1, ['name' => '${title}']);
+     echo $password, ' ', $item['uuid'];`,
+  )
+  const [password, id] = created.split(' ')
+  const request = {
+    ...way,
+    url: `${url}wp-json/wp/v2/posts?_fields=id`,
+    headers: {
+      authorization: `Basic ${Buffer.from(`admin:${password}`).toString('base64')}`,
+      'content-type': 'application/json',
+    },
+    body: JSON.stringify({ title, status: 'private' }),
+    // A page takes a second of a small host's processor while the lab is busy.
+    rate: 1,
+    limitMs: 30_000,
+    idOf: (answer: string) => String(JSON.parse(answer).id),
+  }
+  const load = await underWrites(run, request, fault).finally(() =>
+    inWordPress(run, `WP_Application_Passwords::delete_application_password(1, '${id}');`),
+  )
+  const kept = await inWordPress(
+    run,
+    `$all = get_posts(['title' => '${title}', 'post_status' => 'private', 'numberposts' => -1, 'fields' => 'ids']);
+     foreach ($all as $id) wp_delete_post($id, true);
+     echo implode(' ', $all);`,
+  )
+  return noneLost(load, kept.split(' '))
+}
+
+/** Output of PHP code in a pod of the site, with WordPress and its database at hand. */
+export const inWordPress = (run: Run, code: string): Promise<string> => {
+  const php = `$_SERVER['HTTP_HOST'] = 'localhost'; require '/usr/share/wordpress/wp-load.php'; ${code}`
+  return site.exec(run, 'deploy/wordpress', 'php', '-r', php)
+}
+
+/** First answer of a name of the lab. */
+async function page(run: Run, name: string, path = '') {
+  const { url, ...way } = await siteOf(run, name)
+  const answer = await ask('GET', url + path, { ...way, limitMs: 30_000, run })
+  answer.destroy()
+  const { link, 'x-served-by': pod } = answer.headers
+  const madeByWordPress = String(link).includes('wp-json')
+  return { url: url + path, status: answer.statusCode, pod: String(pod), madeByWordPress }
+}
+
+const databaseAddress = async (run: Run): Promise<string> =>
+  (await site.get<Service>(run, 'Service', 'mariadb-service')).spec.clusterIP ?? ''

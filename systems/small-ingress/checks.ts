@@ -1,0 +1,177 @@
+import { type Check, expect, oncePerRun } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { pickControlPlane } from '../../kube/api/cluster.ts'
+import type { Ingress, KindRef } from '../../kube/api/objects.ts'
+import type { ClusterWriter } from '../../kube/api/writer.ts'
+import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
+import { ask, readBodyPrefix, type Way } from '../../kube/checks/http.ts'
+import { describeLoad, underLoad } from '../../kube/checks/load.ts'
+import { kubectlOf, printed, typed } from '../../kube/checks/scene.ts'
+import { imageOf } from '../../roles/images/role.ts'
+import { nodePorts } from '../../roles/load-balancer/role.ts'
+import { siteOf } from '../site-address.ts'
+import { inTrial, type Trial } from '../trial.ts'
+
+const limitMs = 20_000
+const limitSeconds = 120
+const namespace = 'ingress'
+const service: KindRef = { apiVersion: 'v1', kind: 'Service' }
+
+export const checks = (): readonly Check[] => [installed, sameAnswers]
+export const disruptiveChecks = (): readonly Check[] => [swapped(false)]
+export const demo = (): readonly Check[] => [...checks(), swapped(true)]
+
+/** An Ingress of a class that no controller serves, before and after one is installed. */
+export const installed: Check = {
+  id: 'S3-14',
+  title: 'An Ingress has no effect before a controller for it is installed',
+  look: oncePerRun(run =>
+    inTrial(run, 'install', async trial => {
+      const { url, ...traefik } = await siteOf(run, trial.namespace)
+      await trial.pod('app')
+      await trial.create(service, 'app', { spec: { selector: { app: 'app' }, ports: [{ port: 8080 }] } })
+      const backend = { service: { name: 'app', port: { number: 8080 } } }
+      const host = new URL(url).hostname
+      await trial.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
+        spec: {
+          ingressClassName: trial.namespace,
+          rules: [{ host, http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
+        },
+      })
+      await trial.untilReady('app')
+      const before = await ask('GET', url, { ...traefik, limitMs, run })
+      before.destroy()
+      expect(before.statusCode === 404, `status ${before.statusCode} without a controller of that class`)
+
+      const port = await install(trial)
+      const place = { url: `http://${host}:${port}/`, address: traefik.address }
+      let answer = ''
+      const seconds = await trial.until(place.url, async () => {
+        const after = await ask('GET', place.url, { ...place, limitMs, run })
+        answer = `${after.statusCode}: ${await readBodyPrefix(after)}`
+        return after.statusCode === 200 ? true : `status ${after.statusCode}`
+      })
+      return `404 before, ${answer} ${seconds.toFixed(0)} s after a controller of its class runs`
+    }),
+  ),
+}
+
+/** Starts an instance of the controller for the trial's class, and returns its NodePort. */
+async function install(trial: Trial): Promise<number> {
+  const reference = imageOf(trial.run, 'small-ingress')
+  const name = trial.namespace
+  const rights = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
+  // With a RoleBinding, it sees the objects of this namespace alone.
+  await trial.create(rights, name, {
+    roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'small-ingress' },
+    subjects: [{ kind: 'ServiceAccount', namespace: name, name: 'default' }],
+  })
+  await trial.pod('controller', {
+    automountServiceAccountToken: true,
+    container: { image: reference, args: [`-class=${name}`, `-namespace=${name}`, '-folder=/tmp'] },
+  })
+  await trial.untilReady('controller')
+  return exposed(trial.writer, { name: 'controller', namespace: name, app: 'controller', port: 8000 })
+}
+
+/** Opens a NodePort for pods, and returns its number. */
+async function exposed(
+  writer: ClusterWriter,
+  { name, namespace, app, port }: { name: string; namespace: string; app: string; port: number },
+): Promise<number> {
+  const spec = { type: 'NodePort', selector: { app }, ports: [{ port }] }
+  await writer.create({ ...service, metadata: { name, namespace }, spec })
+  const made = await writer.get({ ...service, name, namespace })
+  return (made?.spec as { readonly ports: readonly { readonly nodePort: number }[] }).ports[0]?.nodePort ?? 0
+}
+
+/** Addresses of all Ingress objects that both controllers serve. */
+async function pagesOf(run: Run): Promise<readonly URL[]> {
+  const reader = await clusterOf(run)
+  const objects = await reader.list<Ingress>({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' })
+  const rules = objects
+    .filter(({ spec }) => spec.ingressClassName === 'traefik')
+    .flatMap(({ spec: { rules = [] } }) => rules)
+  return rules.flatMap(({ host, http }) =>
+    host === undefined || host.startsWith('*')
+      ? []
+      : (http?.paths ?? []).map(({ path = '/' }) => new URL(path, `https://${host}`)),
+  )
+}
+
+/** What stays the same between two requests for a page: status, kind and title. */
+async function pageAt(run: Run, url: URL, way: Way, port = 443): Promise<string> {
+  const place = new URL(url)
+  place.port = String(port)
+  const answer = await ask('GET', place.href, { ...way, limitMs, run })
+  const title = /<title>(.*?)<\/title>/.exec(await readBodyPrefix(answer))?.[1]
+  return [answer.statusCode, answer.headers['content-type'], title].filter(Boolean).join(' ')
+}
+
+const sameAnswers: Check = {
+  id: 'S3-16',
+  title: 'Two ingress controllers give the same answers for the same Ingress objects',
+  async look(run) {
+    const writer = await writerOf(run)
+    const [pages, { url: _, ...way }] = [await pagesOf(run), await siteOf(run, 'verify')]
+    expect(pages.length > 0, 'the lab has no Ingress')
+    const own = { ...service, name: 'verify-small-ingress', namespace }
+    await writer.delete(own)
+    try {
+      const port = await exposed(writer, { ...own, app: 'small-ingress', port: 8443 })
+      const compare = async (page: URL): Promise<string | undefined> => {
+        const [traefik, nginx] = [await pageAt(run, page, way), await pageAt(run, page, way, port)]
+        return traefik === nginx ? undefined : `${page.href}: ${traefik} from Traefik, ${nginx} from nginx`
+      }
+      // Nodes learn of the new port within seconds; applications may be busy.
+      await until(run, 'the same answers', limitSeconds, async () => {
+        const differing = (await Promise.all(pages.map(compare))).filter(Boolean)
+        return differing.join('; ') || true
+      })
+    } finally {
+      await writer.delete(own)
+    }
+    return `${pages.length} pages: ${pages.map(({ host, pathname }) => host + pathname).join(', ')}`
+  },
+}
+
+/** The Service behind the NodePorts leads to the other controller and back, under load. */
+const swapped = (shown: boolean): Check => ({
+  id: 'S3-16-swap',
+  title: 'The ingress controllers are swapped and swapped back, and no request fails',
+  async look(run) {
+    const lead = async (app: string) => {
+      const words = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
+      if (shown) typed(run, `kubectl ${words.join(' ')}`, pickControlPlane(run))
+      const output = await kubectlOf(run, words)
+      if (shown) printed(run, output)
+    }
+    const [page] = await pagesOf(run)
+    expect(page !== undefined, 'the lab has no Ingress')
+    const { url: _, ...way } = await siteOf(run, 'verify')
+    const { http, https } = nodePorts(run.view(sharedTarget))
+    /** Traefik redirects with 301, nginx with 308. */
+    const untilRedirected = (by: string, status: number) =>
+      until(run, `answers by ${by}`, limitSeconds, async () => {
+        const answer = await ask('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
+        answer.destroy()
+        return answer.statusCode === status ? true : `status ${answer.statusCode}`
+      })
+    const place = new URL(page)
+    place.port = String(https)
+    const load = await underLoad(run, { ...way, url: place.href }, async () => {
+      try {
+        await lead('small-ingress')
+        await untilRedirected('nginx', 308)
+      } finally {
+        await lead('traefik')
+      }
+      await untilRedirected('Traefik', 301)
+    })
+    const saw = `${place.href}: ${describeLoad(load)}`
+    if (shown) printed(run, saw)
+    expect(load.failed === 0, saw)
+    return saw
+  },
+})

@@ -1,0 +1,138 @@
+import type { Run } from '../engine/play/run.ts'
+import type { Json } from '../engine/report/events.ts'
+import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
+import type { ClusterWriter, Met } from '../kube/api/writer.ts'
+import { until, untilGone, writerOf } from '../kube/checks/cluster-reader.ts'
+import { limitSeconds } from '../kube/checks/namespace.ts'
+import { kubectlOf } from '../kube/checks/scene.ts'
+import { podTroubles } from '../kube/nodes/pods-ready.ts'
+import type { CheckedLab } from '../kube/systems/system.ts'
+import { imageOf } from '../roles/images/role.ts'
+
+export const trialNamespace = (name: string): string => `verify-${name}`
+
+type Fields = { readonly [field: string]: Json }
+
+/**
+ * Calls `work` with a namespace of its own for one check, and deletes the namespace afterwards with all that is in it.
+ * The system of the check must have `toolbox` among its images.
+ */
+export async function inTrial<T>(run: Run, name: string, work: (trial: Trial) => Promise<T>): Promise<T> {
+  const trial = new Trial(run, await writerOf(run), trialNamespace(name))
+  // An interrupted check may have left it.
+  await trial.end()
+  try {
+    await trial.begin()
+    return await work(trial)
+  } finally {
+    await trial.end()
+  }
+}
+
+/** A namespace for several checks or scenes: the first call creates it, and the end of the run deletes it. */
+export function trialUntilEnd({ run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>, name: string): () => Promise<Trial> {
+  async function begin(): Promise<Trial> {
+    const trial = new Trial(run, await writerOf(run), trialNamespace(name))
+    atEnd(() => trial.end())
+    await trial.end()
+    await trial.begin()
+    return trial
+  }
+  let begun: Promise<Trial> | undefined
+  return () => (begun ??= begin())
+}
+
+/** A namespace for a check, with pods whose commands are those of images/toolbox. */
+export class Trial {
+  readonly run: Run
+  readonly writer: ClusterWriter
+  readonly namespace: string
+
+  constructor(run: Run, writer: ClusterWriter, namespace: string) {
+    this.run = run
+    this.writer = writer
+    this.namespace = namespace
+  }
+
+  async begin(): Promise<void> {
+    // Kubernetes' own default, which a hardened cluster has changed.
+    const labels = { 'pod-security.kubernetes.io/enforce': 'privileged' }
+    await this.writer.create({ ...itself, metadata: { name: this.namespace, labels } })
+    const account = this.ref({ apiVersion: 'v1', kind: 'ServiceAccount' }, 'default')
+    // Pods are refused until then.
+    await this.until(`the service account of ${this.namespace}`, async () =>
+      (await this.writer.get(account)) ? true : 'it is not there yet',
+    )
+  }
+
+  end(): Promise<void> {
+    return untilGone(this.run, { ...itself, name: this.namespace })
+  }
+
+  /** Waits until `ask` returns true, and returns the seconds it took. */
+  until(what: string, ask: () => Promise<Met>): Promise<number> {
+    return until(this.run, what, limitSeconds, ask)
+  }
+
+  ref(kind: KindRef, name: string): ObjectRef {
+    return { ...kind, name, namespace: this.namespace }
+  }
+
+  create(kind: KindRef, name: string, fields: Fields): Promise<void> {
+    return this.writer.create({ ...kind, metadata: { name, namespace: this.namespace }, ...fields })
+  }
+
+  /** Template of a pod that runs a command of the toolbox, with the label `app`. */
+  podOf(app: string, command: readonly string[], { container = {}, ...spec }: Fields = {}) {
+    return {
+      metadata: { labels: { app } },
+      spec: {
+        automountServiceAccountToken: false,
+        enableServiceLinks: false,
+        terminationGracePeriodSeconds: 0,
+        containers: [
+          {
+            name: 'toolbox',
+            image: imageOf(this.run, 'toolbox'),
+            args: command,
+            ...(container as Fields),
+          },
+        ],
+        ...spec,
+      },
+    }
+  }
+
+  /** Creates a pod that only runs, for commands of `inPod`. */
+  async pod(name: string, spec: Fields = {}): Promise<void> {
+    const { metadata, ...rest } = this.podOf(name, ['serve'], spec)
+    await this.writer.create({
+      ...pods,
+      metadata: { ...metadata, name, namespace: this.namespace },
+      ...rest,
+    })
+  }
+
+  deletePod(name: string): Promise<void> {
+    return untilGone(this.run, this.ref(pods, name))
+  }
+
+  /** Waits until all pods that have the label run, at least one. */
+  async untilReady(app: string): Promise<readonly Pod[]> {
+    let found: readonly Pod[] = []
+    await this.until(`pods ${app}`, async () => {
+      found = await this.writer.list<Pod>(pods, { namespace: this.namespace, labelSelector: `app=${app}` })
+      const troubles = await podTroubles(this.writer, found)
+      return found.length === 0 ? `there is no pod ${app}` : troubles.join('; ') || true
+    })
+    return found
+  }
+
+  /** Output of a command of the toolbox in a pod; the check fails if the command does. */
+  inPod(pod: string, ...command: readonly string[]): Promise<string> {
+    return kubectlOf(this.run, ['-n', this.namespace, 'exec', pod, '--', '/toolbox', ...command], 60)
+  }
+}
+
+const itself: KindRef = { apiVersion: 'v1', kind: 'Namespace' }
+const pods: KindRef = { apiVersion: 'v1', kind: 'Pod' }

@@ -1,0 +1,77 @@
+import { type Check, expect } from '../../engine/play/checks.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { PersistentVolume } from '../../kube/api/objects.ts'
+import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
+import { inTrial, type Trial, trialNamespace } from '../trial.ts'
+
+const text = 'kept'
+
+/** A claim alone gives storage, which outlives its pod and goes with the claim. */
+export const volumesFromClaims: Check = {
+  id: 'S5-05',
+  title: 'A PVC is provisioned dynamically, and data survives the pod',
+  async look(run) {
+    const workers = run.lab.groups.get('workers') ?? []
+    const hasNfs = (run.lab.groups.get('storage') ?? []).length > 0
+    const saw = await inTrial(run, 'volumes', async trial => [
+      await onDisk(trial),
+      ...(hasNfs ? [await shared(trial, workers)] : []),
+    ])
+    return [...saw, await allDeleted(run)].join('; ')
+  },
+}
+
+async function onDisk(trial: Trial): Promise<string> {
+  // Without a class, the claim gets the cluster's default one.
+  await claim(trial, 'disk', 'ReadWriteOnce')
+  await trial.pod('writer', mounting('disk'))
+  const [first] = await trial.untilReady('writer')
+  await trial.inPod('writer', 'write', '/data/file', text)
+  await trial.deletePod('writer')
+  await trial.pod('writer', mounting('disk'))
+  const [second] = await trial.untilReady('writer')
+  const read = await trial.inPod('writer', 'read', '/data/file')
+  const [before, after] = [first?.spec.nodeName, second?.spec.nodeName]
+  expect(read === text && before === after, `the new pod on ${after} reads ${JSON.stringify(read)}`)
+  return `local: a new pod on ${after} reads what the deleted one wrote`
+}
+
+/** With a single worker, both pods run there. */
+async function shared(trial: Trial, workers: readonly string[]): Promise<string> {
+  const [one = '', other = one] = workers
+  await claim(trial, 'shared', 'ReadWriteMany', 'nfs')
+  await trial.pod('one', { ...mounting('shared'), ...on(one) })
+  await trial.pod('other', { ...mounting('shared'), ...on(other) })
+  await Promise.all([trial.untilReady('one'), trial.untilReady('other')])
+  await trial.inPod('one', 'write', '/data/file', text)
+  const read = await trial.inPod('other', 'read', '/data/file')
+  expect(read === text, `${other} reads ${JSON.stringify(read)}, ${one} wrote ${text}`)
+  return `nfs: ${other} reads what ${one} wrote`
+}
+
+/** A volume is deleted after its folder. */
+async function allDeleted(run: Run): Promise<string> {
+  const reader = await clusterOf(run)
+  const seconds = await until(run, 'the volumes to be deleted', 120, async () => {
+    const volumes = await reader.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
+    const left = volumes.filter(({ spec }) => spec.claimRef?.namespace === trialNamespace('volumes'))
+    return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} still there`
+  })
+  return `volumes deleted ${seconds.toFixed(0)} s after their claims`
+}
+
+const on = (node: string) => ({ nodeSelector: { 'kubernetes.io/hostname': node } })
+
+const mounting = (claimName: string) => ({
+  volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }],
+  container: { volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+})
+
+const claim = (trial: Trial, name: string, mode: string, storageClassName?: string): Promise<void> =>
+  trial.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, name, {
+    spec: {
+      accessModes: [mode],
+      resources: { requests: { storage: '10Mi' } },
+      ...(storageClassName ? { storageClassName } : {}),
+    },
+  })

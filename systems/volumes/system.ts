@@ -1,0 +1,25 @@
+import { defineSystem } from '../../kube/systems/system.ts'
+import { volumesFromClaims } from './checks.ts'
+
+/** Folder of the NFS export for the volumes of the class `nfs`. */
+const folder = 'volumes'
+/** Folder of each node for those of the class `local`. */
+const localFolder = '/srv/volumes'
+
+export default defineSystem({
+  name: 'volumes',
+  summary: 'Dynamic provisioning: folders on the disks of nodes, and on the NFS export.',
+  vars: { installed: false },
+  dataFolders: [localFolder],
+  use({ installed }, { lab, requiredBy }) {
+    if (!installed && requiredBy.length === 0) return undefined
+    const nfs = lab.hostsOf('storage').length > 0
+    return {
+      images: ['volumes', 'toolbox'],
+      manifests: ['volumes'],
+      data: { nfs, folder, localFolder },
+      ...(nfs ? { storage: { shared: folder } } : {}),
+    }
+  },
+  checks: () => [volumesFromClaims],
+})
