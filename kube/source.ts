@@ -1,4 +1,5 @@
 import { AndamioError } from '../engine/errors.ts'
+import { defineFact, type Fact } from '../engine/play/fact.ts'
 import type { RoleView } from '../engine/play/role.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import { type Eventual, Late } from '../engine/resource/late.ts'
@@ -39,7 +40,12 @@ export interface Source {
   readonly listHaproxyPackages?: (codename: string) => Promise<readonly string[]>
 }
 
-export const sourceOf = (view: RoleView): Late<Source> => view.lab.fact<Source>('source')
+export const sourceFact = defineFact<Source>('source')
+
+/** The versions that a host without packages will get from upstream. */
+export const packagesFact = (host: string): Fact<PackageVersions> => defineFact(`packages of ${host}`)
+
+export const sourceOf = (view: RoleView): Late<Source> => view.lab.fact(sourceFact)
 
 /**
  * Package versions for a host that has none yet, if they come from upstream: the fact `packages of HOST`. With a minor
@@ -76,7 +82,7 @@ export function versionOf(view: RoleView, product: keyof PackageVersions): Event
   const pinned = product === 'kubernetes' && pinnedVersion(view)
   if (pinned) return pinned
   if (view.lab.source === 'mirror') return versions[product].version
-  const all = view.lab.fact<PackageVersions>(`packages of ${view.host}`)
+  const all = view.lab.fact(packagesFact(view.host))
   return new Late(`newest ${minorOf(versions[product].version)} that is offered`, () => {
     const version = all.value?.[product]
     if (version instanceof AndamioError) throw version

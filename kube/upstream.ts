@@ -3,6 +3,7 @@ import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
+import { defineFact } from '../engine/play/fact.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import type { Answer } from '../engine/resource/resource.ts'
@@ -269,3 +270,5 @@ export function notOffered(
     next: `This project is tested with ${minor}. Add it to your copy of upstream, or use hosts with a release of Debian or Ubuntu that has it.`,
   })
 }
+
+export const offerFact = defineFact<Offer>('upstream offer')

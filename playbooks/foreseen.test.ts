@@ -13,7 +13,7 @@ suiteNeeds('linux')
 const foreignLab = vi.hoisted(() => vi.fn<() => Promise<unknown>>(async () => undefined))
 vi.mock('../providers/local/lab-of-another.ts', async original => ({
   ...(await original<object>()),
-  labOfAnother: foreignLab,
+  findNameConflict: foreignLab,
 }))
 
 const home = useEmptyFolder()

@@ -63,6 +63,13 @@ const part = (help: string, name: string): string[] => {
 
 const helps = new Map<string, string>()
 
+test('a word is either on the page of playbooks, or was released before that page', () => {
+  const page = readFileSync(`${project}/docs/reference/playbooks.md`, 'utf8')
+  const documented = [...page.matchAll(/^\| `(\w+)/gm)].map(([, word = '']) => word)
+  const { words: legacy } = JSON.parse(readFileSync(`${releases}/118efce7/surface.json`, 'utf8'))
+  expect(Object.keys(vocabulary).sort()).toEqual([...new Set([...documented, ...legacy, 'internal'])].sort())
+})
+
 describe.each(readdirSync(releases))('release %s', release => {
   const recorded: Surface = JSON.parse(readFileSync(`${releases}/${release}/surface.json`, 'utf8'))
 

@@ -1,7 +1,48 @@
 #!/usr/bin/env zx
 // Builds the lab, or brings it back to what the inventory says.   npx zx playbooks/up.mjs [--check] [--inventory static]
-import { labPlays } from './lib/lab-plays.mjs'
+// roles.nfsServer is roles/nfs-server/role.ts, and so on. The steps between the plays are in lab/program/phases.ts.
 import { playbook } from './lib/playbook.mjs'
+import { upSteps } from './lib/up-variants.mjs'
+
+/** @type {import('../lab/program/steps.ts').NestedSteps} */
+export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster, registry, thisMachine, phases }) => [
+  phases.preflight(),
+  phases.createHosts(),
+  play('Prepare every host', { on: 'all', roles: [roles.base] }),
+  phases.surveyLab(),
+  readingAhead(
+    parallel(
+      inOrder(
+        play('Export shared storage', {
+          on: 'storage',
+          roles: [roles.nfsServer, roles.etcdSnapshotStore, roles.registry, roles.loadBalancer, roles.nameServer],
+        }),
+        play('Push images', { on: registry, roles: [roles.images] }),
+      ),
+      phases.buildCluster({
+        prepare: play('Prepare the cluster nodes', {
+          on: 'cluster',
+          roles: [
+            roles.containerd,
+            roles.kubernetes,
+            roles.serviceNetwork,
+            roles.nfsClient,
+            roles.nodeImages,
+            roles.apiProxy,
+            roles.etcdSnapshots,
+          ],
+        }),
+        init: play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
+        network: play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
+        join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
+      }),
+    ),
+    phases.retireHosts(),
+    play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
+  ),
+  play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
+  phases.finish(),
+]
 
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
@@ -21,33 +62,5 @@ const about = {
   ],
 }
 
-/** @type {import('../lab/program/steps.ts').Steps} */
-const appPlays = ({
-  needNoRestore,
-  needRunningHosts,
-  imageBuilder,
-  mirror,
-  parallel,
-  needPlatform,
-  buildAhead,
-  credentials,
-  play,
-  registry,
-  cluster,
-  roles,
-}) => [
-  needNoRestore(),
-  needRunningHosts(),
-  imageBuilder(),
-  mirror(),
-  parallel(needPlatform(), buildAhead()),
-  play('Push images', { on: registry, roles: [roles.images] }),
-  credentials(),
-  play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
-]
-
-await playbook('up', about, async (words, options) =>
-  options.values.app === undefined
-    ? [words.remindOfDrill(), ...(await labPlays(words, options)), words.whatNow(), words.appAddresses()]
-    : [...(await appPlays(words, options)), words.appAddresses()],
-)
+// drift, doctor and restore import this file as up.mjs?steps, for its plays alone.
+if (!import.meta.url.endsWith('?steps')) await playbook('up', about, upSteps(buildLab))

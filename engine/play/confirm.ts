@@ -33,7 +33,7 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
 async function thereIs(run: Run): Promise<readonly string[]> {
   if (run.options.yes) return []
   const hosts = [...run.found].flatMap(([host, { is }]) =>
-    is === 'absent' || (run.limited && !run.takesPart(host)) ? [] : [host],
+    is === 'absent' || (run.isPartial && !run.takesPart(host)) ? [] : [host],
   )
   const place = await run.provider.place?.()
   return hosts.length + (place?.length ?? 0) === 0

@@ -31,7 +31,7 @@ async function up(answers: () => Promise<void>, check = false): Promise<readonly
       shared: [],
       hosts: new Map([['a', [part('machine', async () => undefined), part('answer', answers)]]]),
     }),
-    stillThere: () => (there.machine ? left : undefined),
+    billableLeftovers: () => (there.machine ? left : undefined),
   }
   const { events } = await performSteps([hosts()], {
     exclusive: true,

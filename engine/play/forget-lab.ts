@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { listContents } from './lab-record.ts'
+import { listContents } from '../state/layout.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
 import { defineStep, type Step } from './step.ts'
@@ -14,7 +14,7 @@ export function forgetLab({ hostsStay = false } = {}): Step {
     title: 'Forget the lab',
     async perform(run: Run): Promise<void> {
       const remain = !hostsStay && hasHosts(run)
-      if (run.options.check || run.limited || remain) return
+      if (run.options.check || run.isPartial || remain) return
       const kept = await keptOf(run)
       await Promise.all(kept.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
     },

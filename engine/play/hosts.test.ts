@@ -59,10 +59,10 @@ test('check mode reports predicted errors of the hosts beside its plan, and what
   }
   const shown = await look({ leavesAsIs: async () => ['a is too small'] })
   expect(shown.at(-2)).toMatchObject({ type: 'notice', text: 'a is too small' })
-  const mistaken = await look({ foresee: () => Promise.reject(usageError({ message: 'no such file' })) })
+  const mistaken = await look({ findBlockers: () => Promise.reject(usageError({ message: 'no such file' })) })
   expect(mistaken.at(-1)).toMatchObject({ type: 'run.end', exit: 64, failure: { message: 'no such file' } })
   const full = {
-    foresee: async () => [{ code: 'no-room', message: 'no room', cause: 'all is full', next: 'Free some.' }],
+    findBlockers: async () => [{ code: 'no-room', message: 'no room', cause: 'all is full', next: 'Free some.' }],
   }
   expect((await look(full)).slice(-2)).toMatchObject([
     { type: 'notice', text: 'Without --check this would end at once. no room: all is full. Free some.' },

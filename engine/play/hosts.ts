@@ -21,9 +21,9 @@ export function hosts(): Step {
     title: 'Create the hosts',
     plays: ['Create the hosts'],
     async perform(run: Run): Promise<void> {
-      run.unlessDone.push(() => run.provider.stillThere?.())
+      run.unlessDone.push(() => run.provider.billableLeftovers?.())
       if (!run.options.check) await run.provider.preflight()
-      for (const failure of (await run.provider.foresee?.()) ?? []) {
+      for (const failure of (await run.provider.findBlockers?.()) ?? []) {
         if (!run.options.check) throw new AndamioError(failure)
         // The plan holds on any machine, so this is only a reminder.
         run.remind(endsAtOnce(failure))
@@ -56,8 +56,8 @@ async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<voi
 }
 
 /** Ends the run before it creates shared resources if the hosts cannot be created. Reads only. */
-export async function refuseForeseen(run: Run): Promise<void> {
-  const [first] = (await run.provider.foresee?.()) ?? []
+export async function refuseBlockers(run: Run): Promise<void> {
+  const [first] = (await run.provider.findBlockers?.()) ?? []
   if (first) throw new AndamioError(first)
 }
 
@@ -86,8 +86,8 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
     async perform(run: Run): Promise<void> {
       const { provider, lab } = run
       if (!provider.stop) throw cannotStop(run)
-      run.unlessDone.push(() => provider.stillThere?.())
-      const own = only(provider.stop(), host => !run.limited || run.takesPart(host))
+      run.unlessDone.push(() => provider.billableLeftovers?.())
+      const own = only(provider.stop(), host => !run.isPartial || run.takesPart(host))
       const late = new Set(last === undefined ? [] : lab.groups.get(last))
       const turns = [only(own, host => !late.has(host)), only(own, host => late.has(host))]
       await timed(run, title, [...own.keys()], async () => {
@@ -103,7 +103,7 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
 
 function reportStopped(run: Run): void {
   const { provider, lab, emit } = run
-  const cost = provider.stillThere?.()
+  const cost = provider.billableLeftovers?.()
   if (cost) emit({ type: 'notice', level: 'info', ...cost })
   const text = hasHosts(run)
     ? `All data is kept. To start again: ${commandFor(lab, 'up')}`
@@ -126,17 +126,17 @@ export function noHosts(): Step {
     title: 'Remove the hosts',
     plays: ['Remove the hosts'],
     async perform(run: Run): Promise<void> {
-      run.unlessDone.push(() => run.provider.stillThere?.())
+      run.unlessDone.push(() => run.provider.billableLeftovers?.())
       await run.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
       const { shared, hosts, last } = run.provider.destroy()
-      const own = only(hosts, host => !run.limited || run.takesPart(host))
+      const own = only(hosts, host => !run.isPartial || run.takesPart(host))
       await timed(run, this.title, [...own.keys()], async () => {
         await removeOwn(run, this.title, own, last)
         stopIfFailed(run)
         // Shared resources are removed only with the last host.
-        if (!run.limited) await playShared(run, this.title, shared)
+        if (!run.isPartial) await playShared(run, this.title, shared)
       })
-      if (!run.options.check && !run.limited) await refuseRemains(run)
+      if (!run.options.check && !run.isPartial) await refuseRemains(run)
     },
   })
 }
@@ -146,7 +146,7 @@ export const diskLoss = (host: string, consent: HostLoss['consent']): HostLoss =
 /** The hosts that `noHosts` removes, without those that are known not to exist. */
 export const hostsToRemove = (run: Run): readonly string[] =>
   [...run.provider.destroy().hosts.keys()].filter(
-    host => (!run.limited || run.takesPart(host)) && run.found.get(host)?.is !== 'absent',
+    host => (!run.isPartial || run.takesPart(host)) && run.found.get(host)?.is !== 'absent',
   )
 
 /** Throws `lab-remains` if the provider still finds anything of the lab. */

@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import { isAlive, ownIdentity, type ProcessIdentity, userName } from '../process/identity.ts'
+import { removeUnusedRecord } from '../state/layout.ts'
 import { labsFolder } from './folders.ts'
-import { removeUnusedRecord } from './lab-record.ts'
 
 export interface LabLock {
   /** Identifies this folder among all machines and containers, until the machine reboots. */

@@ -97,11 +97,11 @@ export class Lease implements LabLease {
    * Returns true once the lease is confirmed, false without one. Throws, from then on always, if another run holds it.
    */
   async #assure(): Promise<boolean> {
-    if (this.#held) return this.#patiently(this.#held.connection, renew)
+    if (this.#held) return this.#withRetries(this.#held.connection, renew)
     if (this.#without && this.#clock() - this.#without.since < againSeconds) return false
     try {
       const connection = await this.#parts.connect()
-      return connection ? await this.#patiently(connection, take) : false
+      return connection ? await this.#withRetries(connection, take) : false
     } catch (error) {
       // Nothing was written under a lease yet, so this machine's own lock is enough.
       if (this.refused || !isOutOfReach(error)) throw error
@@ -111,7 +111,7 @@ export class Lease implements LabLease {
     }
   }
 
-  async #patiently(connection: Connection, script: typeof take): Promise<true> {
+  async #withRetries(connection: Connection, script: typeof take): Promise<true> {
     const began = this.#clock()
     for (let tries = 1; ; tries++) {
       try {

@@ -176,14 +176,14 @@ export const inOrder = (...steps: readonly Step[]): Step =>
  * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
  * one play after the other. The titles of the plays must differ.
  */
-export const readingAhead = (...steps: readonly Step[]): readonly Step[] => [
+export const readingAhead = (...steps: readonly (Step | readonly Step[])[]): readonly Step[] => [
   defineStep({
     title: 'Read ahead',
     async perform(run: Run): Promise<void> {
-      if (!run.limited) inOrder(...steps).readAhead?.(run)
+      if (!run.isPartial) inOrder(...steps.flat()).readAhead?.(run)
     },
   }),
-  ...steps,
+  ...steps.flat(),
 ]
 
 const together = (steps: readonly Step[], perform: Step['perform']): Step => ({

@@ -8,8 +8,8 @@ import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactAsItIs } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
-import { hosts, sharedTarget } from './hosts.ts'
-import { claimFolder, confirmLab, findDoubts, type Identity, identifyLab, recordInventory } from './lab-identity.ts'
+import { sharedTarget } from './hosts.ts'
+import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { type Holder, holderOf, holderWords, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
@@ -22,6 +22,8 @@ interface Playbook {
   readonly steps: readonly Step[]
   /** Takes the lab's lock, because the playbook changes things. Check mode never takes it. */
   readonly exclusive: boolean
+  /** It needs its hosts running, so the run ends when one dies. Other playbooks stop hosts on purpose. */
+  readonly buildsLab?: boolean
   /**
    * For a playbook that only reads. `drift`: unknown state counts as a difference, too. `findings`: changes that would
    * be made do not count.
@@ -29,22 +31,42 @@ interface Playbook {
   readonly tells?: 'drift' | 'findings' | undefined
 }
 
-export interface PlaybookContext {
+/** The lab that an inventory means, among those of its name. */
+export interface LocatedLab {
+  /** Name of its state folder. */
+  readonly key: string
+  /** Reasons to think that the user means another lab. */
+  readonly warnings: readonly string[]
+  /** Asks whether to go on in spite of these; undefined if they are only printed. */
+  readonly confirm?: (() => Promise<void>) | undefined
+  /** For a lab whose state folder is lost: returns a temporary one, which the run uses and then deletes. */
+  recover?(): Promise<string | undefined>
+  /** Called under the lock, before the first change. */
+  claim?(provider: Provider): Promise<void>
+  /** Called after a run that has held the lock and succeeded. */
+  succeeded?(): void
+}
+
+export interface LabSearch extends Pick<RunParts, 'lab' | 'emit' | 'signal'> {
+  /** The run will take the lab's lock. */
+  readonly locks: boolean
+  /** Some step concerns this lab's hosts, as opposed to the inventory alone or to all labs. */
+  readonly needsLab: boolean
+  providerAt(stateFolder: string): Promise<Provider>
+  /** The same for another inventory's provider. */
+  providerOf(lab: LabHosts, stateFolder: string): Promise<Provider>
+}
+
+export interface PlaybookContext extends InterruptSources {
   readonly lab: LabHosts
   readonly options: RunOptions
   readonly reporters: readonly Reporter[]
   /** Warnings for the start of the run, e.g. that a version is near its end of support. */
   readonly warnings: readonly string[]
-  /** Reasons to think that the user means another lab. Asked about on a terminal, otherwise warned of. */
-  readonly doubts?: readonly string[]
-  /** For a lab whose state folder is lost: returns a temporary one, which the run uses and then deletes. */
-  recover?(providerAt: (stateFolder: string) => Promise<Provider>, identity: Identity): Promise<string | undefined>
+  /** Without it, the state folder has the lab's name. */
+  locate?(search: LabSearch): Promise<LocatedLab>
   /** The command line, for the resume hint of a run that changes things. */
   readonly command: string
-  /** Aborted on EPIPE (the reader of stdout has closed it): the run then ends as after an interrupt. */
-  readonly unread?: AbortSignal
-  /** Aborted, with a text for the user, when the run's files have changed: it then ends in the same way. */
-  readonly outdated?: AbortSignal | undefined
   /** Hosts that hold the lease of a run that changes things; a majority of them is enough. */
   readonly leaseOn?: readonly string[]
   /** Facts that roles may ask for even if no step of this run provides them; if undefined, any. */
@@ -61,161 +83,224 @@ const resumable: readonly ExitCode[] = [exitCode.failed, exitCode.unreachable, e
 
 /** Performs a playbook's steps and sends all events to its reporters. Returns the exit status. */
 export async function perform(playbook: Playbook, context: PlaybookContext): Promise<ExitCode> {
-  const { lab, options, reporters } = context
-  const underWay = new UnderWay()
-  const watchdog = new Watchdog()
-  let hasLostHost = false
-  let ended = false
-  let begun = false
-  const emit: Emit = event => {
-    // Drop events that arrive after run.end.
-    if (ended) return
-    const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
-    underWay.on(stamped)
-    watchdog.on(stamped)
-    begun ||= begins(stamped)
-    for (const reporter of reporters) reporter.on(stamped)
-    ended = event.type === 'run.end'
-  }
-  const began = performance.now()
-  const interrupt = listenForInterrupts(emit, () => leave(), context)
-  const contextAt = (stateFolder: string): ProviderContext => ({
-    ...{ lab, stateFolder, emit },
-    cacheFolder: cacheFolder(),
-    signal: interrupt.signal,
-  })
-  let recovered: string | undefined
-  let lock: LabLock | undefined
-  let run: Run | undefined
+  const execution = new Execution(playbook, context)
+  await execution.announce()
   let exit: ExitCode
   let failure: Failure | undefined
-
-  const end = (exit: ExitCode, failure?: Failure): void =>
-    emit({
-      type: 'run.end',
-      exit,
-      roundTrips: run?.roundTrips() ?? 0,
-      seconds: (performance.now() - began) / 1000,
-      memoryBytes: peakMemory(),
-      ...(run ? countsOf(run) : { hosts: {} }),
-      ...(failure ? { failure } : {}),
-      // A check has nothing to resume.
-      ...(playbook.exclusive && !options.check && resumes(exit) ? { resume: context.command } : {}),
-    })
-  const remind = (exit: ExitCode): void => {
-    for (const text of run?.reminders ?? []) emit({ type: 'notice', level: 'warning', text, closing: true })
-    const expiry = run?.provider.expiryWarning?.()
-    if (expiry) emit({ type: 'notice', level: 'warning', text: expiry, closing: true })
-    if (options.check || exit === exitCode.done) return
-    for (const words of run?.unlessDone.flatMap(tell => tell() ?? []) ?? [])
-      emit({ type: 'notice', level: 'warning', ...words, closing: true })
-  }
-  const resumes = (exit: ExitCode): boolean =>
-    !context.outdated && (exit === exitCode.interrupted || (begun && resumable.includes(exit)))
-  /** Called in the middle of anything: emit everything before the first await. */
-  const leave = (): void => {
-    if (!options.check) for (const text of underWay.words()) emit({ type: 'notice', level: 'warning', text })
-    remind(exitCode.interrupted)
-    end(exitCode.interrupted)
-    void endProcess(reporters)
-  }
-
-  async function endIfHostDies(run: Run): Promise<void> {
-    const dead = await watchdog.watch(run)
-    if (!dead || interrupt.signal.aborted) return
-    hasLostHost = true
-    if (!run.failures.has(dead.host)) run.count(dead.host, 'unreachable')
-    emit({ type: 'host.unreachable', ...dead })
-    interrupt.abort()
-  }
-
-  const before = await startup()
-  const plays = playbook.steps.flatMap(step => step.plays ?? [])
-  emit({
-    type: 'run.start',
-    playbook: playbook.name,
-    lab: lab.name,
-    inventory: lab.file,
-    check: options.check,
-    hosts: lab.hosts.map(({ name }) => name),
-    ...(plays.length > 0 ? { plays } : {}),
-    ...(before.length > 0 ? { startup: before } : {}),
-  })
-  reportProxiesTo(text => emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
-  for (const text of context.warnings) emit({ type: 'notice', level: 'warning', text })
   try {
-    const holds = playbook.exclusive && !options.check
-    const own = playbook.steps.some(step => !step.offline && !step.anyLab)
-    const providerAt = memoize(folder => context.provider(contextAt(folder)))
-    const dockerAt = (folder: string): Promise<Provider> =>
-      context.provider({ ...contextAt(folder), lab: { ...lab, provider: 'docker', settings: {} } })
-    const mode = holds ? 'exact' : own ? 'tolerant' : 'offline'
-    const identity = await identifyLab({ lab, emit, providerAt, dockerAt, mode })
-    const folder = stateFolder(identity.key)
-    const doubts = own ? [...(context.doubts ?? []), ...findDoubts(identity, lab)] : []
-    // Inside a project, `down --yes` is meant for the project's lab.
-    const removesAnother = playbook.name === 'down' && !identity.isNew && Boolean(context.doubts?.length)
-    const confirms = doubts.length > 0 && holds && (!options.yes || removesAnother) && process.stdin.isTTY
-    const asking = holds ? playbook.steps.filter(step => step.asks) : []
-    // Check the lock before prompting.
-    if (confirms || asking.length > 0) await refuseHeld(folder)
-    if (confirms) await confirmLab(identity, lab, doubts, interrupt.signal)
-    else for (const text of doubts) emit({ type: 'notice', level: 'warning', text })
-    recovered = await context.recover?.(providerAt, identity)
-    const providerContext = contextAt(recovered ?? folder)
-    const parts = async (): Promise<RunParts> => ({
-      ...{ options, emit, underWay, stateFolder: providerContext.stateFolder, signal: interrupt.signal },
-      lab: { ...lab, key: identity.key },
-      known: context.known,
-      provider: await providerAt(providerContext.stateFolder),
-      connect: context.connect(providerContext, interrupt.signal),
-    })
-    for (const step of asking) await step.perform(new Run(await parts()))
-    if (holds) lock = await lockLab(folder, playbook.name)
-    const heldBy = lock ? undefined : await holderOf(folder)
-    if (heldBy) emit(beingChanged(heldBy))
-    run = new Run({
-      ...(await parts()),
-      heldBy,
-      facts: context.facts && [...context.facts, ...playbook.steps.flatMap(step => step.tells ?? [])],
-      ...(lock && context.leaseOn ? { lease: { hosts: context.leaseOn, seat: lock.seat } } : {}),
-      ...(context.onAnswers ? { onAnswers: context.onAnswers } : {}),
-    })
-    // Once more at the end, where it is read.
-    if (playbook.exclusive && !confirms) run.reminders.push(...doubts)
-    for (const step of playbook.steps.filter(step => step.offline)) await step.perform(run)
-    // A playbook with findings reports this as one of them, as something foreseen.
-    if (own && playbook.tells !== 'findings') await run.refuseAnother()
-    await run.find()
-    refuseLeftOut(run, playbook.steps)
-    const builds = holds && (playbook.name === 'up' || plays.includes(hosts().title))
-    if (holds && own) await claimFolder(identity, run.provider)
-    if (builds && identity.isNew) recordInventory(identity, lab)
-    // Other playbooks stop hosts on purpose.
-    if (builds) void endIfHostDies(run)
-    for (const step of playbook.steps.filter(step => !asking.includes(step) && !step.offline)) {
-      if (interrupt.signal.aborted) throw new RunStopped(exitCode.interrupted)
-      await step.perform(run)
-    }
-    exit = interrupt.signal.aborted ? exitCode.interrupted : verdict(run, playbook)
-    // A run that was refused or declined does not make its inventory the lab's.
-    if (builds && exit === exitCode.done) recordInventory(identity, lab)
+    const located = await execution.locateLab()
+    const run = await execution.begin(located)
+    exit = await execution.performSteps(run, located)
   } catch (error) {
     exit = error instanceof RunStopped ? error.exit : exitOf(error)
-    if (interrupt.signal.aborted) exit = exitCode.interrupted
+    if (execution.isInterrupted) exit = exitCode.interrupted
     else if (!(error instanceof RunStopped)) failure = failureOf(error)
   }
-  watchdog.stop()
-  if (hasLostHost) exit = exitCode.unreachable
-  await run?.lease?.release()
-  remind(exit)
-  await run?.close()
-  if (recovered) await rm(recovered, { recursive: true, force: true })
-  await lock?.release()
-  interrupt.end()
-  end(exit, failure)
-  for (const reporter of reporters) await reporter.close()
-  return exit
+  return execution.finish(exit, failure)
+}
+
+/** The phases of `perform`, in order, and what they leave to clean up. */
+class Execution {
+  readonly #playbook: Playbook
+  readonly #context: PlaybookContext
+  readonly #began = performance.now()
+  readonly #underWay = new UnderWay()
+  readonly #watchdog = new Watchdog()
+  readonly #providerAt = memoize(folder => this.#context.provider(this.#providerContext(folder)))
+  readonly #interrupts: Interrupts
+  readonly #locks: boolean
+  readonly #needsLab: boolean
+  /** Steps that only ask the user; they are performed before the lab is locked. */
+  readonly #questions: readonly Step[]
+  #temporaryFolder: string | undefined
+  #lock: LabLock | undefined
+  #run: Run | undefined
+  #hasBegun = false
+  #hasEnded = false
+  #hasLostHost = false
+
+  constructor(playbook: Playbook, context: PlaybookContext) {
+    this.#playbook = playbook
+    this.#context = context
+    this.#locks = playbook.exclusive && !context.options.check
+    this.#needsLab = playbook.steps.some(step => !step.offline && !step.anyLab)
+    this.#questions = this.#locks ? playbook.steps.filter(step => step.asks) : []
+    this.#interrupts = listenForInterrupts(this.#emit, () => this.#exitAtOnce(), context)
+  }
+
+  get isInterrupted(): boolean {
+    return this.#interrupts.signal.aborted
+  }
+
+  async announce(): Promise<void> {
+    const { lab, options, warnings } = this.#context
+    const before = await startup()
+    const plays = this.#playbook.steps.flatMap(step => step.plays ?? [])
+    this.#emit({
+      type: 'run.start',
+      playbook: this.#playbook.name,
+      lab: lab.name,
+      inventory: lab.file,
+      check: options.check,
+      hosts: lab.hosts.map(({ name }) => name),
+      ...(plays.length > 0 ? { plays } : {}),
+      ...(before.length > 0 ? { startup: before } : {}),
+    })
+    reportProxiesTo(text => this.#emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
+    for (const text of warnings) this.#warn(text)
+  }
+
+  async locateLab(): Promise<LocatedLab> {
+    const { lab, locate, provider } = this.#context
+    const located = (await locate?.({
+      lab,
+      emit: this.#emit,
+      signal: this.#interrupts.signal,
+      locks: this.#locks,
+      needsLab: this.#needsLab,
+      providerAt: this.#providerAt,
+      providerOf: (lab, folder) => provider({ ...this.#providerContext(folder), lab }),
+    })) ?? { key: lab.name, warnings: [] }
+    // Check the lock before prompting.
+    if (located.confirm || this.#questions.length > 0) await refuseHeld(stateFolder(located.key))
+    if (located.confirm) await located.confirm()
+    else for (const text of located.warnings) this.#warn(text)
+    this.#temporaryFolder = await located.recover?.()
+    return located
+  }
+
+  /** Asks the playbook's questions, takes the lock, and returns the run. */
+  async begin({ key, warnings, confirm }: LocatedLab): Promise<Run> {
+    const { name, steps, exclusive } = this.#playbook
+    const { facts, leaseOn, onAnswers } = this.#context
+    for (const step of this.#questions) await step.perform(new Run(await this.#runParts(key)))
+    if (this.#locks) this.#lock = await lockLab(stateFolder(key), name)
+    const heldBy = this.#lock ? undefined : await holderOf(stateFolder(key))
+    if (heldBy) this.#emit(beingChanged(heldBy))
+    this.#run = new Run({
+      ...(await this.#runParts(key)),
+      heldBy,
+      facts: facts && [...facts, ...steps.flatMap(step => step.tells ?? [])],
+      ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, seat: this.#lock.seat } } : {}),
+      ...(onAnswers ? { onAnswers } : {}),
+    })
+    // Once more at the end, where it is read.
+    if (exclusive && !confirm) this.#run.reminders.push(...warnings)
+    return this.#run
+  }
+
+  async performSteps(run: Run, located: LocatedLab): Promise<ExitCode> {
+    const { steps, tells, buildsLab } = this.#playbook
+    for (const step of steps.filter(step => step.offline)) await step.perform(run)
+    // A playbook with findings reports this as one of them.
+    if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
+    await run.find()
+    refuseLeftOut(run, steps)
+    if (this.#locks) await located.claim?.(run.provider)
+    if (this.#locks && buildsLab) void this.#endIfHostDies(run)
+    for (const step of steps.filter(step => !this.#questions.includes(step) && !step.offline)) {
+      if (this.isInterrupted) throw new RunStopped(exitCode.interrupted)
+      await step.perform(run)
+    }
+    const exit = this.isInterrupted ? exitCode.interrupted : verdict(run, this.#playbook)
+    if (this.#locks && exit === exitCode.done) located.succeeded?.()
+    return exit
+  }
+
+  /** Releases what the other phases have taken, and reports the end. */
+  async finish(result: ExitCode, failure: Failure | undefined): Promise<ExitCode> {
+    this.#watchdog.stop()
+    const exit = this.#hasLostHost ? exitCode.unreachable : result
+    await this.#run?.lease?.release()
+    this.#remind(exit)
+    await this.#run?.close()
+    if (this.#temporaryFolder) await rm(this.#temporaryFolder, { recursive: true, force: true })
+    await this.#lock?.release()
+    this.#interrupts.end()
+    this.#reportEnd(exit, failure)
+    for (const reporter of this.#context.reporters) await reporter.close()
+    return exit
+  }
+
+  readonly #emit: Emit = event => {
+    if (this.#hasEnded) return
+    const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
+    this.#underWay.on(stamped)
+    this.#watchdog.on(stamped)
+    this.#hasBegun ||= begins(stamped)
+    for (const reporter of this.#context.reporters) reporter.on(stamped)
+    this.#hasEnded = event.type === 'run.end'
+  }
+
+  #warn(text: string): void {
+    this.#emit({ type: 'notice', level: 'warning', text })
+  }
+
+  #providerContext(stateFolder: string): ProviderContext {
+    const { signal } = this.#interrupts
+    return { lab: this.#context.lab, stateFolder, cacheFolder: cacheFolder(), emit: this.#emit, signal }
+  }
+
+  async #runParts(key: string): Promise<RunParts> {
+    const { lab, options, known, connect } = this.#context
+    const { signal } = this.#interrupts
+    const folder = this.#temporaryFolder ?? stateFolder(key)
+    return {
+      options,
+      known,
+      signal,
+      lab: { ...lab, key },
+      emit: this.#emit,
+      underWay: this.#underWay,
+      stateFolder: folder,
+      provider: await this.#providerAt(folder),
+      connect: connect(this.#providerContext(folder), signal),
+    }
+  }
+
+  async #endIfHostDies(run: Run): Promise<void> {
+    const dead = await this.#watchdog.watch(run)
+    if (!dead || this.isInterrupted) return
+    this.#hasLostHost = true
+    if (!run.failures.has(dead.host)) run.count(dead.host, 'unreachable')
+    this.#emit({ type: 'host.unreachable', ...dead })
+    this.#interrupts.abort()
+  }
+
+  /** Called in the middle of anything: emit everything before the first await. */
+  #exitAtOnce(): void {
+    if (!this.#context.options.check) for (const text of this.#underWay.words()) this.#warn(text)
+    this.#remind(exitCode.interrupted)
+    this.#reportEnd(exitCode.interrupted)
+    void endProcess(this.#context.reporters)
+  }
+
+  #remind(exit: ExitCode): void {
+    const run = this.#run
+    if (!run) return
+    const expiry = run.provider.expiryWarning?.()
+    const hasEndedEarly = !run.options.check && exit !== exitCode.done
+    const reminders = [
+      ...[...run.reminders, ...(expiry ? [expiry] : [])].map(text => ({ text })),
+      ...(hasEndedEarly ? run.unlessDone.flatMap(describe => describe() ?? []) : []),
+    ]
+    for (const words of reminders) this.#emit({ type: 'notice', level: 'warning', ...words, closing: true })
+  }
+
+  #reportEnd(exit: ExitCode, failure?: Failure): void {
+    const { command, outdated } = this.#context
+    const isResumable = exit === exitCode.interrupted || (this.#hasBegun && resumable.includes(exit))
+    this.#emit({
+      type: 'run.end',
+      exit,
+      roundTrips: this.#run?.roundTrips() ?? 0,
+      seconds: (performance.now() - this.#began) / 1000,
+      memoryBytes: peakMemory(),
+      ...(this.#run ? countsOf(this.#run) : { hosts: {} }),
+      ...(failure ? { failure } : {}),
+      ...(this.#locks && isResumable && !outdated ? { resume: command } : {}),
+    })
+  }
 }
 
 function memoize<T>(make: (key: string) => T): (key: string) => T {
@@ -296,46 +381,4 @@ function redacted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(redacted)
   if (value === null || typeof value !== 'object') return value
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [redactAsItIs(key), redacted(part)]))
-}
-
-interface Interrupts {
-  /** Aborted by the first interrupt. */
-  readonly signal: AbortSignal
-  /** Ends the run as an interrupt does. */
-  abort(): void
-  /** Restores the default handling of interrupts. */
-  end(): void
-}
-
-/**
- * On the first interrupt, each host finishes its current resource and no other is started; the second ends the process
- * at once. `unread`, aborted when stdout is closed, acts like a first interrupt.
- */
-function listenForInterrupts(emit: Emit, leave: () => void, { unread, outdated }: PlaybookContext): Interrupts {
-  const controller = new AbortController()
-  const first = (text: string): void => {
-    if (controller.signal.aborted) return
-    emit({ type: 'notice', level: 'warning', text })
-    controller.abort()
-  }
-  const onSignal = (): void =>
-    controller.signal.aborted
-      ? leave()
-      : first('Interrupted: finishing what is under way. Interrupt again to exit at once.')
-  const onUnread = (): void => first('stdout was closed: finishing what is under way, as after an interrupt.')
-  process.on('SIGINT', onSignal)
-  process.on('SIGTERM', onSignal)
-  if (unread?.aborted) onUnread()
-  else unread?.addEventListener('abort', onUnread)
-  if (outdated?.aborted) first(outdated.reason)
-  else outdated?.addEventListener('abort', () => first(outdated.reason))
-  return {
-    signal: controller.signal,
-    abort: () => controller.abort(),
-    end() {
-      process.off('SIGINT', onSignal)
-      process.off('SIGTERM', onSignal)
-      unread?.removeEventListener('abort', onUnread)
-    },
-  }
 }

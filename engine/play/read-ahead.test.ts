@@ -82,7 +82,7 @@ it('reads again after a step has written without a resource', async () => {
 })
 
 it('evaluates the roles again after a step has provided a fact', async () => {
-  const tells = step(async run => run.tell('content', 'new'))
+  const tells = step(async run => run.setFact('content', 'new'))
   const later = playOf('later', ({ lab }) => [
     file({ path: '/srv/a', content: lab.fact<string>('content').value ?? 'old' }),
   ])

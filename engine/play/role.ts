@@ -5,6 +5,7 @@ import { Late } from '../resource/late.ts'
 import type { AnyResource, ResourceList } from '../resource/resource.ts'
 import { isStrict } from '../shell/placeholder.ts'
 import { closest } from '../suggest.ts'
+import type { Fact } from './fact.ts'
 import { PlaybookError } from './playbook-error.ts'
 
 /** The host that a role is played on, and the lab around it. Data only: a role cannot act. */
@@ -37,7 +38,7 @@ export interface RoleView {
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
      * Throws for a name that no step provides.
      */
-    fact<T>(name: string): Late<T>
+    fact<T>(name: Fact<T>): Late<T>
     /** Variables of a role on another host. */
     varsOf<V extends Vars>(host: string, role: Pick<Role<V>, 'name' | 'vars'>): Resolved<V>
   }
@@ -149,7 +150,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
       hostsOf: group => lab.groups.get(group) ?? [],
       addressOf: name => new Late<string>(`address of ${name}`, () => undefined),
       publicAddressOf: name => view.lab.addressOf(name),
-      fact: <T>(name: string) => new Late(name, () => facts[name] as T | undefined),
+      fact: <T>(name: Fact<T>) => new Late(name, () => facts[name] as T | undefined),
       varsOf: (name, role) => resolveVars(role, givenVars(lab, name, role.name), view),
     },
     varsOf: role => view.lab.varsOf(host, role),

@@ -11,6 +11,7 @@ import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
 import { didYouMean } from '../suggest.ts'
+import { defineFact, type Fact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
@@ -29,8 +30,7 @@ interface HostSession {
   readonly firstBoot: Promise<FirstBoot>
 }
 
-/** Name of the fact that holds a `BackupsOf`. */
-export const backupsFact = 'backups'
+export const backupsFact = defineFact<BackupsOf>('backups')
 type BackupsOf = (run: Run) => Backups
 
 /** State of a run: hosts as they were found, open connections, changes and failures. */
@@ -87,8 +87,8 @@ export class Run implements RunCore {
   }
 
   /** Throws if the existing lab of this name belongs to someone else, because any report about it would be wrong. */
-  async refuseAnother(): Promise<void> {
-    const failure = await this.provider.another?.()
+  async refuseNameConflict(): Promise<void> {
+    const failure = await this.provider.findNameConflict?.()
     if (failure) throw new AndamioError(failure)
   }
 
@@ -116,8 +116,13 @@ export class Run implements RunCore {
   }
 
   /** Only some hosts or roles take part: nothing is removed that the others may need. */
-  get limited(): boolean {
+  get isPartial(): boolean {
     return this.#leavesHostsOut || this.options.onlyRoles !== undefined
+  }
+
+  /** The name of `isPartial` up to 0.4.0. */
+  get limited(): boolean {
+    return this.isPartial
   }
 
   get #leavesHostsOut(): boolean {
@@ -161,9 +166,9 @@ export class Run implements RunCore {
 
   #readFacts(host: string, connection: Connection): HostSession {
     const firstBoot = factsAfterFirstBoot(connection, this).then(found => {
-      this.tell(`facts of ${host}`, roleFacts(found.facts))
-      this.tell(`os of ${host}`, found.facts.os)
-      this.tell(
+      this.setFact(`facts of ${host}`, roleFacts(found.facts))
+      this.setFact(`os of ${host}`, found.facts.os)
+      this.setFact(
         `addresses of ${host}`,
         found.facts.addresses.map(({ address }) => address),
       )
@@ -237,9 +242,14 @@ export class Run implements RunCore {
   }
 
   /** Provides a fact to the roles of later plays. */
-  tell(name: string, value: unknown): void {
+  setFact<T>(fact: Fact<T>, value: NoInfer<T> | undefined): void {
     this.ahead.discard()
-    this.#facts.set(name, value)
+    this.#facts.set(fact, value)
+  }
+
+  /** The name of `setFact` up to 0.4.0, which steps of users' playbooks may call. */
+  tell(name: string, value: unknown): void {
+    this.setFact(name, value)
   }
 
   count(target: string, outcome: Outcome | 'unreachable' | 'ignored'): void {
@@ -287,7 +297,7 @@ export class Run implements RunCore {
             return (found?.is === 'running' && found.publicAddress) || address
           }),
         varsOf: (host, role) => resolveVars(role, this.varsOf(host, role.name), view),
-        fact: <T>(name: string) => {
+        fact: <T>(name: Fact<T>) => {
           const of = this.#hostOfFact(name)
           return new Late(name, () => {
             const value = this.#facts.get(name) as T | undefined

@@ -63,7 +63,7 @@ export async function withPlay<T>(
 
 /** Under `--limit`: throws `needs-left-out`, exit 64, if a step needs a host that does not exist and is excluded. */
 export function refuseLeftOut(run: Run, steps: readonly Step[]): void {
-  if (!run.limited) return
+  if (!run.isPartial) return
   const missing = steps.flatMap(step => step.needs ?? []).flatMap(need => leftOut(run, need) ?? [])
   // Report a host that the user named before targets of all.
   const first = missing.find(({ who }) => run.takesPart(who)) ?? missing[0]

@@ -59,7 +59,7 @@ export interface Provider {
    * Returns problems that would keep hosts from being created now: `--check` reports them beside its plan, the real run
    * ends with the first. Throws errors in the inventory itself. Reads only.
    */
-  foresee?(): Promise<readonly Failure[]>
+  findBlockers?(): Promise<readonly Failure[]>
   /**
    * What this run will create or start that costs money from then on: `make 2 instances in ..., for ...`. Reads only.
    */
@@ -81,7 +81,7 @@ export interface Provider {
    * Advice if this name belongs to another operator's lab, whose hosts would be reported as absent. Undefined if there
    * is none. Reads only.
    */
-  another?(): Promise<Failure | undefined>
+  findNameConflict?(): Promise<Failure | undefined>
   /** CPU architecture of a host that may not exist yet, as `uname -m` or Go names it. Reads only. */
   architecture?(host: string): Promise<string | undefined>
   /** State of the inventory's hosts, and of those in `also`, which have left it. */
@@ -105,7 +105,7 @@ export interface Provider {
    * Parts of the lab that cost money by the hour, as last seen, and how to remove them: for a run that ends early.
    * Sends no request, because it may be called at any moment. Undefined if there are none.
    */
-  stillThere?(): Words | undefined
+  billableLeftovers?(): Words | undefined
   /** Resources that are applied on a host at its first login, before all others. */
   firstLogin?(host: string): readonly AnyResource[]
   /** Things that still carry the lab's name; called after everything was removed. */

@@ -131,7 +131,7 @@ export class Folding<T extends Foldable> {
       const heads = [...this.#queues.values()].map(([head]) => head as T).sort((a, b) => a.at - b.at)
       const [oldest] = heads
       if (oldest === undefined) return groups
-      const ripe = this.#ripe(heads)
+      const ripe = this.#flushDue(heads)
       const group = until === Infinity ? ripe[0] : ripe.find(each => isWhole(each, everyone))
       if (group === undefined && oldest.at > until) return groups
       groups.push(this.#shift(group ?? heads.filter(({ key }) => key === oldest.key)))
@@ -139,7 +139,7 @@ export class Folding<T extends Foldable> {
   }
 
   /** Returns the groups that are complete: every host that has the event has it next. */
-  #ripe(heads: readonly T[]): readonly (readonly T[])[] {
+  #flushDue(heads: readonly T[]): readonly (readonly T[])[] {
     const next = new Map<string, T[]>()
     for (const head of heads) next.set(head.key, [...(next.get(head.key) ?? []), head])
     return [...next].filter(([key, group]) => group.length === this.#left.get(key)).map(([, group]) => group)

@@ -52,11 +52,11 @@ export class LineScheduler {
       case 'resource.start':
         return this.#tally.check ? [] : this.#head()
       case 'wait':
-        return this.#options.live || this.#tally.check || !isNew(event, this.#tally) ? [] : this.#hear(event)
+        return this.#options.live || this.#tally.check || !isNew(event, this.#tally) ? [] : this.#onHostEvent(event)
       case 'resource.end':
       case 'host.ready':
       case 'host.unreachable':
-        return this.#hear(event)
+        return this.#onHostEvent(event)
       case 'progress': {
         const begins = !event.ended && !this.#options.live && !this.#tally.tasks.has(event.task)
         return this.#under(() => (begins ? this.#lines.begins(event) : this.#lines.progress(event)))
@@ -78,7 +78,7 @@ export class LineScheduler {
   }
 
   /** Returns lines that have waited long enough at `now`, in milliseconds since the epoch. */
-  ripe(now: number): readonly string[] {
+  flushDue(now: number): readonly string[] {
     return this.#tally.check ? [] : [...this.#plays.keys()].flatMap(play => this.#take(play, now - PATIENCE_MS))
   }
 
@@ -89,14 +89,14 @@ export class LineScheduler {
     return said
   }
 
-  #hear(event: Parameters<typeof hostLineOf>[0]): readonly string[] {
+  #onHostEvent(event: Parameters<typeof hostLineOf>[0]): readonly string[] {
     const hostLine = hostLineOf(event, this.#options.style, this.#options)
     if (!hostLine) return []
     const title =
       'play' in event ? event.play : [...this.#plays].find(([, { hosts }]) => hosts.includes(hostLine.host))?.[0]
     const play = title === undefined ? undefined : this.#plays.get(title)
     if (title === undefined || !play) return this.#under(() => this.#lines.groups([[hostLine]]))
-    const before = this.ripe(hostLine.at)
+    const before = this.flushDue(hostLine.at)
     play.folding.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
     if (this.#tally.check) return []
     const atOnce = this.#options.verbose || hostLine.word === 'failed' || hostLine.word === 'unreachable'

@@ -46,7 +46,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
     if (texts.length > 0) lastLine = Date.now()
   }
   const clock = setInterval(() => {
-    say(scheduler.ripe(Date.now()))
+    say(scheduler.flushDue(Date.now()))
     if (!tty) beat()
   }, TICK_MS)
   clock.unref()

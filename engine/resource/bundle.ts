@@ -19,7 +19,7 @@ export interface BundleEntry {
  * Returns the files and directories that can be written together with the first of a list: those that follow it
  * directly and differ as well. Empty if the first is not a file or directory itself.
  */
-export function bundleOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
+export function uploadGroupOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
   const own = first && entryOf(first, wanting)
   if (!own) return []
   const end = later.findIndex(({ puts, attempt }) => puts === undefined || attempt !== first.attempt)

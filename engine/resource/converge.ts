@@ -4,7 +4,7 @@ import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import type { Asked } from './ask.ts'
 import { runBatch } from './batch.ts'
-import { type BundleEntry, bundleOf, lookAhead } from './bundle.ts'
+import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import type { HostWriter } from './host.ts'
 import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
 import { type Explain, readTexts } from './show-texts.ts'
@@ -335,7 +335,7 @@ class ListRun {
       again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
-        bundle = bundleOf(this.#list.slice(index, index + lookAhead), other => this.#wanting(other))
+        bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#wanting(other))
         for (const companion of bundle) await target.claim?.(companion.resource)
         // Before the change as well as after it, so that a run that is killed between the two loses no restart.
         if (this.#isStamped(resource, index)) await this.#stamp(resource)

@@ -30,7 +30,7 @@ export interface AptResult {
 /** Runs `apt-get` and waits for apt's locks, reporting their holder. Returns status and output. */
 export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
   const attempt = (retries: number) =>
-    patiently(on, sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`, what)
+    withRetries(on, sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`, what)
   // apt retries silently, for minutes, so the cause is reported first.
   const result = await attempt(0)
   const [, url = '', cause] = (result.code !== 0 && fetchFailed.exec(result.output)) || []
@@ -59,7 +59,7 @@ export async function repairDpkg(on: HostShell): Promise<void> {
   const script = sh`
 set -- /var/lib/dpkg/updates/[0-9]*
 if [ -e "$1" ] || [ -n "$(dpkg --audit)" ]; then dpkg --configure -a ${keepConfiguration}; fi`
-  failIfBad(on, await patiently(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
+  failIfBad(on, await withRetries(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
 }
 
 /** Fetches the lists of all repositories, or of one, given by its file. Fails if any list cannot be fetched. */
@@ -76,7 +76,7 @@ export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
 
 /** Runs `dpkg --purge`, which refuses to remove any package that was not named. */
 export async function purge(on: HostShell, names: readonly string[]): Promise<void> {
-  const result = await patiently(on, sh`dpkg --purge -- ${names}`, `remove ${names.join(' ')}`)
+  const result = await withRetries(on, sh`dpkg --purge -- ${names}`, `remove ${names.join(' ')}`)
   failIfBad(on, result, `dpkg --purge ${names.join(' ')}`)
 }
 
@@ -104,7 +104,7 @@ const held = [
   /Unable to acquire the dpkg frontend lock \((?<lock>[^)]*)\)/,
 ]
 
-async function patiently(on: HostShell, command: string, what: string): Promise<AptResult> {
+async function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
   const ends = performance.now() + limitSeconds * 1000
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
   const script = `${environment}\nset +e; output=$(${command} 2>&1); printf '%s\\n%s\\n' "$?" "$output"`

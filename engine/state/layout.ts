@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** Paths in a lab's state folder. All folders are 0700. */
@@ -68,4 +68,16 @@ export function inBytes(size: string): number {
   return Number.parseInt(size, 10) * (size.endsWith('G') ? 2 ** 30 : 2 ** 20)
 }
 
-export const gigabytes = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
+export const formatGiB = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
+
+/** The file that says whose state folder this is. */
+export const recordName = 'identity.json'
+
+/** The entries of a state folder, without its lock and its record. */
+export const listContents = (folder: string): readonly string[] =>
+  foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== recordName)
+
+/** The record goes last, so that the folder of an interrupted `down` keeps its owner. */
+export function removeUnusedRecord(folder: string): void {
+  if (listContents(folder).length === 0) rmSync(join(folder, recordName), { force: true })
+}

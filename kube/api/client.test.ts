@@ -222,7 +222,8 @@ describe('waiting', () => {
     const writer = new ClusterWriter(client, (_, __, detail) => waits.push(detail), new AbortController().signal)
     const busy = { request: getNode, status, body: refusal(status, 'Busy') }
     server.script.push(busy, { request: getNode, body: nodeAnswer })
-    const ask = async () => (await client.call({ method: 'GET', path: '/api/v1/nodes/cp', plain: true })) !== undefined
+    const ask = async () =>
+      (await client.call({ method: 'GET', path: '/api/v1/nodes/cp', noRetry: true })) !== undefined
     await writer.until('the node', 60, async () => (await ask()) || 'no node')
     expect(waits).toEqual([`${status} Busy: no`])
   })

@@ -18,8 +18,8 @@ interface Call {
   readonly accept?: string
   /** Default: 15. */
   readonly timeoutSeconds?: number
-  /** Default: false, because a 429 to an eviction is a final answer. */
-  readonly plain?: boolean
+  /** For a request whose first response is final, as a 429 to an eviction is. */
+  readonly noRetry?: boolean
 }
 
 /** More would only queue in the API server, where their timeouts run. Reads are cheap and not limited. */
@@ -109,7 +109,7 @@ export class ApiClient {
     }
     const attempt = call.method === 'GET' ? exchange : () => this.#limit(exchange)
     try {
-      const response = await (call.plain ? attempt() : withPatience(attempt, patience))
+      const response = await (call.noRetry ? attempt() : withPatience(attempt, patience))
       return response.status === 401 && (await this.#renewed(wire)) ? this.send(call, check) : response
     } catch (error) {
       if (error instanceof NotPermitted) throw error.reason
@@ -220,12 +220,12 @@ function readStatus(body: string): ApiStatus {
 }
 
 /** Statuses after which a retry may succeed: overload, leader election, conflicting writes. */
-const passing = new Set([429, 500, 502, 503, 504])
+const transientStatuses = new Set([429, 500, 502, 503, 504])
 
 /** Number of retries, as in client-go 0.36 (rest/request.go), if the API answers so or drops the connection. */
 const mostRetries = 10
-/** Seconds to retry if the API does not answer. client-go has no limit, but a run should report this soon. */
-const mostOfSilence = 4
+/** Number of retries if the API does not answer. client-go has no limit, but a run should report this soon. */
+const mostRetriesIfSilent = 4
 
 interface Patience {
   /** Also retry on 409: another writer was faster. */
@@ -244,7 +244,7 @@ class NotPermitted extends Error {
   }
 }
 
-class Passing extends Error {
+class TransientError extends Error {
   readonly response: WireResponse
   constructor(response: WireResponse) {
     super(`status ${response.status}`)
@@ -263,7 +263,8 @@ export async function withPatience(
   const attempt = async (): Promise<WireResponse> => {
     const response = await send()
     if (isSchemaError(response.status, response.body)) return response
-    if (passing.has(response.status) || (conflicts && response.status === 409)) throw new Passing(response)
+    if (transientStatuses.has(response.status) || (conflicts && response.status === 409))
+      throw new TransientError(response)
     return response
   }
   try {
@@ -274,17 +275,17 @@ export async function withPatience(
       maxTimeout: 2000,
       randomize: true,
       onFailedAttempt: async ({ error, retriesLeft }) => {
-        if (error instanceof Passing && retriesLeft > 0) await sleep(retryAfterSeconds(error.response) * 1000)
+        if (error instanceof TransientError && retriesLeft > 0) await sleep(retryAfterSeconds(error.response) * 1000)
       },
       shouldRetry: ({ error, retriesConsumed }) => {
         if ((isCertificateError(error) && !hasPeers) || error instanceof NotPermitted) return false
         if (failsFast && /ECONNREFUSED|connection refused/i.test(error.message)) return false
-        const isThere = error instanceof Passing || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-        return isThere || retriesConsumed < mostOfSilence
+        const isThere = error instanceof TransientError || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+        return isThere || retriesConsumed < mostRetriesIfSilent
       },
     })
   } catch (error) {
-    if (error instanceof Passing) return error.response
+    if (error instanceof TransientError) return error.response
     throw error
   }
 }

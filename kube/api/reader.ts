@@ -217,7 +217,7 @@ export class ClusterReader {
   /** The KubeletConfiguration in effect on a node, from its kubelet's `/configz`. */
   async kubeletConfig(node: string): Promise<Readonly<Record<string, unknown>>> {
     const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/configz`
-    const call = { method: 'GET', path, plain: true } as const
+    const call = { method: 'GET', path, noRetry: true } as const
     return (await this.client.call<{ kubeletconfig: Record<string, unknown> }>(call)).kubeletconfig
   }
 

@@ -142,7 +142,7 @@ export class ClusterWriter extends ClusterReader {
       method: 'POST',
       path: `${pathOf(await this.client.servedKind({ apiVersion: 'v1', kind: 'Pod' }), { namespace, name })}/eviction`,
       body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { namespace, name } },
-      plain: true,
+      noRetry: true,
     })
     if (status === 429) return false
     if (status >= 400 && status !== 404)

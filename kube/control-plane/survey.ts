@@ -1,3 +1,4 @@
+import { defineFact } from '../../engine/play/fact.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
@@ -102,11 +103,11 @@ export interface Survey extends Members {
   readonly resets?: readonly string[]
 }
 
-export const surveyFact = 'control plane'
+export const surveyFact = defineFact<Survey>('control plane')
 
 /** Without the step `surveyControlPlane`, a playbook has one control plane, and leaves its settings alone. */
 export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
-  lab.fact<Survey>(surveyFact).value ?? {
+  lab.fact(surveyFact).value ?? {
     ...summarize(lab.name, new Map(lab.hostsOf(controlPlaneGroup).map(host => [host, absent]))),
     isNew: false,
     managesSettings: false,

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
 import { loadImage } from './archive.ts'
@@ -15,7 +16,7 @@ import type { ImageCache } from './image-cache.ts'
 import { askTool, runTool } from './tool.ts'
 
 /** What the builds of a run have in common. */
-export interface Workshop {
+export interface BuildEnvironment {
   /** Folder of a base image, if the mirror has made it. Without this function, any builder will do. */
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
@@ -26,46 +27,45 @@ export interface Workshop {
   readonly signal?: AbortSignal
 }
 
-/** Name of the fact with the workshop of this run. */
-export const workshopFact = 'workshop'
+export const buildEnvironmentFact = defineFact<BuildEnvironment>('workshop')
 
 /** Takes an image from the cache or builds it, and passes it to `use`; files of the build are deleted afterwards. */
 export async function withBuiltImage(
   context: ImageContext,
   use: (image: Image) => Promise<void>,
-  workshop: Workshop = {},
+  environment: BuildEnvironment = {},
 ): Promise<void> {
-  const known = await workshop.cache?.find(context)
+  const known = await environment.cache?.find(context)
   if (known) return use(known)
   const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
   try {
-    const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, workshop))
+    const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, environment))
     const image = await compressed(plain, folder)
     // Without room for a second copy, this lab still gets its image.
-    await workshop.cache?.keep(context, image).catch(() => undefined)
+    await environment.cache?.keep(context, image).catch(() => undefined)
     await use(image)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
 }
 
-async function buildImage(context: ImageContext, folder: string, workshop: Workshop): Promise<Image> {
-  const builder = await findBuilder(buildersFor(context, workshop))
+async function buildImage(context: ImageContext, folder: string, environment: BuildEnvironment): Promise<Image> {
+  const builder = await findBuilder(buildersFor(context, environment))
   const [prepared, scratch, into] = [join(folder, 'context'), join(folder, 'scratch'), join(folder, 'image')]
   await mkdir(scratch)
-  await prepareContext(context, prepared, workshop)
+  await prepareContext(context, prepared, environment)
   const order = { ...context, context: prepared, scratch, into }
-  await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, workshop) : builder.build(order))
+  await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, environment) : builder.build(order))
   return readImage(into, context.platform)
 }
 
 /** Only buildah takes base images from folders, without a change of this machine's own images. */
-const buildersFor = ({ bases }: ImageContext, { baseFolder }: Workshop): readonly Builder[] =>
+const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment): readonly Builder[] =>
   bases.length > 0 && baseFolder ? ownBuilder : builders
 
 async function buildOnBases(
   order: ImageContext & BuildOrder,
-  { baseFolder, layerFolder, emit, signal }: Workshop,
+  { baseFolder, layerFolder, emit, signal }: BuildEnvironment,
 ): Promise<void> {
   const bases = new Map<string, string>()
   for (const base of order.bases) {
@@ -103,9 +103,13 @@ export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
   context.program?.runtime ? [buildContext(context.program.runtime, context.platform), context] : [context]
 
 /** Throws if this machine lacks something that it needs to build those images that are not in the cache. Reads only. */
-export async function needToBuild(contexts: readonly ImageContext[], workshop: Workshop = {}): Promise<void> {
-  const builds = contexts.filter(context => !context.saved && !workshop.cache?.has(context)).flatMap(buildsFor)
-  for (const candidates of new Set(builds.map(context => buildersFor(context, workshop)))) await findBuilder(candidates)
+export async function needToBuild(
+  contexts: readonly ImageContext[],
+  environment: BuildEnvironment = {},
+): Promise<void> {
+  const builds = contexts.filter(context => !context.saved && !environment.cache?.has(context)).flatMap(buildsFor)
+  for (const candidates of new Set(builds.map(context => buildersFor(context, environment))))
+    await findBuilder(candidates)
   for (const context of builds) await context.program?.needs?.(context)
 }
 
@@ -135,12 +139,12 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
  * Copies a build context to `into`, and builds its program there: the image can then be `FROM scratch`, and its build
  * needs neither other images nor the network.
  */
-async function prepareContext(context: ImageContext, into: string, workshop: Workshop): Promise<void> {
+async function prepareContext(context: ImageContext, into: string, environment: BuildEnvironment): Promise<void> {
   const { program, platform } = context
   await copyContext(context, into)
   await program?.build(context, into)
   if (program?.runtime)
-    await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), workshop)
+    await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), environment)
   // A layer contains file times: the same sources must give the same layer tomorrow.
   for (const entry of await readdir(into, { recursive: true })) await lutimes(join(into, entry), 1, 1)
 }

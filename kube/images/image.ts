@@ -6,7 +6,7 @@ import { labRegistry } from '../registry/identity.ts'
 import type { Image } from '../registry/oci-layout.ts'
 import { checkAccount, type OutsideRegistry, outsideRegistry } from '../registry/outside.ts'
 import { type RegistryReader, type RegistryWriter, registry } from '../registry/target.ts'
-import { type Workshop, withBuiltImage } from './build.ts'
+import { type BuildEnvironment, withBuiltImage } from './build.ts'
 import type { ImageContext } from './context.ts'
 
 /** Digest of the image with the wanted tag. */
@@ -22,7 +22,7 @@ interface ImageState {
 export function image(
   context: ImageContext,
   place = labPlace,
-  workshop?: Late<Workshop>,
+  environment?: Late<BuildEnvironment>,
   buildInLab?: () => Promise<boolean> | undefined,
 ): Resource<ImageState, RegistryWriter> {
   const { name, tag } = context
@@ -40,7 +40,7 @@ export function image(
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
     async apply(on) {
       if (!context.saved && (await buildInLab?.())) return
-      await withBuiltImage(context, built => push(on, context, built, place), workshop?.value)
+      await withBuiltImage(context, built => push(on, context, built, place), environment?.value)
     },
   }
 }

@@ -9,6 +9,7 @@ import {
   type ServerCertificate,
   writePrivateFile,
 } from '../../engine/pki/authority.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 
 /**
@@ -78,3 +79,5 @@ async function makePassword(folder: string): Promise<Stored> {
   await writePrivateFile(file(folder), `${JSON.stringify(made)}\n`)
   return made
 }
+
+export const registryFact = defineFact<RegistryIdentity>('registry')

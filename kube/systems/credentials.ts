@@ -9,6 +9,7 @@ import {
   type ServerCertificate,
   writePrivateFile,
 } from '../../engine/pki/authority.ts'
+import { defineFact, type Fact } from '../../engine/play/fact.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import type { CredentialsSpec } from './system.ts'
 
@@ -24,13 +25,14 @@ export const certificateDays = 90
 const noCertificate: ServerCertificate = { certificate: '', key: new Secret('', { mixed: true }) }
 
 /** Name of the fact that provides them to roles: `credentials of the file manager`. */
-export const credentialsFact = (system: string): string => `credentials of the ${system.replaceAll('-', ' ')}`
+export const credentialsFact = (system: string): Fact<Credentials> =>
+  defineFact(`credentials of the ${system.replaceAll('-', ' ')}`)
 
 /**
  * Fact with the addresses at which this machine reaches the lab's applications, provided by the lab's credentials step:
  * that of the load balancer, or those of all workers.
  */
-export const wayInFact = 'addresses of the way in'
+export const wayInFact = defineFact<readonly string[]>('addresses of the way in')
 
 type Tokens = Readonly<Record<string, string>>
 const stored = z.record(z.string().endsWith('Token'), z.string().min(40))

@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
 import type { Check } from '../../engine/play/checks.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import type { Resolved, RoleView, Var } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -147,14 +148,14 @@ function validateFields(name: string, where: string, given: object, fields: obje
   })
 }
 
-/** Name of the fact with the systems that a lab may have. */
-export const systemsFact = 'systems'
+/** The systems that a lab may have. */
+export const systemsFact = defineFact<readonly AnySystem[]>('systems')
 
-/** Name of the fact with the value of `up --app`. */
-export const selectedAppFact = 'selected app'
+/** The value of `up --app`. */
+export const selectedAppFact = defineFact<string>('selected app')
 
 /** The only system whose images and objects this run builds, applies and prunes; undefined without `up --app`. */
-export const selectedApp = (view: RoleView): string | undefined => view.lab.fact<string>(selectedAppFact).value
+export const selectedApp = (view: RoleView): string | undefined => view.lab.fact(selectedAppFact).value
 
 export interface UsedSystem {
   readonly system: AnySystem
@@ -163,7 +164,7 @@ export interface UsedSystem {
 
 /** Systems that this lab has, each after those that it requires. */
 export const systemsOf = (view: RoleView): readonly UsedSystem[] =>
-  usedSystems(view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? [], view)
+  usedSystems(view.lab.fact(systemsFact).value ?? [], view)
 
 /**
  * Throws `system-invalid` if one requires an unknown system, one that its variables disable, or itself through others.

@@ -1,3 +1,4 @@
+import { defineFact } from '../../engine/play/fact.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
@@ -19,11 +20,11 @@ export interface Upgrade {
   readonly outdated: { readonly [host: string]: Installed }
 }
 
-export const upgradeFact = 'upgrade'
+export const upgradeFact = defineFact<Upgrade>('upgrade')
 
 type View = Pick<RoleView, 'lab'>
 
-export const upgradeOf = ({ lab }: View): Upgrade | undefined => lab.fact<Upgrade>(upgradeFact).value
+export const upgradeOf = ({ lab }: View): Upgrade | undefined => lab.fact(upgradeFact).value
 
 /** Undefined unless the host still has to be upgraded. */
 export const installedVersion = (view: View, host: string, program: Program): string | undefined =>

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { loadInventory } from '../../engine/inventory/load.ts'
-import { gigabytes, inBytes } from '../../engine/state/layout.ts'
+import { formatGiB, inBytes } from '../../engine/state/layout.ts'
 import { neededFor } from '../../providers/local/preflight.ts'
 import * as roles from '../inventory/roles.ts'
 
@@ -18,7 +18,7 @@ const given = lab.hosts.map(({ size }) => inBytes(String(size.memory)))
 const { memory, disk } = neededFor(given)
 
 it('all documents name the memory and disk that the built-in inventory needs', () => {
-  const [needed, most] = [[memory, disk].map(gigabytes), gigabytes(given.reduce((sum, bytes) => sum + bytes, 0))]
+  const [needed, most] = [[memory, disk].map(formatGiB), formatGiB(given.reduce((sum, bytes) => sum + bytes, 0))]
   expect(read('inventory/local.yaml').replaceAll(/\n# /g, ' ')).toContain(
     `for the hosts ${needed[0]} of memory and ${needed[1]} of disk that are free`,
   )
@@ -27,7 +27,7 @@ it('all documents name the memory and disk that the built-in inventory needs', (
   expect(guide).toMatch(new RegExp(`^\\| their disks \\| ${needed[1]} \\| `, 'm'))
   expect(guide).toContain('55 % of the memory')
   expect(neededFor([100]).memory).toBeCloseTo(55)
-  expect(gigabytes(neededFor([0]).disk)).toBe(gigabytes(2.5e9))
+  expect(formatGiB(neededFor([0]).disk)).toBe(formatGiB(2.5e9))
 })
 
 it('the README requires at least as much', () => {

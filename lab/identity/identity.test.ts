@@ -2,11 +2,12 @@ import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
-import { readLabRecord, recordName } from '../../engine/play/lab-record.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+import { recordName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
 import { readTree, stepOf, TestMachine } from '../testing/machine.ts'
+import { readLabRecord } from './record.ts'
 
 suiteNeeds('linux')
 

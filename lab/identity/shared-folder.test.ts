@@ -5,10 +5,11 @@ import { beforeEach, expect, test } from 'vitest'
 import { openAuthority } from '../../engine/pki/authority.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
-import { listKeys, recordName } from '../../engine/play/lab-record.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { recordName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { TestMachine } from '../testing/machine.ts'
+import { listKeys } from './record.ts'
 
 suiteNeeds('linux')
 

@@ -1,7 +1,7 @@
 // Whether the scheduler can place the lab's pods, judged by the inventory and the manifests alone.
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { gigabytes, inBytes } from '../../engine/state/layout.ts'
+import { formatGiB, inBytes } from '../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
@@ -106,7 +106,7 @@ export function findShortage(
     const unplaced = findUnplaced(demands, nodes, resources, certainly ? 'any' : 'spread')
     if (unplaced.length === 0) continue
     const show = ({ memory, cpu }: Amounts) =>
-      resources.map(each => (each === 'cpu' ? `${cpu}m` : gigabytes(memory))).join(' and ')
+      resources.map(each => (each === 'cpu' ? `${cpu}m` : formatGiB(memory))).join(' and ')
     const workers = nodes.filter(node => lab.hosts.some(host => host.name === node.name && isWorker(host)))
     const size = Object.entries(findWorkerSize(lab, objects)).map(pair => pair.join(': '))
     const largest = unplaced

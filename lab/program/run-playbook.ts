@@ -25,15 +25,21 @@ import { useDigestKey } from '../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
-import { workshopFact } from '../../kube/images/build.ts'
+import { buildEnvironmentFact } from '../../kube/images/build.ts'
+import { registryFact } from '../../kube/registry/identity.ts'
+import { sourceFact } from '../../kube/source.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
 import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
+import { builderFact } from '../../roles/images/builder.ts'
+import { platformFact } from '../../roles/images/platform.ts'
 import { prunedFact, writesFact } from '../../roles/manifests/role.ts'
+import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
+import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds } from '../inventory/lab-needs.ts'
@@ -43,10 +49,11 @@ import { providerFor, providers } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
+import { upPhases } from './phases.ts'
 import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
+import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './validation.ts'
 import * as vocabulary from './vocabulary.ts'
-import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
 import { findApp, type Round } from './watch.ts'
 
 /** Groups that the lab's roles use. */
@@ -54,12 +61,12 @@ const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry',
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
 const labFacts = [
-  'source',
-  'registry',
-  'platform',
-  'builder',
-  'nodes that leave',
-  workshopFact,
+  sourceFact,
+  registryFact,
+  platformFact,
+  builderFact,
+  leavingNodesFact,
+  buildEnvironmentFact,
   surveyFact,
   upgradeFact,
   fillsExportFact,
@@ -92,7 +99,12 @@ export async function runPlaybook(
   }
   if (plan || options.out) useDigestKey(planKey())
   const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder })
-  const words = { ...vocabulary, ownRoles, roles: strictWords(name, 'role', vocabulary.roles) }
+  const words = {
+    ...vocabulary,
+    ownRoles,
+    phases: upPhases(ownRoles),
+    roles: strictWords(name, 'role', vocabulary.roles),
+  }
   const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
   const roles = list.flatMap(step => step.roles)
   const doubts: string[] = []
@@ -162,20 +174,21 @@ export async function runPlaybook(
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !acts || options.check || options.json
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
+  const purpose = purposeOf(name, checked)
+  const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
   const run = (
     options: Options,
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: checked, exclusive: acts, tells: about.tells },
+      { name, steps: checked, exclusive: acts, tells: about.tells, buildsLab: purpose.buildsLab },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
         options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
         reporters: more.reporters ?? reporters,
         warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
-        doubts: ignored,
-        ...(about.removesOrphans && { recover: recoverOrphans(options.extra.orphans === true) }),
+        locate: search => locateLab(search, { ...purpose, yes: options.yes, ignored, recover }),
         command,
         ...(about.quiet ? {} : { unread }),
         leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
@@ -203,11 +216,11 @@ export async function runPlaybook(
 
 /** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */
 export const recoverOrphans =
-  (isRequested: boolean): NonNullable<PlaybookContext['recover']> =>
+  (isRequested: boolean): Recover =>
   async (providerAt, { name, key, isNew }) => {
     const provider = await providerAt(stateFolder(key))
     if (!isRequested && !(await provider.isOrphaned?.())) return undefined
-    if (!isNew && !(await provider.another?.())) {
+    if (!isNew && !(await provider.findNameConflict?.())) {
       if (!isRequested) return undefined
       throw usageError({
         message: `The lab ${name} still has its state folder, so --orphans removed nothing`,

@@ -15,7 +15,7 @@ import { objectsOf } from '../inventory/lab-apps.ts'
 import { chosenSystems } from '../inventory/lab-systems.ts'
 import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
 import { needCluster } from './login.ts'
-import { workshopOf } from './mirror.ts'
+import { buildEnvironmentOf } from './mirror.ts'
 
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 export const needPlatform = (): Step =>
@@ -61,8 +61,8 @@ export const buildAhead = (): Step =>
     title: 'Build images',
     async perform(run) {
       const view = run.view(sharedTarget)
-      if (run.options.check || run.limited || buildsInLab(view)) return
-      const workshop = workshopOf(run)
+      if (run.options.check || run.isPartial || buildsInLab(view)) return
+      const workshop = buildEnvironmentOf(run)
       const missing = allImages(view).filter(image => !workshop.cache?.has(image))
       // The push asks again, and reports a refusal.
       if (missing.length > 0) run.lease?.permit().catch(() => undefined)
@@ -75,7 +75,7 @@ export const appAddresses = (): Step =>
   defineStep({
     title: 'Print the addresses of the apps',
     async perform(run) {
-      if (run.options.check || run.limited || !run.lab.apps) return
+      if (run.options.check || run.isPartial || !run.lab.apps) return
       const view = run.view(sharedTarget)
       // The lab is complete by now: a hint must not fail the run.
       const live = await listServices(run).catch(() => [])

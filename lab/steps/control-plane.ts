@@ -51,7 +51,7 @@ export const overlapIfNewAndSingle = overlapIf(run => !isHighlyAvailable(run.vie
 /** Before any setting changes: without leader election, only one control plane may be left. */
 export const removeControlPlanes = (): Step =>
   ifFound(
-    (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.limited,
+    (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.isPartial,
     inOrder(play('Remove members of the control plane', { on: nodes, roles: [controlPlaneLeave] }), remindOfKeys()),
   )
 
@@ -119,7 +119,7 @@ export const encryptSecrets = (): Step =>
 /** After every client has the address of the one control plane. That host is last, because the survey asks it. */
 export const removeApiProxy = (): Step =>
   ifFound(
-    ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.limited,
+    ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.isPartial,
     inOrder(
       play('Remove the API proxy from the workers', { on: 'workers', roles: [noApiProxy] }),
       play('Remove the API proxy from the control plane', { on: controlPlaneGroup, roles: [noApiProxy] }),

@@ -47,9 +47,9 @@ export function credentials(): Step {
           resource: made(run, name, store, tokens),
         })),
       )
-      for (const { name, store } of stores) run.tell(credentialsFact(name), await store.existing())
-      run.tell(nodesFact, addressesOfNodes(run))
-      run.tell(wayInFact, ingressAddresses(run))
+      for (const { name, store } of stores) run.setFact(credentialsFact(name), await store.existing())
+      run.setFact(nodesFact, addressesOfNodes(run))
+      run.setFact(wayInFact, ingressAddresses(run))
     },
   })
 }
@@ -61,11 +61,11 @@ export function noClients(): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const known = run.view(sharedTarget).lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
+      const known = run.view(sharedTarget).lab.fact(systemsFact).value ?? []
       const files = known.flatMap(system =>
         noAccess(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
-      if (run.limited) return
+      if (run.isPartial) return
       await playResources(run, title, sharedTarget, [
         ...files,
         ...mergedContexts(run).map(resource => ({ role: 'clients', resource })),

@@ -2,6 +2,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../engine/inventory/command-for.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import { withRetiredHosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -19,10 +20,10 @@ import { systemsIn } from '../inventory/lab-systems.ts'
 import { isOnHost, listVolumes, tryRead } from './host-data.ts'
 
 /** Name of the fact that a restore publishes: whether it fills the export. */
-export const fillsExportFact = 'restore fills the export'
+export const fillsExportFact = defineFact<boolean>('restore fills the export')
 
 /** Undefined outside a restore. */
-const fillsExport = (run: Run): boolean | undefined => run.view(cluster.name).lab.fact<boolean>(fillsExportFact).value
+const fillsExport = (run: Run): boolean | undefined => run.view(cluster.name).lab.fact(fillsExportFact).value
 
 /** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
 export const needExportedData = (): Step =>

@@ -10,7 +10,7 @@ import { isDataFolder } from '../../kube/backup/objects.ts'
 import { type EtcdMember, etcdHostsOf, findEtcdHosts, hasQuorum, readMembers } from '../../kube/control-plane/etcd.ts'
 import { locateVolume, showVolume, volumeKind } from '../../kube/nodes/data.ts'
 import { readerOf } from '../../kube/nodes/target.ts'
-import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
 import { localStorage } from '../../roles/local-storage/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { hasCluster } from '../inventory/own-roles.ts'
@@ -18,7 +18,7 @@ import { hasCluster } from '../inventory/own-roles.ts'
 /** The folders in which a node may keep volumes, also one that has left the inventory. */
 export function nodeFolders(run: Run, host: string): readonly { readonly host: string; readonly path: string }[] {
   const view = run.view(host)
-  const known = view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
+  const known = view.lab.fact(systemsFact).value ?? []
   const paths = [
     ...known.flatMap(({ dataFolders = [] }) => dataFolders),
     ...systemsIn(run).flatMap(({ use: { storage } }) =>
@@ -107,7 +107,7 @@ export async function findDiskLosses(run: Run, hosts: readonly string[]): Promis
 
 /** What etcd loses if these hosts go without leaving it first. */
 export async function findEtcdLosses(run: Run, going: readonly string[]): Promise<readonly HostLoss[]> {
-  const hosts = run.limited ? await findEtcdHosts(run.reach()) : etcdHostsOf(run.reach())
+  const hosts = run.isPartial ? await findEtcdHosts(run.reach()) : etcdHostsOf(run.reach())
   if (!hosts.some(host => going.includes(host))) return []
   const loss = (what: string, detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
   const staying = hosts.filter(host => !going.includes(host) && run.found.get(host)?.is !== 'absent')

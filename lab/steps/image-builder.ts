@@ -1,5 +1,5 @@
 import { AndamioError } from '../../engine/errors.ts'
-import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { endsAtOnce, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
@@ -13,7 +13,7 @@ import { installHere } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
-import { workshopOf } from './mirror.ts'
+import { buildEnvironmentOf } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
 const builder = 'buildah'
@@ -28,7 +28,7 @@ export function imageBuilder(): Step {
     async perform(run: Run): Promise<void> {
       await findPlatform(run)
       refuseForeignArchives(run)
-      if (buildsInLab(run.view(sharedTarget))) return run.tell(builderFact, buildInLab(run))
+      if (buildsInLab(run.view(sharedTarget))) return run.setFact(builderFact, buildInLab(run))
       const images = imagesToBuild(run)
       const against = await whyNotBuilt(run, images)
       if (against === undefined) return
@@ -37,10 +37,10 @@ export function imageBuilder(): Step {
         return
       }
       // Problems with the hosts are reported first: without hosts nothing is built.
-      await refuseForeseen(run)
+      await refuseBlockers(run)
       if (!canInstall(run, against)) throw new AndamioError(against)
       await installBuilder(run.emit)
-      await needToBuild(images, workshopOf(run))
+      await needToBuild(images, buildEnvironmentOf(run))
     },
   })
 }
@@ -80,7 +80,7 @@ const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labReg
 
 async function whyNotBuilt(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
   try {
-    await needToBuild(images, workshopOf(run))
+    await needToBuild(images, buildEnvironmentOf(run))
     return undefined
   } catch (error) {
     return failureOf(error)

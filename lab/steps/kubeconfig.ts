@@ -32,7 +32,7 @@ export const updateKubeconfig = (): Step =>
     async perform(run: Run): Promise<void> {
       const path = join(run.stateFolder, 'kubeconfig')
       const server = await readServer(path, run.lab.name)
-      if (run.limited || server === undefined) return
+      if (run.isPartial || server === undefined) return
       const file = kubeconfig(run, path)
       const contexts = mergedContexts(run, file)
       if (server === forwardedServer && contexts.length === 0 && (await expiryOf(path)) === null) return

@@ -4,7 +4,7 @@ import { usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -13,7 +13,7 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import { counted } from '../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { buildsFor, type Workshop, workshopFact } from '../../kube/images/build.ts'
+import { type BuildEnvironment, buildEnvironmentFact, buildsFor } from '../../kube/images/build.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
@@ -38,7 +38,7 @@ export function mirror(): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      run.tell(workshopFact, workshopOf(run))
+      run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
       const steps = await withSpares(run.lab, mirrorStepsFor(run))
       if (steps.length === 0) return
       const missing = await stepsToBuild(cacheFolder(), steps)
@@ -63,7 +63,7 @@ async function withSpares(lab: LabHosts, steps: readonly MirrorStep[]): Promise<
 
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
 async function checkBeforeBuilding(run: Run): Promise<void> {
-  await refuseForeseen(run)
+  await refuseBlockers(run)
   await checkMachine()
 }
 
@@ -115,11 +115,11 @@ export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
 }
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */
-export const workshopOf = ({
+export const buildEnvironmentOf = ({
   lab,
   emit,
   signal,
-}: Pick<Run, 'emit' | 'signal'> & { readonly lab: Pick<LabHosts, 'source'> }): Workshop => ({
+}: Pick<Run, 'emit' | 'signal'> & { readonly lab: Pick<LabHosts, 'source'> }): BuildEnvironment => ({
   emit,
   signal,
   cache: new ImageCache(join(cacheFolder(), 'images', lab.source)),

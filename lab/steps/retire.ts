@@ -4,11 +4,11 @@ import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { stopIfFailed } from '../../engine/play/stop.ts'
 import type { HostLoss } from '../../engine/report/events.ts'
-import type { OtherClients } from '../../engine/resources/nfs-export.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../kube/api/errors.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { findDrainLosses, onlyNodes, strayNodes } from '../../kube/kubeadm/only-nodes.ts'
+import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { recordExport, refuseEmptyExport, refuseLostExport } from './export-move.ts'
 import { findDiskLosses } from './host-data.ts'
 
@@ -26,8 +26,8 @@ export function askToRetire(): Step {
       await refuseLostExport(run)
       const leaving = [...new Set([...retiredHosts(run), ...(await earlyStrays(run))])]
       if (leaving.length === 0) return
-      run.tell('nodes that leave', 'kept' satisfies OtherClients)
-      if (run.limited) return
+      run.setFact(leavingNodesFact, 'kept')
+      if (run.isPartial) return
       await refuseEmptyExport(run)
       await confirm(run, leaving)
     },
@@ -45,7 +45,7 @@ export function retire(after?: Step): Step {
     groups: after?.groups ?? [],
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (run.limited) return
+      if (run.isPartial) return
       const { nodes, hosts } = await withPlay(run, title, [cluster.name], async () => {
         // In check mode, the resources around this play report an API that does not answer as unknown.
         const nodes = await strays(run).catch(error =>

@@ -8,10 +8,15 @@ import { type Answer, absent, onOperator, present, type Resource } from '../../e
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { upstreamVersion } from '../../kube/package-lists.ts'
-import { existingRegistryIdentity, labRegistry, openRegistryIdentity } from '../../kube/registry/identity.ts'
-import { desiredVersion, pinnedVersion } from '../../kube/source.ts'
+import {
+  existingRegistryIdentity,
+  labRegistry,
+  openRegistryIdentity,
+  registryFact,
+} from '../../kube/registry/identity.ts'
+import { desiredVersion, packagesFact, pinnedVersion, sourceFact } from '../../kube/source.ts'
 import { findInstalledSource, type Installed, readInstalled } from '../../kube/source-installed.ts'
-import { type Offer, originsFrom, type Platform, upstreamOffer, versionsFrom } from '../../kube/upstream.ts'
+import { type Offer, offerFact, originsFrom, type Platform, upstreamOffer, versionsFrom } from '../../kube/upstream.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
 import { listHaproxyPackages } from '../../mirror/haproxy.ts'
 import {
@@ -39,19 +44,19 @@ export function supply(): Step {
       if (!run.options.check) await warnOfBrokenProxies(run)
       if (run.lab.source === 'upstream') {
         // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
-        for (const { name } of run.lab.hosts) run.tell(`packages of ${name}`, undefined)
-        run.tell('upstream offer', undefined)
-        await tellUpstream(run)
+        for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
+        run.setFact(offerFact, undefined)
+        await provideUpstream(run)
         // The architecture of a virtual machine is only certain once it runs.
         await findPlatform(run)
       } else await serve(run)
-      await tellRegistry(run)
+      await provideRegistry(run)
     },
   })
 }
 
 /** Provides the source, and the versions that hosts without packages will get: `packages of HOST`. */
-async function tellUpstream(run: Run): Promise<void> {
+async function provideUpstream(run: Run): Promise<void> {
   const { check, playbook } = run.options
   const view = run.view(sharedTarget)
   const origins = originsFrom(run.lab.vars.upstream)
@@ -66,16 +71,16 @@ async function tellUpstream(run: Run): Promise<void> {
   const installed = findInstalledSource(judged, origins, pinnedVersion(view))
   const needsNothing = installed !== undefined || (nodes.length > 0 && judged.length === 0)
   let offer: Offer = { kubernetes: undefined, docker: () => undefined, unread: [] }
-  if (needsNothing && playbook !== 'doctor') run.tell('source', installed && (await renewKeys(run, installed)))
+  if (needsNothing && playbook !== 'doctor') run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
   else {
-    run.tell('source', await readUpstream(run))
+    run.setFact(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])
     offer = await upstreamOffer(origins, known, run.signal, desiredVersion(view))
   }
-  run.tell('upstream offer', offer)
+  run.setFact(offerFact, offer)
   const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
   for (const [host, platform] of platforms)
-    run.tell(`packages of ${host}`, versionsFrom(offer, { platform, controlPlane }))
+    run.setFact(packagesFact(host), versionsFrom(offer, { platform, controlPlane }))
   if (offer.unread.length > 0) run.emit({ type: 'notice', level: 'warning', text: `${describeUnread(offer)}.` })
 }
 
@@ -103,7 +108,7 @@ export function noSupply(): Step {
     title: 'Stop supplying packages and images',
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (run.limited) return
+      if (run.isPartial) return
       await playServer(run, noServer(run))
     },
   })
@@ -113,7 +118,7 @@ async function serve(run: Run): Promise<void> {
   await playServer(run, server(run))
   const options = await serveOptions(run)
   const source = options && (await mirrorSource(options).catch(unlessChecking(run)))
-  if (source) run.tell('source', { ...source, listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()) })
+  if (source) run.setFact(sourceFact, { ...source, listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()) })
 }
 
 /** The mirror's keys are unknown until it is built: check mode then shows what depends on them as late. */
@@ -180,12 +185,12 @@ const contentOf = (run: Run): Omit<ServeOptions, 'address' | 'authority'> => ({
 })
 
 /** Certificate and password of the lab's registry: created on the first run, only read in check mode. */
-async function tellRegistry(run: Run): Promise<void> {
+async function provideRegistry(run: Run): Promise<void> {
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   const address = host && run.view(host).lab.addressOf(host).value
   if (address === undefined) return
-  run.tell(
-    'registry',
+  run.setFact(
+    registryFact,
     run.options.check
       ? await existingRegistryIdentity(run.stateFolder, address)
       : await openRegistryIdentity(run.stateFolder, run.lab.name, address),

@@ -61,14 +61,14 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
   const isDemoted = survey.leavers.some(
     ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
   )
-  if (run.limited && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
+  if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
   if (survey.members.length === 0) throwIf(await controlPlaneLeft(run))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
-  run.tell(surveyFact, survey)
+  run.setFact(surveyFact, survey)
   const isEarlier =
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
   if (!isEarlier) throwIf(repairBlocker)
-  else if (!(await agreesToRepair(run, repairBlocker))) run.tell(surveyFact, { ...survey, managesSettings: false })
+  else if (!(await agreesToRepair(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
 }
 
 export function throwIf(failure: Failure | undefined): void {

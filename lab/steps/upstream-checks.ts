@@ -40,7 +40,7 @@ import { readAccess } from '../../kube/upstream-access.ts'
 import { companionsOf, corednsImage, etcdImage, images, kubernetesImages, officialImages } from '../../kube/versions.ts'
 import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../roles/images/role.ts'
-import { workshopOf } from './mirror.ts'
+import { buildEnvironmentOf } from './mirror.ts'
 
 export interface UpstreamCheck {
   readonly id: string
@@ -62,7 +62,7 @@ export function listUpstreamChecks(
   const origins = originsFrom(lab.vars.upstream)
   const creates = (group: string): boolean => run.hostsIn(group).some(host => run.found.get(host)?.is === 'absent')
   const createsNode = creates('cluster') && run.options.onlyRoles === undefined
-  const isNew = !hasHosts(run) && !run.limited
+  const isNew = !hasHosts(run) && !run.isPartial
   // A lab with its own copies of both repositories is in a closed network: public servers say nothing about it.
   const isClosed = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
   const architecture = platformOf(view).split('/')[1] ?? 'amd64'
@@ -280,7 +280,7 @@ async function checkBuilds(run: Run, architecture: string): Promise<string> {
     })
   }
   if (buildsInLab(view) && lab.hosts.every(host => plannedOs(lab, host)?.codename === 'jammy'))
-    await needToBuild(builds, workshopOf(run)).catch((error: Error) => {
+    await needToBuild(builds, buildEnvironmentOf(run)).catch((error: Error) => {
       throw new AndamioError({
         code: 'builder-unfit',
         message: 'Hosts with Ubuntu 22.04 cannot build images, and neither can this machine',

@@ -5,7 +5,7 @@ import { explainRequestError } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { existingAuthority } from '../../engine/pki/authority.ts'
 import { CheckFailed } from '../../engine/play/checks.ts'
-import { endsAtOnce, refuseForeseen, sharedTarget } from '../../engine/play/hosts.ts'
+import { endsAtOnce, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
@@ -34,7 +34,7 @@ export function needUpstream(): Step {
       for (const host of run.hostsIn('all')) readAccess(run.view(host))
       const { playbook, check } = run.options
       if (run.lab.source !== 'upstream' || (playbook !== 'doctor' && (await isBuilt(run)))) return
-      if (!check) await refuseForeseen(run)
+      if (!check) await refuseBlockers(run)
       await findPlatform(run)
       const results = await runChecks(run)
       for (const text of new Set(results.flatMap(({ warning }) => warning ?? [])))

@@ -29,6 +29,7 @@ import { labHere } from '../../providers/testing/lab-here.ts'
 import type { CallResult } from '../../providers/testing/stand-in.ts'
 import { vagrantProvider } from '../../providers/vagrant/provider.ts'
 import { VagrantStandIn } from '../../providers/vagrant/testing/stand-in.ts'
+import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
   ...{ title: 'Test', roles: [], groups: [] },
@@ -44,6 +45,8 @@ export const readTree = (folder: string): Record<string, string> =>
   )
 
 interface More extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check' | 'yes' | 'pruneData'>> {
+  readonly doubts?: readonly string[]
+  readonly recover?: Recover
   onEvent?(): void
 }
 
@@ -85,13 +88,16 @@ export class TestMachine {
   }
 
   async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
-    const { check = false, yes = true, pruneData = false, onEvent, ...context } = more
+    const { check = false, yes = true, pruneData = false, onEvent, doubts, recover, ...context } = more
+    const purpose = purposeOf(name, steps)
     let folder = ''
     const noteFolder = stepOf(run => {
       folder = run.stateFolder
     })
     const { exit, events } = await performSteps([noteFolder, ...steps], {
       exclusive: true,
+      buildsLab: purpose.buildsLab,
+      locate: search => locateLab(search, { ...purpose, yes, ignored: doubts, recover }),
       lab,
       options: { playbook: name, check, yes, pruneData },
       command: name,
@@ -157,7 +163,7 @@ const callOf =
 
 export function withoutBoot(context: ProviderContext, path: string): Provider {
   const images = new Map(context.lab.hosts.map(({ name }) => [name, { path, flavour: 'base' as const }]))
-  const { foresee: _, another: __, ...provider } = localProvider(context, { kernel: '', images })
+  const { findBlockers: _, findNameConflict: __, ...provider } = localProvider(context, { kernel: '', images })
   const isFile = ({ kind }: AnyResource): boolean => /-(key|disk)$/.test(kind)
   const onlyFiles = ({ shared, hosts }: ProviderPlan): ProviderPlan => ({
     shared: shared.filter(isFile),

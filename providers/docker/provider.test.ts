@@ -38,7 +38,7 @@ async function remove(): Promise<string[]> {
   const removed = await convergeHere({ shared: [], hosts })
   return [...removed, ...(await convergeHere({ shared, hosts: new Map() }))].sort()
 }
-const troubles = async (hosts?: Record<string, object>) => (await provider(hosts)).foresee?.()
+const troubles = async (hosts?: Record<string, object>) => (await provider(hosts)).findBlockers?.()
 
 describe('a lab', () => {
   it('becomes containers that are labelled and have our keys, and a second run changes nothing', async () => {

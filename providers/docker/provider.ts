@@ -9,7 +9,7 @@ import { type Found, orphanAdvice, type Provider, type ProviderContext } from '.
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { everyHost, gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { everyHost, formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { addressIn, readRecord } from '../../engine/state/subnet.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../shared/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
@@ -63,7 +63,7 @@ export async function dockerProvider(
     const containers = await Promise.all(names.map(name => containerOf(client, layout, name)))
     return containers.some(container => container === undefined || container.state === 'created')
   }
-  // If docker does not answer, `foresee` says why.
+  // If docker does not answer, `findBlockers` says why.
   const architecture = once(() =>
     client.engine().then(
       engine => engine.architecture,
@@ -292,7 +292,7 @@ function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: re
     })
   if (memory > engine.memory)
     refuse(
-      `the hosts need about ${gigabytes(memory)} of memory, and it has ${gigabytes(engine.memory)}`,
+      `the hosts need about ${formatGiB(memory)} of memory, and it has ${formatGiB(engine.memory)}`,
       `Use fewer hosts in ${lab.file}; --inventory small fits 4 GiB.`,
     )
   if (cpus > engine.cpus)

@@ -2,7 +2,7 @@ import type { InternetGateway, RouteTable, Subnet, Vpc } from '@aws-sdk/client-e
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type CallName, type Ec2Api, ownerOf } from './api.ts'
-import { type Clock, patiently } from './retry.ts'
+import { type Clock, withRetries } from './retry.ts'
 import {
   idTag,
   type Marked,
@@ -158,7 +158,7 @@ export class Account {
   }
 
   /**
-   * Sends a call, with retries (see `patiently`). Throws a `ServiceError` if EC2 refuses it. `once`: never repeat a
+   * Sends a call, with retries (see `withRetries`). Throws a `ServiceError` if EC2 refuses it. `once`: never repeat a
    * call that may have been carried out, because it would take effect twice.
    */
   async call<T>(name: CallName, send: (api: Ec2Api) => Promise<T>, { once = false } = {}): Promise<T> {
@@ -171,7 +171,7 @@ export class Account {
     const ofTheLab = this.#parts.ownNetwork ? madeThingsAndNetwork : madeThings
     const made = takesNotFound.test(name) ? undefined : ofTheLab
     try {
-      return await patiently(name, () => send(api), { clock, region, signal, waiting, once, reads: !writes, made })
+      return await withRetries(name, () => send(api), { clock, region, signal, waiting, once, reads: !writes, made })
     } catch (error) {
       if (error instanceof AndamioError || signal?.aborted) throw error
       throw serviceError(error, name, region)

@@ -61,7 +61,7 @@ const answerMilliseconds = 60_000
 /**
  * Opens the EC2 client for one region. Loaded here alone and only on demand, because the package is large. Finds
  * credentials in the order of the AWS CLI, and uses `AWS_ENDPOINT_URL_EC2` if it is set. Retries are disabled:
- * `patiently` does them, and reports why.
+ * `withRetries` does them, and reports why.
  */
 export function openApi(region: string): Ec2Api {
   const credentials = environmentKeys()

@@ -5,13 +5,13 @@ import { parse } from 'yaml'
 import { Account } from './account.ts'
 import type { Ec2Api } from './api.ts'
 import {
+  billableLeftovers,
   billOf,
   describeCost,
   describeExpiry,
   foreseenCost,
   requireWithinBudget,
   spending,
-  stillThere,
 } from './cost.ts'
 import type { HostSpec } from './launch.ts'
 import { estimate, pricedTypes, pricesOf } from './prices.ts'
@@ -202,8 +202,8 @@ const specs = ['cp', 'worker1', 'nfs'].map(name => spec(name))
 const billTextOf = (instances: readonly SeenInstance[] | undefined, awaited: readonly string[] = []) => {
   const account = { region: 'us-east-1', lastInstances: instances }
   const journal = { id: 'mine', mayCome: (what: string) => awaited.some(host => what.endsWith(host)) }
-  const lab = { name: 'test', account, journal } as unknown as Parameters<typeof stillThere>[0]
-  return stillThere(lab, specs, 'npx zx playbooks/down.mjs --inventory ec2')
+  const lab = { name: 'test', account, journal } as unknown as Parameters<typeof billableLeftovers>[0]
+  return billableLeftovers(lab, specs, 'npx zx playbooks/down.mjs --inventory ec2')
 }
 
 test('the bill names the instances, their price and the command that removes them', () => {

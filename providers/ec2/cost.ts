@@ -122,7 +122,7 @@ const listed = (specs: readonly HostSpec[]): string =>
  * The lab's instances, as last seen or launched since, with their cost and how to remove them, and requested instances
  * that may still appear. Undefined if there are none.
  */
-export function stillThere(
+export function billableLeftovers(
   { account, journal, name }: Pick<Ec2Lab, 'account' | 'journal' | 'name'>,
   specs: readonly HostSpec[],
   down: string,

@@ -149,7 +149,9 @@ async function look(lab: Ec2Lab): Promise<Answer<string>> {
  * Returns `lab-name-taken` if the account has a lab of this name in this region and nothing of ours: the two would be
  * confused. If both have something, each resource reports it.
  */
-export async function labOfAnother(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<Failure | undefined> {
+export async function findNameConflict(
+  lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>,
+): Promise<Failure | undefined> {
   const { account, journal, name } = lab
   const [instances, groups, keys] = await Promise.all([
     account.instances.now(),

@@ -80,7 +80,7 @@ test.each([
     message: `The lab is in the network ${there.groupsIn}, and the inventory wants ${to}`,
   }
   for (const type of [null, 't3.medium'])
-    expect(await provider({ ...there, type }, settings).foresee?.()).toMatchObject([refused])
+    expect(await provider({ ...there, type }, settings).findBlockers?.()).toMatchObject([refused])
   await expect(provider(there, settings).preflight()).rejects.toMatchObject({ failure: refused })
 })
 
@@ -91,7 +91,7 @@ test.each([
   [{ groupsIn: 'vpc-own', own: 'vpc-own' }, { network: '10.60.0.0/24' }],
   [{}, { network: '10.60.0.0/24' }],
 ])('a lab that stays in its network is accepted: %o, %o', async (there, settings) => {
-  expect(await provider(there, settings).foresee?.()).toEqual([])
+  expect(await provider(there, settings).findBlockers?.()).toEqual([])
   await provider(there, settings).preflight()
 })
 
@@ -103,9 +103,9 @@ test.each([
   ],
 ])("%s: a lab's own network keeps its addresses and its zone", async (message, settings) => {
   const there = { groupsIn: 'vpc-own', own: 'vpc-own', cidr: '10.60.0.0/24' }
-  expect(await provider(there, settings).foresee?.()).toMatchObject([{ code: 'ec2-network-differs', message }])
+  expect(await provider(there, settings).findBlockers?.()).toMatchObject([{ code: 'ec2-network-differs', message }])
   const same = { network: '10.60.0.0/24', zones: ['eu-west-1a'] }
-  expect(await provider(there, same).foresee?.()).toEqual([])
+  expect(await provider(there, same).findBlockers?.()).toEqual([])
 })
 
 test('another lab of this name is the only problem reported if the account has nothing of ours', async () => {
@@ -119,10 +119,10 @@ test('another lab of this name is the only problem reported if the account has n
     next: expect.stringContaining('XDG_STATE_HOME'),
   }
   const [here, elsewhere] = [provider(there), provider(there, { network: '10.60.0.0/24' })]
-  expect(await here.another?.()).toMatchObject(taken)
-  for (const one of [here, elsewhere]) expect(await one.foresee?.()).toMatchObject([taken])
+  expect(await here.findNameConflict?.()).toMatchObject(taken)
+  for (const one of [here, elsewhere]) expect(await one.findBlockers?.()).toMatchObject([taken])
   await expect(here.preflight()).rejects.toMatchObject({ failure: taken })
-  expect(await provider({ ...there, lab: id }).another?.()).toBeUndefined()
+  expect(await provider({ ...there, lab: id }).findNameConflict?.()).toBeUndefined()
 })
 
 test('things that only have the name of the lab are neither found nor removed', async () => {
@@ -169,7 +169,7 @@ test('a different disk size or zone is reported too', async () => {
 test('a private network as source of traffic from the internet gives a warning', async () => {
   const warned = async (settings: object) => {
     const told: string[] = []
-    await provider({ groupsIn: 'vpc-mine' }, { subnet: 'subnet-mine', ...settings }, {}, told).foresee?.()
+    await provider({ groupsIn: 'vpc-mine' }, { subnet: 'subnet-mine', ...settings }, {}, told).findBlockers?.()
     return told.map(text => text.split(' ')[0])
   }
   expect(await warned({ operators: '10.0.0.0/8', clients: '192.168.1.0/24' })).toEqual(['`operators`', '`clients`'])
@@ -206,9 +206,9 @@ test('what cannot work on EC2 is refused for a new lab, and only a warning for o
   const warnings: string[] = []
   const emit: Emit = event => void (event.type === 'notice' && warnings.push(event.text))
   const context = { ...labHere('ec2', { cp: { type: 't3.medium' } }, { region: 'eu-west-1' }, state), emit }
-  const foresee = (there: There) =>
-    ec2Provider(context, { table: [], open: () => account(there), unsupported }).foresee?.()
-  expect(await foresee({})).toEqual([])
+  const findBlockers = (there: There) =>
+    ec2Provider(context, { table: [], open: () => account(there), unsupported }).findBlockers?.()
+  expect(await findBlockers({})).toEqual([])
   expect(warnings).toEqual(['No MetalLB. Remove it.'])
-  expect(await foresee({ type: null })).toContainEqual(unsupported)
+  expect(await findBlockers({ type: null })).toContainEqual(unsupported)
 })

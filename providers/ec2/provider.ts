@@ -14,6 +14,7 @@ import { loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { Account, placeOf } from './account.ts'
 import { type Ec2Api, openApi } from './api.ts'
 import {
+  billableLeftovers,
   billOf,
   describeCost,
   describeExpiry,
@@ -21,14 +22,13 @@ import {
   foreseenCost,
   requireWithinBudget,
   spending,
-  stillThere,
 } from './cost.ts'
 import { hostEnd, isDue, noHostEnd, warnOfExpiry } from './expiry.ts'
 import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
 import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
-import { type Ec2Lab, groupsOf, labId, labOfAnother, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
+import { type Ec2Lab, findNameConflict, groupsOf, labId, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
 import { gibibytes, type HostSpec } from './launch.ts'
 import { findHosts, loginOf, answers as realAnswers } from './login.ts'
 import { isPrivate } from './needs.ts'
@@ -157,7 +157,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
     },
     // Several steps ask, and the notices must appear once.
-    foresee: () =>
+    findBlockers: () =>
       lab.once('foreseen', async () => {
         for (const text of letInByNobody(settings)) warn(text)
         const missing = await missingHosts()
@@ -192,7 +192,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     async leavesAsIs() {
       return inventoryDifferences(lab, specs.filter(takesPart), commandFor(context.lab, 'up'))
     },
-    another: () => labOfAnother(lab),
+    findNameConflict: () => findNameConflict(lab),
     async architecture(host) {
       const existing = lastSeen(host)
       return existing ? architectureOf(existing.type) : labArchitecture(lab)
@@ -237,7 +237,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     }),
     firstLogin: host => [ownHostKey(host, layout.host(host)), ...endOn(host)],
     remains: () => whatRemains(lab),
-    stillThere: () => stillThere(lab, specs, commandFor(context.lab, 'down')),
+    billableLeftovers: () => billableLeftovers(lab, specs, commandFor(context.lab, 'down')),
     bill: () => billOf(account),
     ...known,
     pristine(host, kind, id) {

@@ -75,7 +75,7 @@ test.each([
   ['a look', { describeVpcs: () => forbidden }, { network: '10.60.0.0/24' }, ['ec2-not-permitted']],
   ['a network', { describeVpcs: () => ({}), runInstances: () => refused('MissingInput') }, {}, ['ec2-no-network']],
 ])('AWS refuses %s: --check reports every error of the preflight', async (_, answers, settings, codes) => {
-  const foreseen = await inAccount(answers, settings).provider.foresee?.()
+  const foreseen = await inAccount(answers, settings).provider.findBlockers?.()
   expect(foreseen?.map(({ code }) => code)).toEqual(codes)
   const real = inAccount(answers, settings).provider.preflight()
   if (codes.length === 0) await real
@@ -87,18 +87,18 @@ test('a run with all permissions tests them once', async () => {
   await provider.preflight()
   const asked = calls.filter(name => !name.startsWith('describe'))
   expect(asked).toEqual(['createSecurityGroup', 'runInstances', 'runInstances'])
-  expect(await provider.foresee?.()).toEqual([])
+  expect(await provider.findBlockers?.()).toEqual([])
   expect(calls.filter(name => !name.startsWith('describe'))).toEqual(asked)
 })
 
 test('no further requests are sent without valid credentials, or if another lab has the name', async () => {
   const expired = inAccount({ createSecurityGroup: () => refused('RequestExpired') })
-  expect(await expired.provider.foresee?.()).toMatchObject([{ code: 'ec2-credentials-expired' }])
+  expect(await expired.provider.findBlockers?.()).toMatchObject([{ code: 'ec2-credentials-expired' }])
   expect(expired.calls).not.toContain('runInstances')
   const Tags = tagList({ [labTag]: 'test', [idTag]: 'another', [hostTag]: 'h0' })
   const another = inAccount({ describeSecurityGroups: () => ({ SecurityGroups: [{ GroupId: 'sg-1', Tags }] }) })
   const taken = { code: 'lab-name-taken', cause: expect.stringMatching(/sg-1 carries .*=another, .*knows none/) }
-  expect(await another.provider.foresee?.()).toMatchObject([taken])
+  expect(await another.provider.findBlockers?.()).toMatchObject([taken])
   await expect(another.provider.preflight()).rejects.toMatchObject({ failure: taken })
   expect(another.calls).not.toContain('runInstances')
 })
@@ -106,7 +106,7 @@ test('no further requests are sent without valid credentials, or if another lab 
 test('the advice about a missing image depends on whether the inventory names one', async () => {
   const nextOf = async (settings: object) => {
     const { provider } = inAccount({ describeImages: () => ({ Images: [] }) }, settings)
-    return (await provider.foresee?.())?.map(({ code, next }) => [code, /leave it out/.test(next ?? '')])
+    return (await provider.findBlockers?.())?.map(({ code, next }) => [code, /leave it out/.test(next ?? '')])
   }
   expect(await nextOf({ image })).toEqual([['ec2-image-unknown', true]])
   expect(await nextOf({})).toEqual([['ec2-image-unknown', false]])
@@ -116,7 +116,7 @@ test('the message about missing credentials names a missing profile', async () =
   vi.stubEnv('AWS_PROFILE', 'nosuch')
   const missing = Object.assign(new Error('Could not load credentials'), { name: 'CredentialsProviderError' })
   const { provider } = inAccount({ describeImages: () => missing })
-  expect(await provider.foresee?.()).toMatchObject([
+  expect(await provider.findBlockers?.()).toMatchObject([
     { code: 'ec2-no-credentials', cause: expect.stringMatching(/^Could not load credentials; AWS_PROFILE is nosuch:/) },
   ])
 })
@@ -138,7 +138,7 @@ test('the dry run has the tokens, encryption and tags of the real request, for p
     const safe = trial.MetadataOptions?.HttpTokens === 'required' && trial.BlockDeviceMappings?.[0]?.Ebs?.Encrypted
     return safe ? would : refused('UnauthorizedOperation', 'RunInstances', 'instance/*')
   }
-  expect(await inAccount({ runInstances }).provider.foresee?.()).toEqual([])
+  expect(await inAccount({ runInstances }).provider.findBlockers?.()).toEqual([])
   const [{ TagSpecifications = [] } = {}] = asked
   expect(TagSpecifications.map(({ ResourceType }) => ResourceType)).toEqual(['instance', 'volume', 'network-interface'])
   const tags = ['Name', labTag, idTag, hostTag, diskTag]
@@ -147,14 +147,14 @@ test('the dry run has the tokens, encryption and tags of the real request, for p
 
 test('a policy on security groups counts once the lab has its own, not while AWS checks the default one', async () => {
   const runInstances = () => refused('UnauthorizedOperation', 'RunInstances', 'security-group/sg-default')
-  expect(await inAccount({ runInstances }).provider.foresee?.()).toEqual([])
+  expect(await inAccount({ runInstances }).provider.findBlockers?.()).toEqual([])
   const journal = new Journal(state, realClock)
   journal.begin()
   const Tags = tagList({ [labTag]: 'test', [idTag]: journal.id ?? '', [groupTag]: 'all' })
   const describeSecurityGroups = () => ({ SecurityGroups: [{ GroupId: 'sg-1', VpcId: 'vpc-1', Tags }] })
   const withOwn = ({ SecurityGroupIds }: Trial) => (SecurityGroupIds?.[0] === 'sg-1' ? runInstances() : would)
   const { provider } = inAccount({ describeSecurityGroups, runInstances: withOwn })
-  expect(await provider.foresee?.()).toMatchObject([{ code: 'ec2-not-permitted' }])
+  expect(await provider.findBlockers?.()).toMatchObject([{ code: 'ec2-not-permitted' }])
 })
 
 test('a zone without the type is fine if another one in the inventory has it', async () => {
@@ -162,7 +162,7 @@ test('a zone without the type is fine if another one in the inventory has it', a
     const zone = (spec as Trial).Placement?.AvailabilityZone ?? ''
     return zone === 'eu-west-1b' ? would : refused('Unsupported', 't3.micro', zone)
   }
-  const foreseen = (zones: string[]) => inAccount({ runInstances }, { zones }, ['t3.micro']).provider.foresee?.()
+  const foreseen = (zones: string[]) => inAccount({ runInstances }, { zones }, ['t3.micro']).provider.findBlockers?.()
   expect(await foreseen(['eu-west-1a', 'eu-west-1b'])).toEqual([])
   expect(await foreseen(['eu-west-1a'])).toMatchObject([{ code: 'ec2-type-unknown' }])
 })
@@ -179,7 +179,7 @@ test('a full subnet and a disk smaller than its image are found before anything 
         describeInstanceTypeOfferings: () => offers({ 'eu-west-1a': ['t3.micro', 't3.small'] }),
       },
       { subnet },
-    ).provider.foresee?.()
+    ).provider.findBlockers?.()
   expect(await inSubnet(2)).toEqual([])
   expect(await inSubnet(1)).toMatchObject([
     { code: 'subnet-small', cause: expect.stringMatching(/^1 of its addresses/) },
@@ -188,7 +188,7 @@ test('a full subnet and a disk smaller than its image are found before anything 
   const BlockDeviceMappings = [{ DeviceName: '/dev/xvda', Ebs: { VolumeSize: 30 } }]
   const describeImages = () => ({ Images: [{ ImageId: image, RootDeviceName: '/dev/xvda', BlockDeviceMappings }] })
   const small = { code: 'ec2-refused', message: 'The disk of h0 is smaller than its image', next: /disk: 30G/ }
-  expect(await inAccount({ describeImages }, { image }).provider.foresee?.()).toMatchObject([
+  expect(await inAccount({ describeImages }, { image }).provider.findBlockers?.()).toMatchObject([
     { ...small, next: expect.stringMatching(small.next) },
   ])
 })
@@ -214,7 +214,7 @@ test('the network of the lab is created in a zone that has a type for every host
       },
       settings,
     )
-    return (await provider.foresee?.())?.map(({ code, cause }) => `${code}: ${cause}`)
+    return (await provider.findBlockers?.())?.map(({ code, cause }) => `${code}: ${cause}`)
   }
   expect(await refusedWith({ 'eu-west-1a': ['t3.micro', 't3.small'] })).toEqual([])
   expect(await refusedWith({ 'eu-west-1a': ['t3.micro'], 'eu-west-1b': ['t3.small'] })).toEqual([
@@ -240,6 +240,8 @@ test('a lab whose image is gone gets the name of another one; a newly named imag
   }
   const next = expect.stringMatching(`name another one as .image. .*such as ${latest}, the newest Ubuntu 24\\.04`)
   for (const settings of [{}, { image }])
-    expect(await inAccount(answers, settings).provider.foresee?.()).toMatchObject([{ code: 'ec2-image-unknown', next }])
-  expect(await inAccount(answers, { image: latest }).provider.foresee?.()).toEqual([])
+    expect(await inAccount(answers, settings).provider.findBlockers?.()).toMatchObject([
+      { code: 'ec2-image-unknown', next },
+    ])
+  expect(await inAccount(answers, { image: latest }).provider.findBlockers?.()).toEqual([])
 })

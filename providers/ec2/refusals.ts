@@ -1,7 +1,7 @@
 import type { Image } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
 import { imageToTake } from './image.ts'
-import { type Ec2Lab, foreign, labOfAnother, mine, prefix } from './lab.ts'
+import { type Ec2Lab, findNameConflict, foreign, mine, prefix } from './lab.ts'
 import { type HostSpec, instanceRequest, notHere, placed, placements } from './launch.ts'
 import { isFirstSubnet, vpcRequest } from './network.ts'
 import { groupRequest } from './security-group.ts'
@@ -34,7 +34,7 @@ export async function refusals(
     }
   }
   await hear(async () => {
-    const taken = await labOfAnother(lab)
+    const taken = await findNameConflict(lab)
     if (taken) throw new AndamioError(taken)
   })
   if (found.length > 0) return found

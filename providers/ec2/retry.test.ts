@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { Reading } from './account.ts'
-import { type Clock, passing, patiently } from './retry.ts'
+import { type Clock, passing, withRetries } from './retry.ts'
 import { serviceError } from './service-error.ts'
 
 /** A clock that advances only when something sleeps. */
@@ -34,7 +34,7 @@ test.each([
   const time = clock()
   const reported: string[] = []
   let left = n
-  const answer = patiently(
+  const answer = withRetries(
     'runInstances',
     async () => {
       if (left-- > 0) throw named('RequestLimitExceeded', 503)
@@ -69,7 +69,7 @@ test('a call that is not idempotent is repeated only if it was certainly not car
   const time = clock()
   const send = (name: string, status: number) => {
     let left = 2
-    return patiently(
+    return withRetries(
       'createVpc',
       async () => {
         if (left-- > 0) throw named(name, status)
@@ -86,7 +86,7 @@ test('a call that is not idempotent is repeated only if it was certainly not car
 
 test('retries end after five minutes with an error that says so', async () => {
   const time = clock()
-  const answer = patiently('describeInstances', () => Promise.reject(named('InternalError', 500)), parts(time))
+  const answer = withRetries('describeInstances', () => Promise.reject(named('InternalError', 500)), parts(time))
   await expect(answer).rejects.toMatchObject({ failure: { code: 'ec2-busy', place: /DescribeInstances/ } })
   expect(time.now()).toBeGreaterThan(270_000)
   expect(time.now()).toBeLessThanOrEqual(300_000)
@@ -106,7 +106,7 @@ test.each([
   ['DependencyViolation', 400, 'ec2-refused'],
 ])('%s is not retried, and is reported as %s', async (name, status, code) => {
   let calls = 0
-  const answer = patiently(
+  const answer = withRetries(
     'runInstances',
     async () => {
       calls++

@@ -84,7 +84,7 @@ export function passing(error: unknown): string | undefined {
  * Repeats a call, with exponential backoff, while AWS throttles it, does not answer, or does not know yet what the lab
  * has just made. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
  */
-export async function patiently<T>(call: CallName, work: () => Promise<T>, parts: PatienceParts): Promise<T> {
+export async function withRetries<T>(call: CallName, work: () => Promise<T>, parts: PatienceParts): Promise<T> {
   const { clock, signal, region, once = false, reads = false, made, random = Math.random } = parts
   const deadline = clock.now() + limitSeconds * 1000
   for (let attempt = 0; ; attempt++) {

@@ -43,7 +43,7 @@ async function plan(names: readonly string[], settings: object = {}) {
   const sizes = Object.fromEntries(names.map(name => [name, { type: 't3.medium', otherTypes: ['t3a.medium'] }]))
   const context = labHere('ec2', sizes, { region: 'us-east-1', ...settings }, state)
   const provider = ec2Provider(context, { table: [], spread: ['all'], open: () => api as unknown as Ec2Api })
-  expect(await provider.foresee?.()).toEqual([])
+  expect(await provider.findBlockers?.()).toEqual([])
   const { shared, hosts } = provider.create()
   const changes = [...hosts.values()].flatMap(([instance]) => instance?.diff(absent, { change: () => false }) ?? [])
   return {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { writeRecord } from '../../engine/state/subnet.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labOfAnother } from './lab-of-another.ts'
+import { findNameConflict } from './lab-of-another.ts'
 import { labNames } from './names.ts'
 
 const folder = useEmptyFolder()
@@ -13,7 +13,7 @@ beforeEach(async () => {
 })
 
 const foreignLab = (uid: number) =>
-  labOfAnother({ lab: 'unit-test', record: join(folder, 'unit-test', 'network.json') }, uid, {
+  findNameConflict({ lab: 'unit-test', record: join(folder, 'unit-test', 'network.json') }, uid, {
     namespaces: join(folder, 'netns'),
     links: join(folder, 'net'),
   })

@@ -32,7 +32,7 @@ export async function visibleParts(lab: string, { namespaces, links }: NetworkPl
  * Returns `lab-name-taken` if this machine has a lab of this name from another state folder. The record is written
  * before anything else is made and is deleted last. Reads only files that every user may read.
  */
-export async function labOfAnother(
+export async function findNameConflict(
   { lab, record }: Pick<NetworkSpec, 'lab' | 'record'>,
   uid = process.getuid?.(),
   where: NetworkPlaces = places,

@@ -199,7 +199,7 @@ export function noMachineSetting(spec: Spec, setting: MachineSetting): Resource<
 }
 
 async function look(setting: MachineSetting): Promise<Answer<SettingState>> {
-  // There is nothing to read on other systems than Linux; `foresee` refuses those machines.
+  // There is nothing to read on other systems than Linux; `findBlockers` refuses those machines.
   if (process.platform !== 'linux') return absent
   const value = await currentValue(setting)
   try {

@@ -18,7 +18,7 @@ import {
   writeRecord,
 } from '../../engine/state/subnet.ts'
 import { runHere } from './command.ts'
-import { labOfAnother, visibleParts } from './lab-of-another.ts'
+import { findNameConflict, visibleParts } from './lab-of-another.ts'
 import { currentValue, forwarding, raiseSetting, releaseSetting, withMachineLock } from './machine-setting.ts'
 import { type LabNames, labNames, type NetworkSpec } from './names.ts'
 
@@ -98,7 +98,7 @@ export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefine
 async function subnetFor(spec: NetworkSpec): Promise<string> {
   const record = readRecord(spec.record)
   if (!record) {
-    const another = await labOfAnother(spec)
+    const another = await findNameConflict(spec)
     if (another) throw new AndamioError(another)
     return chooseSubnet(spec)
   }

@@ -4,7 +4,7 @@ import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
-import { gigabytes, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
@@ -26,7 +26,7 @@ const gib = 2 ** 30
 it('reads sizes as the kernel does', () => {
   expect(inBytes('512M')).toBe(gib / 2)
   expect(inBytes('3G')).toBe(3 * gib)
-  expect(gigabytes(1.5 * gib)).toBe('1.5 GiB')
+  expect(formatGiB(1.5 * gib)).toBe('1.5 GiB')
 })
 
 it('finds room for five hosts on a machine with 8 GiB, and for none if one resource is short', () => {

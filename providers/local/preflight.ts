@@ -4,7 +4,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { gigabytes, type HostLayout, inBytes } from '../../engine/state/layout.ts'
+import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
 import { hostRuns, memoryFolder, recordedProcess } from './host-process.ts'
 
@@ -164,7 +164,7 @@ const noRoom = (lacking: readonly Lack[], stateFolder: string): Failure => ({
   message: "This machine has no room for the lab's hosts",
   place: `this machine: ${memoryFolder} and ${stateFolder}`,
   cause: lacking
-    .map(({ what, has, needs }) => `${what}: ${gigabytes(has)} free, ${gigabytes(needs)} needed`)
+    .map(({ what, has, needs }) => `${what}: ${formatGiB(has)} free, ${formatGiB(needs)} needed`)
     .join('; '),
   next: `Give the hosts less memory in the inventory, or free some. ${memoryFolder} grows by: mount -o remount,size=100% ${memoryFolder}`,
 })
@@ -211,7 +211,7 @@ async function asMade({ name, disk, release, recreate }: SizeSpec, layout: HostL
   const differs = [
     ...(disk === undefined || made.size === inBytes(disk)
       ? []
-      : [`has a disk of ${gigabytes(made.size)}, which cannot change; the inventory's is ${disk}`]),
+      : [`has a disk of ${formatGiB(made.size)}, which cannot change; the inventory's is ${disk}`]),
     ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
   ]
   return differs.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`)

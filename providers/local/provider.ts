@@ -10,7 +10,7 @@ import { addressIn, operatorNumber, readRecord } from '../../engine/state/subnet
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 import { findHost, type HostSpec, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
-import { isOrphaned, labOfAnother, recoverRecords } from './lab-of-another.ts'
+import { findNameConflict, isOrphaned, recoverRecords } from './lab-of-another.ts'
 import {
   forwarding,
   lackOfSetting,
@@ -84,7 +84,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
   return {
     name: 'local',
     preflight: () => preflight({ stateFolder, emit }),
-    async foresee() {
+    async findBlockers() {
       const why = cannotBe()
       const found = await find()
       await Promise.all(hosts.map(({ name, userData }) => readUserData(name, userData, lab.file)))
@@ -103,7 +103,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       const differs = there.map(host => sizeDiffers({ ...host, ...commands(lab, host.name) }, layout.host(host.name)))
       return (await Promise.all(differs)).flat()
     },
-    another: () => labOfAnother(network),
+    findNameConflict: () => findNameConflict(network),
     isOrphaned: () => isOrphaned(lab.name),
     recover: () => recoverRecords(lab.name, layout),
     find,

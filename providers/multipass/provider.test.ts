@@ -182,7 +182,7 @@ it('reports why a launch failed, with advice; the next run uses the same name', 
 it('refuses a lab name that others use, in upper or lower case', async () => {
   const theirs = { state: 'Running', ipv4: [] }
   simulate({ 'Test-cp-DEADBEEF': theirs, 'test-cp': theirs, 'test-cp-mine': theirs, 'x-00c0ffee': theirs })
-  expect(await provider().foresee?.()).toMatchObject([
+  expect(await provider().findBlockers?.()).toMatchObject([
     { code: 'lab-name-taken', place: 'multipass list: Test-cp-DEADBEEF' },
   ])
   await expect(provider().preflight()).rejects.toMatchObject({ failure: { code: 'lab-name-taken' } })
@@ -190,7 +190,7 @@ it('refuses a lab name that others use, in upper or lower case', async () => {
 
 it('refuses a version that is too old', async () => {
   here.standIn.remembered.version = '1.10.1'
-  expect(await provider().foresee?.()).toMatchObject([
+  expect(await provider().findBlockers?.()).toMatchObject([
     { code: 'tool-too-old', message: 'multipass 1.10.1 is too old', cause: 'its option --memory came with 1.11' },
   ])
 })
@@ -203,7 +203,7 @@ it('reports instances as unknown if Multipass is missing, and how to install it'
   const found = await without.find()
   expect(found.get('cp')).toEqual({ is: 'unknown', why: 'multipass is not installed on this machine' })
   expect(found.get('worker1')).toEqual({ is: 'absent' })
-  expect(await without.foresee?.()).toMatchObject([
+  expect(await without.findBlockers?.()).toMatchObject([
     { code: 'tool-missing', next: expect.stringContaining('snap install') },
   ])
 })

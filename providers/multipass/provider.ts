@@ -5,7 +5,7 @@ import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
-import { everyHost, gigabytes, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { everyHost, formatGiB, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
 import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
@@ -163,5 +163,5 @@ export async function sizeDiffers(client: MultipassClient, specs: readonly SizeS
 function unlike(what: string, has: number | undefined, given: string): string[] {
   if (has === undefined) return []
   const share = has / inBytes(given)
-  return share >= seen.least && share <= seen.most ? [] : [`${what}: ${gigabytes(has)}, not ${given}`]
+  return share >= seen.least && share <= seen.most ? [] : [`${what}: ${formatGiB(has)}, not ${given}`]
 }

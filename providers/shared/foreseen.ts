@@ -11,15 +11,15 @@ import { keyOf } from './image-record.ts'
 export function foreseen(
   stateFolder: string,
   troubles: () => Promise<readonly Failure[]>,
-): Required<Pick<Provider, 'preflight' | 'foresee'>> {
-  const foresee = once(troubles)
+): Required<Pick<Provider, 'preflight' | 'findBlockers'>> {
+  const findBlockers = once(troubles)
   return {
     async preflight() {
-      const [failure] = await foresee()
+      const [failure] = await findBlockers()
       if (failure) throw new AndamioError(failure)
       await mkdir(stateFolder, { recursive: true, mode: 0o700 })
     },
-    foresee,
+    findBlockers,
   }
 }
 

@@ -55,7 +55,7 @@ it('does not trust a running machine before its host key was read', async () => 
 
 it('suggests a machine whose name differs only in case', async () => {
   const own = provider({ CP: { state: 'running' }, worker1: { state: 'running' } }, { cp: {} })
-  expect(await own.foresee?.()).toMatchObject([
+  expect(await own.findBlockers?.()).toMatchObject([
     {
       code: 'machine-unknown',
       message: 'The Vagrantfile has no machine cp',

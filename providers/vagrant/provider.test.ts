@@ -150,7 +150,9 @@ it('reports errors of Vagrant, with advice', async () => {
     },
   })
   there.version = '2.1.5'
-  expect(await provider().foresee?.()).toMatchObject([{ code: 'tool-too-old', message: 'vagrant 2.1.5 is too old' }])
+  expect(await provider().findBlockers?.()).toMatchObject([
+    { code: 'tool-too-old', message: 'vagrant 2.1.5 is too old' },
+  ])
 })
 
 it('predicts some answers of a missing machine with the default box, and only the clock with another box', () => {
@@ -214,7 +216,9 @@ it('reports machines as unknown if Vagrant is missing, and how to install it', a
   const found = await without.find()
   expect(found.get('cp')).toMatchObject({ is: 'unknown', why: expect.stringContaining('not installed') })
   expect(found.get('worker1')).toEqual({ is: 'absent' })
-  expect(await without.foresee?.()).toMatchObject([{ code: 'tool-missing', next: expect.stringContaining('apt-get') }])
+  expect(await without.findBlockers?.()).toMatchObject([
+    { code: 'tool-missing', next: expect.stringContaining('apt-get') },
+  ])
 })
 
 it('says how a machine gets the new size from its inventory', async () => {

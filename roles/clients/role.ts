@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { labKey } from '../../engine/inventory/lab.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import { configFolder, configsFolder } from '../../engine/play/folders.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Json } from '../../engine/report/events.ts'
@@ -9,11 +10,11 @@ import { type AnyResource, absent, onOperator, present, type Resource } from '..
 import { removal } from '../../engine/resources/content.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
+import { credentialsFact } from '../../kube/systems/credentials.ts'
 import { type AnySystem, type CredentialsSpec, systemsFact, systemsOf } from '../../kube/systems/system.ts'
 
 /** Fact with every node address that a client may use, provided by the lab's credentials step. */
-export const nodesFact = 'addresses of nodes'
+export const nodesFact = defineFact<readonly string[]>('addresses of nodes')
 
 /** Folder on this machine with the credentials for a lab's systems. */
 export const clientFile = (lab: string, system: string): string => join(configFolder(lab), `${system}.json`)
@@ -54,7 +55,7 @@ export const clients = defineRole({
   vars: {},
   resources: (_, view) => {
     const used = systemsOf(view)
-    const known = view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? []
+    const known = view.lab.fact(systemsFact).value ?? []
     const granted = used.flatMap(({ system: { name, access }, use: { credentials } }) => [
       ...(credentials?.tokens.includes('client') ? [clientAccess(view, name, credentials)] : []),
       ...(access?.grant(view) ?? []),
@@ -70,8 +71,8 @@ export const clients = defineRole({
 /** Credentials file of one system, if it has a client. */
 export function clientAccess({ lab }: RoleView, system: string, { certificate: [name] }: CredentialsSpec) {
   const fact = credentialsFact(system)
-  const credentials = lab.fact<Credentials>(fact)
-  const nodes = lab.fact<readonly string[]>(nodesFact)
+  const credentials = lab.fact(fact)
+  const nodes = lab.fact(nodesFact)
   const content = new Late(`${fact}, ${nodesFact}`, () => {
     const [own, addresses] = [credentials.value, nodes.value]
     if (own?.clientToken === undefined || addresses === undefined) return undefined

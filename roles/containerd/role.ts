@@ -13,7 +13,7 @@ import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { basicAuthorization } from '../../kube/registry/authorization.ts'
-import { labRegistry, type RegistryIdentity } from '../../kube/registry/identity.ts'
+import { labRegistry, registryFact } from '../../kube/registry/identity.ts'
 import { type PullSettings, registryUrl } from '../../kube/registry/inspect.ts'
 import { both, osOf, packageOf, sourceOf } from '../../kube/source.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
@@ -131,7 +131,7 @@ export function registries(view: RoleView): readonly AnyResource[] {
   })
   const [host] = view.lab.hostsOf(labRegistry.group)
   if (!host) return mirrored
-  const identity = view.lab.fact<RegistryIdentity>('registry')
+  const identity = view.lab.fact(registryFact)
   const own = both(identity, view.lab.addressOf(host), ({ ca }, address) => ({
     url: `https://${address}:${labRegistry.pullPort}`,
     ca,

@@ -1,6 +1,8 @@
 // Chooses the host that builds the lab's images, and builds there.
+
 import { AndamioError } from '../../engine/errors.ts'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
@@ -18,8 +20,8 @@ import { platformFor } from './platform.ts'
 
 export const builderGroup = 'builder'
 
-/** Name of the fact with the `BuildInLab` of this run; it has no value if images are built on this machine. */
-export const builderFact = 'builder'
+/** The `BuildInLab` of this run; it has no value if images are built on this machine. */
+export const builderFact = defineFact<BuildInLab>('builder')
 
 /** Builds and pushes an image for the play on `target`. Returns false if this machine must build it instead. */
 export type BuildInLab = (image: ImageContext, registry: OutsideRegistry, target: string) => Promise<boolean>

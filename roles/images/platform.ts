@@ -1,12 +1,14 @@
 // The platform that images are built for: the CPU architecture of the nodes.
+
 import { machine } from 'node:os'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { usageError } from '../../engine/errors.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 
-export const platformFact = 'platform'
+export const platformFact = defineFact<string>('platform')
 
 const amd64 = 'linux/amd64'
 const supported = [amd64, 'linux/arm64']
@@ -50,7 +52,7 @@ export async function findPlatform(run: Run): Promise<void> {
     const text = `Images are built for ${platform}, and do not run on nodes of another architecture (${cause}).`
     run.emit({ type: 'notice', level: 'warning', text })
   }
-  run.tell(platformFact, platform)
+  run.setFact(platformFact, platform)
 }
 
 /** Without a node in this run, the other hosts stand for them. */

@@ -3,13 +3,13 @@ import { fileURLToPath } from 'node:url'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { type Workshop, workshopFact } from '../../kube/images/build.ts'
+import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
 import { officialImages } from '../../kube/versions.ts'
-import { type BuildInLab, builderFact } from './builder.ts'
+import { builderFact } from './builder.ts'
 import { platformFact } from './platform.ts'
 
 export const images = defineRole({
@@ -35,17 +35,16 @@ export const images = defineRole({
   },
   resources: (vars, view) => {
     const place = imagePlace(vars)
-    const workshop = view.lab.fact<Workshop>(workshopFact)
-    const buildInLab = view.lab.fact<BuildInLab>(builderFact)
+    const environment = view.lab.fact(buildEnvironmentFact)
+    const buildInLab = view.lab.fact(builderFact)
     return allImages(view).map(context =>
-      image(context, place, workshop, () => buildInLab.value?.(context, vars, view.host)),
+      image(context, place, environment, () => buildInLab.value?.(context, vars, view.host)),
     )
   },
 })
 
 /** Platform of all images: `linux/amd64`. */
-export const platformOf = (view: RoleView): string =>
-  view.lab.fact<string>(platformFact).value ?? view.varsOf(images).platform
+export const platformOf = (view: RoleView): string => view.lab.fact(platformFact).value ?? view.varsOf(images).platform
 
 /** Whether a host builds the lab's images, and not this machine. */
 export const buildsInLab = (view: RoleView): boolean =>

@@ -1,3 +1,4 @@
+import { defineFact } from '../../engine/play/fact.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
@@ -18,10 +19,10 @@ import { platformOf, referenceOf } from '../images/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
 
 /** Name of the fact that is true if there can be nothing to prune, which saves a request for every kind. */
-export const prunedFact = 'pruned'
+export const prunedFact = defineFact<boolean>('pruned')
 
 /** Name of the fact that is true outside check mode. */
-export const writesFact = 'writes'
+export const writesFact = defineFact<boolean>('writes')
 
 export const manifests = defineRole({
   name: 'manifests',
@@ -55,8 +56,8 @@ export const manifests = defineRole({
       storage: { owner: owner('volumes'), provisioner: 'andamio.dev/' },
     }
     // With --limit, some of the objects to keep may be unknown.
-    const skipsPruning = view.asked.limited || (only !== undefined && view.lab.fact<boolean>(prunedFact).value)
-    const writes = view.lab.fact<boolean>(writesFact).value
+    const skipsPruning = view.asked.limited || (only !== undefined && view.lab.fact(prunedFact).value)
+    const writes = view.lab.fact(writesFact).value
     return applied(catalog, { readySeconds: vars.readySeconds, only, prune: skipsPruning ? undefined : prune, writes })
   },
 })
@@ -153,7 +154,7 @@ const pathOn = (storage: string, given: string, { lab }: RoleView): string =>
 /** Values of a system for its templates. Credentials are base64, as in a Secret's `data`. */
 function dataOf({ name }: AnySystem, { data = {}, credentials }: Use, { lab }: RoleView): TemplateData {
   if (!credentials) return data
-  const made = lab.fact<Credentials>(credentialsFact(name))
+  const made = lab.fact(credentialsFact(name))
   const encoded = (text: string): string => Buffer.from(text).toString('base64')
   const part = (key: keyof Credentials) =>
     made.map(all => {

@@ -1,3 +1,4 @@
+import { defineFact } from '../../engine/play/fact.ts'
 import { addressesOf, defineRole } from '../../engine/play/role.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { directory } from '../../engine/resources/directory.ts'
@@ -5,6 +6,9 @@ import { file } from '../../engine/resources/file.ts'
 import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
+
+/** Set while nodes leave the lab: they keep the export until they are drained. */
+export const leavingNodesFact = defineFact<OtherClients>('nodes that leave')
 
 export const nfsServer = defineRole({
   name: 'nfs-server',
@@ -35,7 +39,7 @@ export const nfsServer = defineRole({
         directory({ path: `${path}/${folder}`, owner: uid, mode: '0770' }),
       ),
       // Pods on leaving nodes use the export until they are drained; `narrowed` removes these nodes afterwards.
-      nfsExport({ path, to: nodes, options: exportOptions(uid), others: lab.fact<OtherClients>('nodes that leave') }),
+      nfsExport({ path, to: nodes, options: exportOptions(uid), others: lab.fact(leavingNodesFact) }),
       systemdUnit({ name: 'rpcbind', enabled: true, running: true }),
       systemdUnit({ name: 'nfs-server', enabled: true, running: true }),
       systemdUnit({ name: 'nfs-mountd', running: true, freshAfter: [settings] }),

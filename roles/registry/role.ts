@@ -4,7 +4,7 @@ import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
-import { labRegistry, type RegistryIdentity } from '../../kube/registry/identity.ts'
+import { labRegistry, registryFact } from '../../kube/registry/identity.ts'
 
 const here = (name: string): URL => new URL(name, import.meta.url)
 const etc = '/etc/docker/registry'
@@ -16,7 +16,7 @@ export const registry = defineRole({
   summary: "Runs the lab's own image registry: pulling is open to the lab, pushing takes a password, both over TLS.",
   vars: { folder: '/var/lib/docker-registry' },
   resources: ({ folder }, view) => {
-    const identity = view.lab.fact<RegistryIdentity>('registry')
+    const identity = view.lab.fact(registryFact)
     const address = view.lab.addressOf(view.host)
     const settings = { folder, address, name: labRegistry.name }
     const certificate = file({ path: `${etc}/tls.crt`, content: identity.map(({ certificate }) => certificate) })

@@ -1,3 +1,4 @@
+import type { Fact } from '../../engine/play/fact.ts'
 import { type AnyRole, type RoleView, resolveVars } from '../../engine/play/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
@@ -44,7 +45,7 @@ export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixtur
       addressOf: name => new Late(`address of ${name}`, () => address(name)),
       publicAddressOf: name => new Late(`public address of ${name}`, () => address(name)),
       varsOf: (_, role) => view.varsOf(role),
-      fact: <T>(name: string) => new Late(name, () => allFacts[name] as T | undefined),
+      fact: <T>(name: Fact<T>) => new Late(name, () => allFacts[name] as T | undefined),
     },
     varsOf: role => resolveVars(role, others[role.name] ?? {}, view),
   }

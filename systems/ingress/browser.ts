@@ -5,7 +5,7 @@ import { loopback, unprivileged } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../engine/resources/host-names.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
-import { type Credentials, credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
+import { credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
 import type { Access } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
@@ -18,12 +18,12 @@ export const browserAccess: Access = {
   grant: view => [
     operatorFile(
       authorityFile(labKey(view.lab)),
-      view.lab.fact<Credentials>(credentialsFact('ingress')).map(({ ca }) => ca),
+      view.lab.fact(credentialsFact('ingress')).map(({ ca }) => ca),
     ),
     hostNames({
       lab: labKey(view.lab),
       names: namesOf(view),
-      addresses: view.lab.fact<readonly string[]>(wayInFact),
+      addresses: view.lab.fact(wayInFact),
       keep: view.asked.limited,
     }),
   ],
@@ -48,7 +48,7 @@ function namesOf(view: RoleView): readonly string[] {
 /** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
 export function wayIn(view: RoleView, node?: string): string {
   const names = namesOf(view)
-  const [address = 'ADDRESS'] = view.lab.fact<readonly string[]>(wayInFact).value ?? []
+  const [address = 'ADDRESS'] = view.lab.fact(wayInFact).value ?? []
   const forwarded = node === loopback
   const port = forwarded ? `:${unprivileged(443)}` : ''
   // Lines that `up` wrote have the hosts' own addresses.

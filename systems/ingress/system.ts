@@ -1,6 +1,6 @@
 import { usageError } from '../../engine/errors.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
-import { type AnySystem, defineSystem, type SystemView, systemsFact } from '../../kube/systems/system.ts'
+import { defineSystem, type SystemView, systemsFact } from '../../kube/systems/system.ts'
 import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { browserAccess, wayIn } from './browser.ts'
@@ -45,7 +45,7 @@ export default defineSystem({
 
 /** Only then does Traefik get its second provider, and the right to read ConfigMaps. */
 const hasNginxIngress = (view: SystemView): boolean =>
-  (view.lab.fact<readonly AnySystem[]>(systemsFact).value ?? [])
+  (view.lab.fact(systemsFact).value ?? [])
     .filter(({ name }) => view.requiredBy.includes(name))
     .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] })?.documents ?? [])
     .some(({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass))

@@ -1,12 +1,12 @@
 // Seeded sequences of a student's edits, slips and faults lose no data unannounced. Arguments: COUNT (500), FIRST SEED.
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
-import * as identity from '../../engine/play/lab-identity.ts'
 import { ApiClient } from '../../kube/api/client.ts'
 import { readAdminConf, serverName } from '../../kube/api/cluster.ts'
 import { Wire } from '../../kube/api/wire.ts'
 import { ClusterWriter } from '../../kube/api/writer.ts'
 import * as dependents from '../../kube/manifest/dependents.ts'
 import * as losses from '../../kube/manifest/losses.ts'
+import * as identity from '../../lab/identity/identity.ts'
 import { say } from '../support/log.ts'
 import { type ControlPlane, startControlPlane } from '../support/real-control-plane.ts'
 import { Doubles } from '../support/term/doubles.ts'

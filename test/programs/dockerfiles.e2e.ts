@@ -9,10 +9,10 @@ import { failureOf } from '../../engine/play/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { type Workshop, withBuiltImage } from '../../kube/images/build.ts'
+import { type BuildEnvironment, withBuiltImage } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { runTool } from '../../kube/images/tool.ts'
-import { workshopOf } from '../../lab/steps/mirror.ts'
+import { buildEnvironmentOf } from '../../lab/steps/mirror.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
@@ -33,7 +33,7 @@ const emit: Emit = event => {
   if (event.type === 'progress' && event.ended) say(`${event.task}: ${event.ended} after ${event.seconds.toFixed(0)} s`)
 }
 // Everything is built, whatever earlier runs have built.
-const { cache: _, layerFolder: __, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit, signal })
+const { cache: _, layerFolder: __, ...workshop } = buildEnvironmentOf({ lab: { source: 'mirror' }, emit, signal })
 
 interface Built {
   /** Unpacked file system. */
@@ -45,7 +45,11 @@ interface Built {
 }
 
 /** Writes an image's folder, builds what it needs, and unpacks it. */
-async function built(name: string, files: Readonly<Record<string, string>>, more: Workshop = {}): Promise<Built> {
+async function built(
+  name: string,
+  files: Readonly<Record<string, string>>,
+  more: BuildEnvironment = {},
+): Promise<Built> {
   const context = await contextWith(name, files)
   const steps = context.bases.flatMap(({ reference }) => stepsForBase(reference))
   await buildMirror({ cacheFolder: cacheFolder(), signal, emit }, steps)

@@ -14,7 +14,7 @@ import { imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace } from '../../kube/images/image.ts'
 import type { RegistryReader } from '../../kube/registry/target.ts'
 import { CredentialsStore } from '../../kube/systems/credentials.ts'
-import { workshopOf } from '../../lab/steps/mirror.ts'
+import { buildEnvironmentOf } from '../../lab/steps/mirror.ts'
 import { mirrorArtifacts } from '../../mirror/artifacts.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
@@ -32,7 +32,7 @@ import { step } from '../support/step.ts'
 const account = 'somebody'
 const signal = new AbortController().signal
 const contexts = ['broker', 'server'].map(name => imageContext(`file-manager/${name}`, 'linux/amd64'))
-const { cache: _, ...workshop } = workshopOf({ lab: { source: 'mirror' }, emit: () => undefined, signal })
+const { cache: _, ...workshop } = buildEnvironmentOf({ lab: { source: 'mirror' }, emit: () => undefined, signal })
 const running: ChildProcess[] = []
 let registry: TokenRegistry
 const stored = new Map<string, StoredImage>()

@@ -29,13 +29,13 @@ export function createRun({ options, ...parts }: Overrides<RunParts>): Run {
 /** Performs a whole playbook, by default on the running host `a`. With `exclusive`, it takes the lab's lock. */
 export async function performSteps(
   steps: readonly Step[],
-  overrides: Overrides<PlaybookContext> & { readonly exclusive?: boolean },
+  overrides: Overrides<PlaybookContext> & { readonly exclusive?: boolean; readonly buildsLab?: boolean },
 ): Promise<{ readonly exit: ExitCode; readonly events: readonly Event[] }> {
-  const { exclusive = false, reporters = [], ...context } = overrides
+  const { exclusive = false, buildsLab = false, reporters = [], ...context } = overrides
   const options = { ...defaultOptions, ...overrides.options }
   const events: Event[] = []
   const exit = await perform(
-    { name: options.playbook, steps, exclusive },
+    { name: options.playbook, steps, exclusive, buildsLab },
     {
       lab: labOf(['a']),
       warnings: [],

@@ -90,7 +90,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
 
 /** A restore without volumes relies on those of the hosts. */
 async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
-  run.tell(fillsExportFact, volumes.length > 0)
+  run.setFact(fillsExportFact, volumes.length > 0)
   if (volumes.length > 0) return
   await refuseLostExport(run)
   const gone = backup.volumes.filter(({ host }) => run.found.get(host)?.is === 'absent')

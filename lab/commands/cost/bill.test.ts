@@ -135,11 +135,11 @@ test('reports an expiry only if a login has set it, and none for stopped hosts a
 })
 
 test("reports labs even if another user's lab has this lab's name", async () => {
-  const another = async () => ({ code: 'lab-name-taken', message: 'It is taken' })
+  const findNameConflict = async () => ({ code: 'lab-name-taken', message: 'It is taken' })
   for (const step of [cost(), expired()])
-    expect((await eventsOf(step, billed(host('cp')), { another })).at(-1)).toMatchObject({ exit: 0 })
+    expect((await eventsOf(step, billed(host('cp')), { findNameConflict })).at(-1)).toMatchObject({ exit: 0 })
   const { anyLab: _, ...own } = cost()
-  expect((await eventsOf(own, billed(host('cp')), { another })).at(-1)).toMatchObject({
+  expect((await eventsOf(own, billed(host('cp')), { findNameConflict })).at(-1)).toMatchObject({
     failure: { code: 'lab-name-taken' },
   })
 })

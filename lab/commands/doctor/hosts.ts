@@ -8,7 +8,7 @@ import { compareVersions, dpkgProbe, type PackagesState } from '../../../engine/
 import { expiries } from '../../../engine/resources/openpgp.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { newestPatch, upstreamVersion } from '../../../kube/package-lists.ts'
-import { architectureOf, type Offer, type Platform } from '../../../kube/upstream.ts'
+import { architectureOf, type Offer, offerFact, type Platform } from '../../../kube/upstream.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { answering } from './machine.ts'
 
@@ -112,7 +112,7 @@ for file in /etc/kubernetes/pki/*.crt /etc/kubernetes/pki/etcd/*.crt /etc/apt/ke
 done`
 
 async function newerFor(run: Run, host: string): Promise<readonly string[]> {
-  const offer = run.view(host).lab.fact<Offer>('upstream offer').value
+  const offer = run.view(host).lab.fact(offerFact).value
   if (!offer) return []
   const { script, parse } = dpkgProbe(['containerd.io', 'kubelet'])
   const [answer, facts] = await Promise.all([

@@ -17,7 +17,7 @@ it('lists every problem with its fix, without repeating a fix', async () => {
     { code: 'b', message: 'No type', next: 'Leave it out.' },
   ]
   await expect(
-    look('provider', labOf([]), { ...strictProvider({}), foresee: async () => against }),
+    look('provider', labOf([]), { ...strictProvider({}), findBlockers: async () => against }),
   ).rejects.toMatchObject({
     message: 'No subnet: it is elsewhere; No image; No type',
     next: 'Name another. Leave it out.',

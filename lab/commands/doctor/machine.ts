@@ -10,7 +10,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { isUnreachable } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
-import { gigabytes } from '../../../engine/state/layout.ts'
+import { formatGiB } from '../../../engine/state/layout.ts'
 import { endOfLifeWarnings } from '../../../kube/versions.ts'
 import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
@@ -36,7 +36,7 @@ export const machineChecks: readonly Check[] = [
     id: 'provider',
     title: 'This machine can create the hosts',
     async look(run) {
-      const against = (await run.provider.foresee?.()) ?? []
+      const against = (await run.provider.findBlockers?.()) ?? []
       const fixes = new Set(against.flatMap(({ next }) => next ?? []))
       expect(against.length === 0, against.map(words).join('; '), [...fixes].join(' ') || undefined)
       return `provider ${run.provider.name} reports no problem`
@@ -71,7 +71,7 @@ export const machineChecks: readonly Check[] = [
       if (missing.length === 0) return `all ${steps.length} parts are built`
       await checkMachine()
       const free = await freeBytes(cacheFolder())
-      const [has, needs] = [gigabytes(free), gigabytes(diskToBuild)]
+      const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
       expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
       return `${missing.length} of ${steps.length} parts must still be built, which takes ${expectedTime(missing)}`

@@ -14,7 +14,7 @@ export const confirmDown = (): Step =>
     title: 'Ask before anything is removed',
     async perform(run: Run): Promise<void> {
       if (!(await hasLabToRemove(run))) return
-      const { limited, options, lab } = run
+      const { isPartial: limited, options, lab } = run
       const hosts = hostsToRemove(run)
       // `down --yes` must not wait for hosts that do not answer.
       const isDecided = options.yes && !options.check && !limited

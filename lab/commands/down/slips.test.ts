@@ -64,7 +64,7 @@ test('a script is only warned of that', async () => {
 describe('a storage host that has vanished', () => {
   let lab: LabHosts
   const build = async (restore?: { volumes: boolean }) => {
-    const begin = stepOf(run => run.tell(fillsExportFact, restore?.volumes))
+    const begin = stepOf(run => run.setFact(fillsExportFact, restore?.volumes))
     const steps = [begin, askToRetire(), hosts(), stepOf(recordExport)]
     return (await machine.run(restore ? 'restore' : 'up', lab, steps)).failure
   }

@@ -4,8 +4,8 @@ import { unlessAborted } from '../../../engine/connection/failures.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { shownPath } from '../../../engine/inventory/text-file.ts'
 import { cacheFolder, stateFolder } from '../../../engine/play/folders.ts'
-import { listHostFolders, listLabs, type StoredLab } from '../../../engine/play/lab-record.ts'
 import { isOrphaned, listLocalLabs } from '../../../providers/local/lab-of-another.ts'
+import { listHostFolders, listLabs, type StoredLab } from '../../identity/record.ts'
 import { providerFor } from '../../inventory/providers.ts'
 
 export interface ListedLab extends Omit<StoredLab, 'key'> {

@@ -21,7 +21,7 @@ import type { BuildOptions } from '../../../mirror/build-step.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { findPlatform } from '../../../roles/images/platform.ts'
 import { allImages } from '../../../roles/images/role.ts'
-import { mirrorStepsFor, spareStepsOf, workshopOf } from '../../steps/mirror.ts'
+import { buildEnvironmentOf, mirrorStepsFor, spareStepsOf } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
@@ -31,7 +31,8 @@ export const exportMirror = (file: string): Step =>
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {
-      for (const context of images) await withBuiltImage(context, image => cache.keep(context, image), workshopOf(run))
+      for (const context of images)
+        await withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run))
       return images.map(({ name, tag }) => ({ name, tag }))
     }
     await writeArchive(file, { steps, addImages }, options)
@@ -46,7 +47,7 @@ export const exportMirror = (file: string): Step =>
 /** Adds an archive to the cache, and reports what the inventory's lab would still have to build. */
 export const importMirror = (file: string): Step =>
   archiveStep('Import the mirror', async (run, options) => {
-    const images = workshopOf(run).cache as ImageCache
+    const images = buildEnvironmentOf(run).cache as ImageCache
     const added = await importArchive(file, { steps: everyStep, images }, options)
     const missing = [
       ...(await stepsToBuild(options.cacheFolder, mirrorStepsFor(run))).map(({ name }) => name),

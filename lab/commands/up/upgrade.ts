@@ -57,7 +57,7 @@ export const prepareUpgrade = (): Step =>
       const upgrade = planUpgrade(version, findings)
       if (!upgrade) return
       throwIf(findUpgradeBlocker(upgrade, findings))
-      if (run.limited) throwIf(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
+      if (run.isPartial) throwIf(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
       if (!managesSettings)
         throwIf(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
       const isResumed = [...etcdMembers, ...members].some(
@@ -67,7 +67,7 @@ export const prepareUpgrade = (): Step =>
       if (members.length === 1) run.emit({ type: 'notice', level: 'info', text: downtime })
       await confirm(run, upgrade, losses)
       if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
-      run.tell(upgradeFact, upgrade)
+      run.setFact(upgradeFact, upgrade)
     },
   })
 

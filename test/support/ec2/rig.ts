@@ -171,7 +171,7 @@ export class Rig {
     })
     let error: unknown
     try {
-      await run.refuseAnother()
+      await run.refuseNameConflict()
       await run.find()
       await step.perform(run)
       // Of the first login, only what goes through the API: the rest needs a host that boots.

@@ -61,7 +61,7 @@ export async function runRoles({ lab, provider, stateFolder, check, facts, plays
     },
   })
   await run.find()
-  for (const [name, value] of Object.entries(facts)) run.tell(name, value)
+  for (const [name, value] of Object.entries(facts)) run.setFact(name, value)
   for (const [at, play] of plays.entries()) {
     if (run.failures.size > 0) break
     const hosts = Object.entries(play)

@@ -3,22 +3,21 @@ import { X509Certificate } from 'node:crypto'
 import { cpSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { parseDocument } from 'yaml'
-import { defaultInventory } from '../inventory/command-for.ts'
-import type { Provider } from '../provider/provider.ts'
-import { writeFileAtomically } from '../state/atomic.ts'
-import { foldersIn, type HostLayout, labLayout } from '../state/layout.ts'
-import { overlaps, readRecord } from '../state/subnet.ts'
-import { configFolder, stateFolder } from './folders.ts'
+import { defaultInventory } from '../../engine/inventory/command-for.ts'
+import { configFolder, stateFolder } from '../../engine/play/folders.ts'
+import type { Provider } from '../../engine/provider/provider.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { foldersIn, type HostLayout, labLayout, listContents } from '../../engine/state/layout.ts'
+import { overlaps, readRecord } from '../../engine/state/subnet.ts'
 import {
   findFreeKey,
   findProviders,
-  listContents,
   listHostFolders,
   listLabsNamed,
   providerFiles,
   type StoredLab,
   writeLabRecord,
-} from './lab-record.ts'
+} from './record.ts'
 
 /**
  * Docker and existing hosts write no files of their own kind. Docker labels what it created from a folder; existing
@@ -67,7 +66,7 @@ export function moveOut(guest: StoredLab, owner: StoredLab): string {
 const listOwnFiles = ({ provider }: StoredLab, folder: string): readonly string[] =>
   foldersIn(folder).flatMap(file => (providerFiles[provider]?.test(file) ? join(folder, file) : []))
 
-/** That of an interrupted separation, unless an earlier release has written to the shared folder since. */
+/** Returns the copy left by an interrupted migration, if no earlier release has written to the shared folder since. */
 function findCopy(guest: StoredLab): StoredLab | undefined {
   const shared = stateFolder(guest.key)
   const own = [shared, ...listHostFolders(shared)].flatMap(folder => listOwnFiles(guest, folder))

@@ -1,12 +1,10 @@
 // What a state folder says about the lab that it belongs to.
-import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { writeFileAtomically } from '../state/atomic.ts'
-import { foldersIn, labLayout } from '../state/layout.ts'
-import { labsFolder, stateFolder } from './folders.ts'
-
-export const recordName = 'identity.json'
+import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { foldersIn, labLayout, recordName } from '../../engine/state/layout.ts'
 
 const recordShape = z.object({
   provider: z.string(),
@@ -37,15 +35,6 @@ export function readLabRecord(folder: string): LabRecord | undefined {
 export function writeLabRecord(folder: string, record: LabRecord): void {
   const format = (fields?: LabRecord) => `${JSON.stringify(recordShape.safeParse(fields).data, undefined, 2)}\n`
   if (format(record) !== format(readLabRecord(folder))) writeFileAtomically(join(folder, recordName), format(record))
-}
-
-/** The entries of a state folder, without its lock and its record. */
-export const listContents = (folder: string): readonly string[] =>
-  foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== recordName)
-
-/** The record goes last, so that the folder of an interrupted `down` keeps its owner. */
-export function removeUnusedRecord(folder: string): void {
-  if (listContents(folder).length === 0) rmSync(join(folder, recordName), { force: true })
 }
 
 /**

@@ -1,14 +1,16 @@
 // A lab is its name, its provider and its place (docs/adr/0023-lab-identity.md).
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { AndamioError, exitCode, usageError } from '../errors.ts'
-import { commandFor } from '../inventory/command-for.ts'
-import type { LabHosts } from '../inventory/lab.ts'
-import { shownPath } from '../inventory/text-file.ts'
-import type { Provider } from '../provider/provider.ts'
-import type { Emit } from '../report/events.ts'
-import { refuseUnreadable, stateFolder } from './folders.ts'
-import { lockLab } from './lab-lock.ts'
+import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { shownPath } from '../../engine/inventory/text-file.ts'
+import { refuseUnreadable, stateFolder } from '../../engine/play/folders.ts'
+import { lockLab } from '../../engine/play/lab-lock.ts'
+import { ask, isYes } from '../../engine/play/prompt.ts'
+import type { Provider } from '../../engine/provider/provider.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { recordName } from '../../engine/state/layout.ts'
 import {
   describeLab,
   findFreeKey,
@@ -16,11 +18,9 @@ import {
   listLabsNamed,
   readLabRecord,
   readLabs,
-  recordName,
   type StoredLab,
   writeLabRecord,
-} from './lab-record.ts'
-import { ask, isYes } from './prompt.ts'
+} from './record.ts'
 
 export interface Identity extends StoredLab {
   /** No state folder belongs to it yet. */
@@ -136,7 +136,7 @@ const pathOf = ({ file }: LabHosts): string =>
   statSync(file, { throwIfNoEntry: false })?.isFile() ? realpathSync(file) : resolve(file)
 
 /** Reasons to think that the user means another lab or inventory, each with the way to that one. */
-export function findDoubts(identity: Identity, lab: LabHosts): readonly string[] {
+export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly string[] {
   const path = pathOf(lab)
   const show = (file: string): string => shownPath(file, process.cwd())
   const { inventory } = identity

@@ -1,0 +1,51 @@
+import type { Emit } from '../report/events.ts'
+
+/** Further reasons to end a run as an interrupt does. */
+export interface InterruptSources {
+  /** Aborted on EPIPE: the reader of stdout has closed it. */
+  readonly unread?: AbortSignal
+  /** Aborted, with a text for the user, when the run's files have changed. */
+  readonly outdated?: AbortSignal | undefined
+}
+
+export interface Interrupts {
+  /** Aborted by the first interrupt. */
+  readonly signal: AbortSignal
+  /** Ends the run as an interrupt does. */
+  abort(): void
+  /** Restores the default handling of interrupts. */
+  end(): void
+}
+
+/**
+ * On the first interrupt, each host finishes its current resource and no other is started; the second ends the process
+ * at once. `unread`, aborted when stdout is closed, acts like a first interrupt.
+ */
+export function listenForInterrupts(emit: Emit, leave: () => void, { unread, outdated }: InterruptSources): Interrupts {
+  const controller = new AbortController()
+  const first = (text: string): void => {
+    if (controller.signal.aborted) return
+    emit({ type: 'notice', level: 'warning', text })
+    controller.abort()
+  }
+  const onSignal = (): void =>
+    controller.signal.aborted
+      ? leave()
+      : first('Interrupted: finishing what is under way. Interrupt again to exit at once.')
+  const onUnread = (): void => first('stdout was closed: finishing what is under way, as after an interrupt.')
+  process.on('SIGINT', onSignal)
+  process.on('SIGTERM', onSignal)
+  if (unread?.aborted) onUnread()
+  else unread?.addEventListener('abort', onUnread)
+  if (outdated?.aborted) first(outdated.reason)
+  else outdated?.addEventListener('abort', () => first(outdated.reason))
+  return {
+    signal: controller.signal,
+    abort: () => controller.abort(),
+    end() {
+      process.off('SIGINT', onSignal)
+      process.off('SIGTERM', onSignal)
+      unread?.removeEventListener('abort', onUnread)
+    },
+  }
+}

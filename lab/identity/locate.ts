@@ -1,0 +1,58 @@
+// Tells a run which lab it is for, and keeps that lab's record.
+import { hosts } from '../../engine/play/hosts.ts'
+import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
+import type { Step } from '../../engine/play/step.ts'
+import type { Provider } from '../../engine/provider/provider.ts'
+import { claimFolder, confirmLab, wrongLabWarnings, type Identity, identifyLab, recordInventory } from './identity.ts'
+
+/** For a lab whose state folder is lost: returns a temporary one. */
+export type Recover = (
+  providerAt: (stateFolder: string) => Promise<Provider>,
+  identity: Identity,
+) => Promise<string | undefined>
+
+export interface Purpose {
+  readonly buildsLab: boolean
+  readonly removesLab: boolean
+  /** `--yes` */
+  readonly yes: boolean
+  /** Warnings that the run ignores the inventory of the current project. */
+  readonly ignored?: readonly string[] | undefined
+  readonly recover?: Recover | undefined
+}
+
+/** Goes by name and steps, not by `About`, so that it holds for users' own `up` and `down` too. */
+export const purposeOf = (playbook: string, steps: readonly Step[]): Pick<Purpose, 'buildsLab' | 'removesLab'> => ({
+  buildsLab: playbook === 'up' || steps.some(({ plays }) => plays?.includes(hosts().title)),
+  removesLab: playbook === 'down',
+})
+
+export async function locateLab(search: LabSearch, purpose: Purpose): Promise<LocatedLab> {
+  const { lab, emit, signal, locks, needsLab, providerAt } = search
+  const { buildsLab, removesLab, yes, ignored = [], recover } = purpose
+  const identity = await identifyLab({
+    lab,
+    emit,
+    providerAt,
+    dockerAt: folder => search.providerOf({ ...lab, provider: 'docker', settings: {} }, folder),
+    mode: locks ? 'exact' : needsLab ? 'tolerant' : 'offline',
+  })
+  const warnings = needsLab ? [...ignored, ...wrongLabWarnings(identity, lab)] : []
+  // Inside a project, `down --yes` is meant for the project's lab.
+  const removesAnother = removesLab && !identity.isNew && ignored.length > 0
+  const asks = warnings.length > 0 && locks && (!yes || removesAnother) && process.stdin.isTTY
+  return {
+    key: identity.key,
+    warnings,
+    confirm: asks ? () => confirmLab(identity, lab, warnings, signal) : undefined,
+    recover: async () => recover?.(providerAt, identity),
+    async claim(provider) {
+      if (needsLab) await claimFolder(identity, provider)
+      if (buildsLab && identity.isNew) recordInventory(identity, lab)
+    },
+    // A run that was refused or declined does not make its inventory the lab's.
+    succeeded() {
+      if (buildsLab) recordInventory(identity, lab)
+    },
+  }
+}

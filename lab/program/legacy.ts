@@ -1,0 +1,51 @@
+// Words that releases up to 0.4.0 gave to every playbook. They stay callable; this list does not grow.
+
+export { askToSpend, confirmName } from '../../engine/play/confirm.ts'
+export { forgetLab } from '../../engine/play/forget-lab.ts'
+export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
+export { backup } from '../commands/backup/backup.ts'
+export { restore } from '../commands/backup/restore.ts'
+export { cost, estimate, expired } from '../commands/cost/bill.ts'
+export { dashboard } from '../commands/dashboard/dashboard.ts'
+export { confirmDemo, demo } from '../commands/demo/demo.ts'
+export { diagnose } from '../commands/diagnose/diagnose.ts'
+export { doctor } from '../commands/doctor/doctor.ts'
+export { confirmDown } from '../commands/down/down.ts'
+export { drill } from '../commands/drill/command.ts'
+export { exec } from '../commands/exec/exec.ts'
+export { forward } from '../commands/forward/forward.ts'
+export { kubectl } from '../commands/kubectl/kubectl.ts'
+export { logs } from '../commands/logs/logs.ts'
+export { deletePods } from '../commands/restart/restart.ts'
+export { status } from '../commands/status/status.ts'
+export { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
+export { confirmDisturbing, verifyLab } from '../commands/verify/verify.ts'
+export { ownRoles } from '../inventory/own-roles.ts'
+export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../steps/apps.ts'
+export {
+  encryptSecrets,
+  joinControlPlanes,
+  overlapIfNew,
+  overlapIfNewAndSingle,
+  prepareEtcdHosts,
+  removeApiProxy,
+  removeControlPlanes,
+  startExternalEtcd,
+} from '../steps/control-plane.ts'
+export { checkControlPlane } from '../steps/control-plane-health.ts'
+export { credentials, noClients } from '../steps/credentials.ts'
+export { remindOfDrill } from '../steps/drill-record.ts'
+export { needExportedData } from '../steps/export-move.ts'
+export { imageBuilder } from '../steps/image-builder.ts'
+export { updateKubeconfig } from '../steps/kubeconfig.ts'
+export { kubeconfig, login, needCluster } from '../steps/login.ts'
+export { mirror } from '../steps/mirror.ts'
+export { storeProtection } from '../steps/protect.ts'
+export { needNoRestore } from '../steps/restore-marker.ts'
+export { askToRetire, retire } from '../steps/retire.ts'
+export { noSupply, supply } from '../steps/supply.ts'
+export { surveyControlPlane } from '../steps/survey.ts'
+export { uninstall } from '../steps/uninstall.ts'
+export { needUpstream } from '../steps/upstream.ts'
+export { whatNow } from '../steps/what-now.ts'
+export { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './validation.ts'

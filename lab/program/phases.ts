@@ -1,0 +1,110 @@
+// The steps between the plays of playbooks/up.mjs: checks, upgrades, scaling, and what overlaps for speed.
+import { askToSpend } from '../../engine/play/confirm.ts'
+import { hosts } from '../../engine/play/hosts.ts'
+import { inOrder, parallel, play } from '../../engine/play/play.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { nfsServerNarrowed } from '../../roles/nfs-server/role.ts'
+import type { RestoreSteps } from '../commands/backup/restore.ts'
+import { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
+import type { OwnRoles } from '../inventory/own-roles.ts'
+import {
+  encryptSecrets,
+  joinControlPlanes,
+  overlapIfNew,
+  overlapIfNewAndSingle,
+  prepareEtcdHosts,
+  removeApiProxy,
+  removeControlPlanes,
+  startExternalEtcd,
+} from '../steps/control-plane.ts'
+import { checkControlPlane } from '../steps/control-plane-health.ts'
+import { credentials } from '../steps/credentials.ts'
+import { needExportedData } from '../steps/export-move.ts'
+import { imageBuilder } from '../steps/image-builder.ts'
+import { updateKubeconfig } from '../steps/kubeconfig.ts'
+import { mirror } from '../steps/mirror.ts'
+import { storeProtection } from '../steps/protect.ts'
+import { needNoRestore } from '../steps/restore-marker.ts'
+import { askToRetire, retire } from '../steps/retire.ts'
+import { supply } from '../steps/supply.ts'
+import { surveyControlPlane } from '../steps/survey.ts'
+import { needUpstream } from '../steps/upstream.ts'
+
+export interface ClusterPlays {
+  /** Installs containerd and kubeadm. */
+  readonly prepare: Step
+  /** Runs `kubeadm init`, or changes the settings of an existing control plane. */
+  readonly init: Step
+  /** Applies the pod network. */
+  readonly network: Step
+  /** Runs `kubeadm join` on the workers. */
+  readonly join: Step
+}
+
+export interface Phases {
+  /** Asks about costs and losses, checks the sources of packages, and builds the mirror if it is one of them. */
+  preflight(): readonly Step[]
+  /** Creates or starts the hosts. */
+  createHosts(): readonly Step[]
+  /** Serves packages to the hosts, and reads what the cluster has, to decide who founds, joins or upgrades it. */
+  surveyLab(): readonly Step[]
+  /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
+  buildCluster(plays: ClusterPlays): Step
+  /** Updates the kubeconfig, removes the hosts that have left the inventory, and creates the systems' credentials. */
+  retireHosts(): readonly Step[]
+  /** Applies the inventory's own roles, and checks the control plane. */
+  finish(): readonly Step[]
+}
+
+export const upPhases = (ownRoles: OwnRoles): Phases => ({
+  preflight: () => [storeProtection(), needNoRestore(), ...prepareSources()],
+  createHosts: () => [hosts(), needLaterVersion()],
+  surveyLab: () => [supply(), surveyControlPlane(), needExportedData(), prepareUpgrade(), ...applyEarlyRoles(ownRoles)],
+  buildCluster: plays =>
+    inOrder(
+      overlapIfNew(parallel(plays.prepare, prepareEtcdHosts()), ...startControlPlane(plays)),
+      ...joinNodes(plays),
+    ),
+  retireHosts: () => [
+    updateKubeconfig(),
+    // Nodes that leave keep the export until now: their pods have used it while they were drained.
+    retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),
+    credentials(),
+  ],
+  finish: () => [...ownRoles.plays('Apply your roles', 'after-cluster'), checkControlPlane()],
+})
+
+/** A restore needs prepared nodes for its data, and the survey must see that data. So both come earlier than in `up`. */
+export function restorePhases(ownRoles: OwnRoles, restore: RestoreSteps, prepare: Step): Phases {
+  return {
+    ...upPhases(ownRoles),
+    preflight: prepareSources,
+    createHosts: () => [hosts()],
+    surveyLab: () => [
+      supply(),
+      ...applyEarlyRoles(ownRoles),
+      parallel(prepare, prepareEtcdHosts({ isRestore: true })),
+      restore.beforeControlPlane,
+      surveyControlPlane(),
+    ],
+    buildCluster: plays => inOrder(...startControlPlane(plays), restore.afterControlPlane, ...joinNodes(plays)),
+  }
+}
+
+const prepareSources = (): readonly Step[] => [askToRetire(), askToSpend(), needUpstream(), imageBuilder(), mirror()]
+
+const applyEarlyRoles = (ownRoles: OwnRoles): readonly Step[] =>
+  ownRoles.plays('Apply your roles before the cluster', 'before-cluster')
+
+const startControlPlane = ({ init }: ClusterPlays): readonly Step[] => [
+  removeControlPlanes(),
+  startExternalEtcd(),
+  init,
+]
+
+const joinNodes = ({ network, join }: ClusterPlays): readonly Step[] => [
+  overlapIfNewAndSingle(network, upgradeControlPlanes(), joinControlPlanes(), join),
+  upgradeNodes(),
+  removeApiProxy(),
+  encryptSecrets(),
+]

@@ -1,0 +1,80 @@
+// Refuses mistakes in a playbook and its flags before any host is contacted.
+import { usageError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { calledFrom } from '../../engine/play/playbook-error.ts'
+import type { Step } from '../../engine/play/step.ts'
+import { didYouMean } from '../../engine/suggest.ts'
+
+/** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
+export function strictWords<T extends object>(playbook: string, what: string, words: T): T {
+  return new Proxy(words, {
+    get(target, name) {
+      if (typeof name === 'symbol' || name in target) return Reflect.get(target, name)
+      throw usageError({
+        code: 'playbook-word-unknown',
+        message: `There is no ${what} ${name}`,
+        place: calledFrom() ?? placeOf(playbook),
+        next: didYouMean(name, Object.keys(target), 'there are'),
+      })
+    },
+  })
+}
+
+/**
+ * Refuses a play for an unknown group or host, which would run on no host and succeed. Groups that the lab's own roles
+ * use may be empty.
+ */
+export function refuseUnknownGroups(
+  playbook: string,
+  steps: readonly Step[],
+  { groups, hosts, file }: Pick<LabHosts, 'groups' | 'hosts' | 'file'>,
+  labGroups: readonly string[],
+): void {
+  // The inventory accepts every group that a play names; a typing error shows by the group being empty.
+  const peopled = [...groups].filter(([, members]) => members.length > 0).map(([group]) => group)
+  const known = [...new Set([...peopled, ...hosts.map(({ name }) => name), ...labGroups])]
+  for (const { title, place = placeOf(playbook), groups: named } of steps) {
+    const unknown = named.find(group => !known.includes(group))
+    if (unknown === undefined) continue
+    throw usageError({
+      code: 'group-unknown',
+      message: `There is no group or host ${unknown} for the play "${title}"`,
+      place,
+      cause: `it is in neither ${file} nor any role, so the play would run on no host`,
+      next: didYouMean(unknown, known, 'there are'),
+    })
+  }
+}
+
+/** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
+export function onlyRoles(only: string | undefined, played: readonly { readonly name: string }[]) {
+  const known = [...new Set(played.map(({ name }) => name))]
+  const names = only?.split(',').map(name => name.trim())
+  const unknown = names?.find(name => !known.includes(name))
+  if (unknown === undefined) return names
+  throw usageError({
+    code: 'unknown-role',
+    message: `--only: this playbook has no role ${unknown}`,
+    place: '--only',
+    next: didYouMean(unknown, known, 'there are'),
+  })
+}
+
+/** Refuses `--take-over` of a host that the lab does not have: the intended host would be left unchanged. */
+export function refuseUnknownTakeOver(
+  takeOver: readonly string[],
+  { hosts, file }: Pick<LabHosts, 'hosts' | 'file'>,
+): void {
+  const names = hosts.map(({ name }) => name)
+  for (const host of takeOver) {
+    if (names.includes(host)) continue
+    throw usageError({
+      code: 'unknown-host',
+      message: `--take-over: ${file} has no host ${host}`,
+      place: '--take-over',
+      next: didYouMean(host, names, 'there are'),
+    })
+  }
+}
+
+const placeOf = (playbook: string): string => `the playbook ${playbook}`
