@@ -86,8 +86,11 @@ async function measureFirst(scratch: string): Promise<FirstUp> {
   )
   const folder = (name: string) => join(scratch, name)
   const env = {
-    ...{ XDG_STATE_HOME: folder('state'), XDG_CONFIG_HOME: folder('config'), XDG_CACHE_HOME: folder('cache') },
-    ...{ GOCACHE: folder('go-build'), GOMODCACHE: folder('go-modules') },
+    XDG_STATE_HOME: folder('state'),
+    XDG_CONFIG_HOME: folder('config'),
+    XDG_CACHE_HOME: folder('cache'),
+    GOCACHE: folder('go-build'),
+    GOMODCACHE: folder('go-modules'),
   }
   try {
     const up = await runPlaybookOf(project, 'up', ['--inventory', inventory, '--yes'], env)

@@ -83,7 +83,9 @@ it('leads with hosts of native speed', () => {
 
 it('never replaces a result by one with fewer rounds', () => {
   const of = (rounds: number, cell = 'one'): Measured => ({
-    ...{ cell, title: cell, commit: 'abc1234' },
+    cell,
+    title: cell,
+    commit: 'abc1234',
     samples: { andamio: runs(...Array.from({ length: rounds }, () => rounds)) },
   })
   expect(withCell([of(5)], of(1))).toEqual([of(5)])

@@ -136,7 +136,8 @@ test('replaces an expired key by the same key from the folder of a later minor',
   const home = writeFolder()
   const gpg = (...args: string[]): string =>
     execFileSync('gpg', ['--homedir', home, '--batch', '--passphrase', '', ...args], {
-      ...{ encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] },
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'ignore'],
     })
   try {
     const made = ['--faked-system-time', '20200101T000000', '--quick-gen-key', 'k@example.org', 'ed25519', 'sign', '1d']
@@ -213,7 +214,9 @@ test('a new host gets the newest patches of the tested minors, and the control p
 
 test('without lists the host itself finds the patch of containerd, and Kubernetes has the pinned version', () => {
   expect(versionsFrom(offer(), { platform: bookworm, controlPlane: absent })).toEqual({
-    ...{ kubernetes: '1.36.3', cniPlugins: '1.9.1', containerd: '2.3' },
+    kubernetes: '1.36.3',
+    cniPlugins: '1.9.1',
+    containerd: '2.3',
   })
 })
 

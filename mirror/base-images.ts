@@ -112,7 +112,11 @@ async function buildOn(image: MadeImage, below: MadeImage, folder: string, work:
   const file = join(recipeFolder(image), 'Dockerfile')
   await buildDockerfile(
     {
-      ...{ file, text: await readFile(file, 'utf8'), context, scratch, platform: 'linux/amd64' },
+      file,
+      text: await readFile(file, 'utf8'),
+      context,
+      scratch,
+      platform: 'linux/amd64',
       into: join(scratch, 'image'),
       args: { ...image.args, BASE: below.reference },
       bases: new Map([[below.reference, folder]]),

@@ -43,8 +43,10 @@ async function inventoryOf(provider: 'local' | 'vagrant' | 'multipass', home: st
     groups: { cluster: { children: ['control-plane', 'workers'] } },
     vars: {
       upstream: {
-        ...{ kubernetesKeyUrl: keyUrl, kubernetesFingerprint: fingerprint },
-        ...{ dockerKeyUrl: keyUrl, dockerFingerprint: fingerprint },
+        kubernetesKeyUrl: keyUrl,
+        kubernetesFingerprint: fingerprint,
+        dockerKeyUrl: keyUrl,
+        dockerFingerprint: fingerprint,
       },
     },
   }

@@ -135,7 +135,9 @@ it('writes the Ingress field, and the files of what the manifests lack', async (
     }),
     'k8s/ingress.yaml': manifest('Ingress', 'web', { spec: { ingressClassName: 'nginx' } }, 'networking.k8s.io/v1'),
     'README.md': 'kubectl create configmap settings --from-env-file=web.env',
-    ...{ '.env': 'PASSWORD=a', '.env.example': 'PASSWORD=', 'web.env': 'B=b' },
+    '.env': 'PASSWORD=a',
+    '.env.example': 'PASSWORD=',
+    'web.env': 'B=b',
   })
   const { secrets, configMaps, ingress } = inventory.apps.shop
   expect([secrets, configMaps, ingress]).toEqual([{ login: './.env' }, { settings: './web.env' }, 'nginx'])
@@ -179,7 +181,9 @@ describe.runIf(needs('helm'))('charts', () => {
 describe.runIf(needs('docker-compose'))('a project with a Compose file', () => {
   const files = {
     'compose.yaml': 'services: { web: { build: ., ports: ["80"], env_file: .env, volumes: ["./conf:/etc/web"] } }',
-    ...{ Dockerfile: emptyImage, '.env': 'A=a', 'conf/a/b.conf': 'b' },
+    Dockerfile: emptyImage,
+    '.env': 'A=a',
+    'conf/a/b.conf': 'b',
   }
 
   it('gets manifests once, and the same entry each time', async () => {

@@ -34,9 +34,13 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
   const login = Buffer.from(`push:${given.registry.password.reveal()}`).toString('base64')
   const auths = { [`${address('nfs')}:${pushPort}`]: { auth: login } }
   const settings = {
-    ...{ KUBERNETES: versions.kubernetes.version, CONTAINERD: versions.containerd.version },
-    ...{ CNI: versions.cniPlugins.version, ADDRESS: address('nfs'), IMAGE: image },
-    ...{ WORKERS: given.workers.join(' '), NODES: String(given.workers.length + 1) },
+    KUBERNETES: versions.kubernetes.version,
+    CONTAINERD: versions.containerd.version,
+    CNI: versions.cniPlugins.version,
+    ADDRESS: address('nfs'),
+    IMAGE: image,
+    WORKERS: given.workers.join(' '),
+    NODES: String(given.workers.length + 1),
     CLIENTS: ['cp', ...given.workers].map(address).join(' '),
     PUSH_TO: `${address('nfs')}:${pushPort}/probe:by-hand`,
   }
@@ -67,11 +71,13 @@ const under = (folder: string, files: Readonly<Record<string, string>>): Record<
 const initYaml = (): string =>
   [
     {
-      ...{ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'InitConfiguration' },
+      apiVersion: 'kubeadm.k8s.io/v1beta4',
+      kind: 'InitConfiguration',
       timeouts: { controlPlaneComponentHealthCheck: '8m0s', kubeletHealthCheck: '8m0s', kubernetesAPICall: '5m0s' },
     },
     {
-      ...{ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'ClusterConfiguration' },
+      apiVersion: 'kubeadm.k8s.io/v1beta4',
+      kind: 'ClusterConfiguration',
       kubernetesVersion: `v${versions.kubernetes.version}`,
       networking: { podSubnet },
       dns: { imageTag: `v${versions.coredns.version}` },
@@ -137,10 +143,13 @@ function storageFiles({ certificate, key, passwordFile }: RegistryIdentity, addr
     'etc/docker/registry/tls.key': key.reveal(),
     'etc/docker/registry/htpasswd': passwordFile.reveal(),
     'etc/docker/registry/config.yml': config({
-      ...{ storage: { filesystem: { rootdirectory: store } }, http: http(pushPort), auth },
+      storage: { filesystem: { rootdirectory: store } },
+      http: http(pushPort),
+      auth,
     }),
     'etc/docker/registry/pull.yml': config({
-      ...{ storage: { filesystem: { rootdirectory: store }, maintenance: readonly }, http: http(pullPort) },
+      storage: { filesystem: { rootdirectory: store }, maintenance: readonly },
+      http: http(pullPort),
     }),
     'etc/systemd/system/docker-registry-pull.service': `[Service]
 User=docker-registry

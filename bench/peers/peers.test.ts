@@ -67,7 +67,10 @@ describe('the work', () => {
 describe('the fingerprint', () => {
   const group = execFileSync('id', ['-gn'], { encoding: 'utf8' }).trim()
   const here: Work = {
-    ...{ packages: [], units: [], sysctls: [], mounts: [] },
+    packages: [],
+    units: [],
+    sysctls: [],
+    mounts: [],
     directories: [{ path: join(folder, 'a b'), mode: '0750', owner: group }],
     files: ['one', "it's"].map(name => ({
       path: join(folder, 'a b', name),

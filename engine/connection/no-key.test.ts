@@ -4,7 +4,12 @@ import { connectSsh } from './ssh.ts'
 
 it('does not blame the host if there was no key to try', async () => {
   const endpoint: SshEndpoint = {
-    ...{ address: '127.0.0.1', port: 9, user: 'root', agent: false, knownHostsFile: '/dev/null', jump: [] },
+    address: '127.0.0.1',
+    port: 9,
+    user: 'root',
+    agent: false,
+    knownHostsFile: '/dev/null',
+    jump: [],
     identityFiles: ['/nowhere/key'],
   }
   await expect(connectSsh('cp', endpoint)).rejects.toMatchObject({

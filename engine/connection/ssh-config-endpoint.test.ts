@@ -65,7 +65,12 @@ it('gives priority to the inventory', () => {
   const text = 'Host *\n  User deploy\n  Port 2222\n  IdentityFile /theirs\n  ProxyJump gate\n  IdentityAgent none\n'
   const wanted = { host: '192.0.2.1', user: 'me', port: 22, identityFiles: ['/mine'], agent: true, jump: [] }
   expect(login(text, wanted)).toMatchObject({
-    ...{ address: '192.0.2.1', user: 'me', port: 22, identityFiles: ['/mine'], agent: true, jump: [] },
+    address: '192.0.2.1',
+    user: 'me',
+    port: 22,
+    identityFiles: ['/mine'],
+    agent: true,
+    jump: [],
   })
 })
 

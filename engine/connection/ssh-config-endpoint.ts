@@ -57,7 +57,9 @@ function resolve(asked: AskedLogin, way: Way): SshEndpoint {
   const tokens: Tokens = { ...ofHost, r: user }
   const jump = asked.jump?.map(hop => ({ hop, place: asked.host })) ?? jumpOf(said, tokens)
   return {
-    ...{ address, port, user },
+    address,
+    port,
+    user,
     ...keysOf(asked, keyFilesOf(said, tokens), way.keys),
     ...agentOf(asked.agent, said, tokens),
     ...(isYes(said.first('identitiesonly')) ? { identitiesOnly: true } : {}),

@@ -82,7 +82,9 @@ describe('upload', () => {
     ['no file of another directory', 2, ['/srv/a/', '/srv/a/1', '/srv/b/1']],
   ])('sends together %s', (_, many, paths) => {
     const entries = paths.map(path => ({
-      ...{ path: path.replace(/\/$/, ''), mode: '0755', owner },
+      path: path.replace(/\/$/, ''),
+      mode: '0755',
+      owner,
       ...(path.endsWith('/') ? {} : { content: 'x' }),
     }))
     expect(fitting(entries)).toBe(many)

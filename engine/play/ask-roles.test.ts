@@ -111,7 +111,9 @@ it('refuses the address of an unknown host', async () => {
 it('refuses a misspelt part or variable of a role, which would otherwise be ignored', async () => {
   const vars = { seconds: 60 }
   const reads = defineRole({
-    ...{ name: 'reads', summary: '', vars },
+    name: 'reads',
+    summary: '',
+    vars,
     resources: vars => [file({ path: join(folder, 'x'), content: `${(vars as { second?: number }).second}` })],
   })
   const failure = {

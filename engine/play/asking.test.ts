@@ -17,7 +17,10 @@ const run = (steps: readonly Step[], check = false) =>
   }).then(({ exit }) => exit)
 
 const step = (perform: Step['perform'], asks?: true): Step => ({
-  ...{ title: 'a step', roles: [], groups: [], perform },
+  title: 'a step',
+  roles: [],
+  groups: [],
+  perform,
   ...(asks ? { asks } : {}),
 })
 

@@ -23,7 +23,10 @@ interface Over {
 }
 function lease(id: string, { seat, signal = new AbortController().signal, connect }: Over = {}): Lease {
   return new Lease({
-    ...{ host: 'cp', me: holder(id, seat), clock: () => time, signal },
+    host: 'cp',
+    me: holder(id, seat),
+    clock: () => time,
+    signal,
     connect: connect ?? (async () => root().connection),
     without: cause => withouts.push(cause),
   })

@@ -241,7 +241,9 @@ it('leaves a host out of a parallel play once it has failed', async () => {
 it('plays in order beside another play, and begins no further play after a failure there', async () => {
   const vain = command({ id: 'try', run: 'echo nothing to do', creates: join(folder, 'never') }) as Resource<never>
   const untilFailed: Step = {
-    ...{ title: 'wait', roles: [], groups: [] },
+    title: 'wait',
+    roles: [],
+    groups: [],
     perform: run => vi.waitFor(() => expect(run.failures.size).toBeGreaterThan(0), { timeout: 30_000 }),
   }
   const branches = parallel(

@@ -130,8 +130,11 @@ export async function playList(
           const { failure } = verdict
           const parent = parentOf.get(resource)
           run.emit({
-            ...{ type: 'resource.end', ...naming(resource, roleOf.get(resource) ?? '') },
-            ...{ seconds, ...verdict, ...printed },
+            type: 'resource.end',
+            ...naming(resource, roleOf.get(resource) ?? ''),
+            seconds,
+            ...verdict,
+            ...printed,
             ...(ignored && { ignored: locate(ignored, target, resource) }),
             ...(parent && { within: `${parent.kind} ${parent.id}` }),
             ...(failure && { failure: locate(failure, target, resource), goesOn: true }),

@@ -141,7 +141,9 @@ it('is not taken if nothing changes, nor in check mode', async () => {
 it('is not needed for resources on this machine', async () => {
   let here = false
   const own: Resource<true, undefined> = {
-    ...{ kind: 'own', id: 'x', probe: onOperator(async () => (here ? present<true>(true) : absent)) },
+    kind: 'own',
+    id: 'x',
+    probe: onOperator(async () => (here ? present<true>(true) : absent)),
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
     apply: async () => {
       here = true

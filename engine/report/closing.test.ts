@@ -19,7 +19,10 @@ it('reports a failure of many hosts once, with their names in order', () => {
     {
       where: 'cp, worker1-3, multipass: multipass-instance <host>',
       failure: {
-        ...{ code: 'c', message: '<host> was not launched', place: 'this machine', cause: 'no space left' },
+        code: 'c',
+        message: '<host> was not launched',
+        place: 'this machine',
+        cause: 'no space left',
         stderr: ['launch <host>'],
       },
     },
@@ -34,7 +37,8 @@ it('keeps different failures apart, and those of one host or of the run unchange
 
 it('reports hosts without access once', () => {
   const lost = (host: string): FailedAt => ({
-    ...{ where: host, host },
+    where: host,
+    host,
     failure: { code: 'no-sudo', message: `ann may not become root on ${host}`, place: host },
   })
   expect(failuresTogether([lost('worker1'), lost('cp')], order)).toEqual([

@@ -190,7 +190,8 @@ function nameless({ where, failure, host }: FailedAt): FailedAt {
   const text = <T extends string | undefined>(words: T): T => (words && withoutName(words, host)) as T
   const { code, message, place, cause, next, stderr } = failure
   const said: Failure = {
-    ...{ code, message: text(message) },
+    code,
+    message: text(message),
     ...(place === undefined || place === host ? {} : { place: text(place) }),
     ...(cause === undefined ? {} : { cause: text(cause) }),
     ...(next === undefined ? {} : { next: text(next) }),

@@ -8,12 +8,25 @@ import { Sink } from './samples/sink.ts'
 
 const at = '2026-01-12T09:00:00.000Z'
 const ended = (exit: number): Event => ({
-  ...{ type: 'run.end', at, exit, seconds: 5.4 },
-  ...{ roundTrips: 0, memoryBytes: 0, hosts: {} },
+  type: 'run.end',
+  at,
+  exit,
+  seconds: 5.4,
+  roundTrips: 0,
+  memoryBytes: 0,
+  hosts: {},
 })
 const looked: Event = {
-  ...{ type: 'resource.end', at, play: 'p', host: 'cp', role: 'base', kind: 'file', id: '/etc/hosts' },
-  ...{ outcome: 'ok', changes: [], seconds: 0 },
+  type: 'resource.end',
+  at,
+  play: 'p',
+  host: 'cp',
+  role: 'base',
+  kind: 'file',
+  id: '/etc/hosts',
+  outcome: 'ok',
+  changes: [],
+  seconds: 0,
 }
 
 it('reports no difference only if everything was checked, also on the page of a workflow', () => {

@@ -6,8 +6,13 @@ import { Sink } from './samples/sink.ts'
 const at = '2026-01-12T09:00:00.000Z'
 
 const ended = (exit: number): Event => ({
-  ...{ type: 'run.end', at, exit, seconds: 5.4 },
-  ...{ roundTrips: 0, memoryBytes: 0, hosts: {} },
+  type: 'run.end',
+  at,
+  exit,
+  seconds: 5.4,
+  roundTrips: 0,
+  memoryBytes: 0,
+  hosts: {},
 })
 
 const looked = (passed: boolean): Event => ({ type: 'check.end', at, id: 'disk', title: 'Room', passed, saw: '1 GiB' })

@@ -113,8 +113,15 @@ describe('the reporters of a run', () => {
     script.tell({ type: 'run.start', playbook: 'p', lab: 'l', inventory: 'i', check: false, hosts: ['a'] })
     script.tell({ type: 'play.start', play: 'Seed', hosts: ['a'] })
     script.tell({
-      ...{ type: 'resource.end', play: 'Seed', host: 'a', role: 'r', kind: 'command', id: 'seed it' },
-      ...{ outcome: 'changed', seconds: 0, changes: [{ attribute: 'done', before: false, after: true }] },
+      type: 'resource.end',
+      play: 'Seed',
+      host: 'a',
+      role: 'r',
+      kind: 'command',
+      id: 'seed it',
+      outcome: 'changed',
+      seconds: 0,
+      changes: [{ attribute: 'done', before: false, after: true }],
       output: '3 rows\n\n  none skipped\u001b[31m',
     })
     script.tell({ type: 'run.end', exit: 0, seconds: 1, roundTrips: 1, memoryBytes: 1, hosts: script.counts() })

@@ -6,7 +6,9 @@ import { Sink } from './samples/sink.ts'
 const text = 'worker1  running 10.55.0.11  Ready v1.36.2  control-plane, storage-registry'
 const lines = (columns: number) =>
   new Lines({ style: styleOf(new Sink(), false), columns: () => columns, verbose: false, diff: false }).notice({
-    ...{ type: 'notice', at: '', level: 'info' },
+    type: 'notice',
+    at: '',
+    level: 'info',
     text,
   })
 

@@ -30,7 +30,9 @@ printf '# hardened\n net/ipv4/ip_forward=0\nnet.ipv4.conf.all.rp_filter=1\n' >/e
 mkdir -p /run/sysctl.d; printf 'net.ipv4.ip_forward=0\n' >/run/sysctl.d/98-agrees.conf`)
   const wish = sysctl({ 'net.ipv4.ip_forward': 1 }, { name: '93-forward' })
   expect(wish.diff(await answerOf(root(), wish), nothing)).toContainEqual({
-    ...{ attribute: 'net.ipv4.ip_forward at boot', before: '0 in /etc/sysctl.d/99-hardened.conf', after: '1' },
+    attribute: 'net.ipv4.ip_forward at boot',
+    before: '0 in /etc/sysctl.d/99-hardened.conf',
+    after: '1',
   })
   const hardened = await root().sh('cat /etc/sysctl.d/99-hardened.conf')
   await obeysLaws(root(), { wish, undo: sysctlAbsent('93-forward') })

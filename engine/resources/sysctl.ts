@@ -78,7 +78,9 @@ export function sysctl(
     diff: is => {
       const { live, file: found, overridden = {} } = is.is === 'present' ? is.state : { live: {}, file: null }
       const atBoot = Object.entries(overridden).map(([setting, by]) => ({
-        ...{ attribute: `${setting} at boot`, before: by, after: wish[setting] ?? null },
+        attribute: `${setting} at boot`,
+        before: by,
+        after: wish[setting] ?? null,
       }))
       return [...compare(wish, live), ...partChanges('at boot', file, found), ...atBoot]
     },

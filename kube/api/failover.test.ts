@@ -30,7 +30,9 @@ const states = {
 const hosts = ['cp1', 'cp2', 'cp3']
 const reach = (read: (index: number) => Promise<Answer<string>>, more: object = {}) =>
   ({
-    ...{ hostsOf: () => hosts, takesPart: () => true, addressOf: () => '127.0.0.1' },
+    hostsOf: () => hosts,
+    takesPart: () => true,
+    addressOf: () => '127.0.0.1',
     readOn: (host: string) => read(hosts.indexOf(host)),
     ...more,
   }) as unknown as Reach

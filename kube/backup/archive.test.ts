@@ -18,7 +18,11 @@ const [odd, zeros] = ['volumes/nfs/srv/ñ,&', 'volumes/worker/srv/zeros']
 let key: BackupKey
 
 const contentsOf = (folders: Readonly<Record<string, string>>): Contents => ({
-  ...{ lab: 'lab', time: '2026-01-02T03:04:05.000Z', kubernetesVersion: '1.36.3', ca: '', volumes: [] },
+  lab: 'lab',
+  time: '2026-01-02T03:04:05.000Z',
+  kubernetesVersion: '1.36.3',
+  ca: '',
+  volumes: [],
   state: new Map([['pki/ca.key', Buffer.from('private')]]),
   sections: new Map(
     Object.entries(folders).map(([name, path]) => [name, () => packFolder(root().writer, `cd ${path}`, name)]),

@@ -86,7 +86,10 @@ ${raw(print)} | grep -aoP ${marks.join('|')} | tr -d '\002\006\022' | sort -uV`
   if (findings.has('foreign')) throw unusableSnapshot(name, 'it is of another cluster than the backup')
   const encrypted = [...output.matchAll(/^k8s:enc:(\w+):v\d:(.+):$/gm)].map(([, type, key]) => `${key} (${type})`)
   return {
-    ...{ ...found, print, isDataFolder, bytes: Number(findings.get('bytes')) },
+    ...found,
+    print,
+    isDataFolder,
+    bytes: Number(findings.get('bytes')),
     // Earlier revisions may have the version from before an upgrade.
     kubernetesVersion: findings
       .get('kubernetesVersion')

@@ -20,7 +20,9 @@ const corefile = (text: string) => configMap('coredns', { Corefile: text })
 const clusterInfo = (server: string) =>
   configMap('cluster-info', { kubeconfig: stringify({ clusters: [{ cluster: { server } }] }) })
 const coredns = (container: object = {}) => ({
-  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: metadata('coredns') },
+  apiVersion: 'apps/v1',
+  kind: 'Deployment',
+  metadata: metadata('coredns'),
   spec: { template: { spec: { containers: [{ image: 'coredns:1', args: ['-conf', 'Corefile'], ...container }] } } },
 })
 const dryRun = [
@@ -54,7 +56,9 @@ function lab(objects: readonly Stored[], { isHighlyAvailable = false, restartCou
   }
   const nodes = {
     read: async (_: string, script: string) => present(script.includes('--dry-run') ? dryRun : ''),
-    ...{ api: async () => present(api), apiWriter: async () => api, shell: async () => ({ run: async () => '' }) },
+    api: async () => present(api),
+    apiWriter: async () => api,
+    shell: async () => ({ run: async () => '' }),
   } as unknown as NodesWriter
   const address = new Late('address', () => '10.0.0.10')
   const settings = { lab: 'demo', host: 'cp', address, podSubnet: '10.244.0.0/16', kubernetesVersion: '1.36.3' }

@@ -41,7 +41,10 @@ const names = ['cp', 'cp2', 'cp3']
 const lab = { name: 'demo', asked: { inventory: 'my.yaml' }, groups: new Map([['cluster', ['cp', 'worker1']]]) }
 
 const observe = (answers: readonly Answer<Evidence>[], takeOver: readonly string[] = []): Observed => ({
-  ...{ lab, takeOver, etcdHosts: new Map(), addressOf: host => host },
+  lab,
+  takeOver,
+  etcdHosts: new Map(),
+  addressOf: host => host,
   controlPlanes: new Map(answers.map((answer, index) => [names[index] as string, answer])),
 })
 

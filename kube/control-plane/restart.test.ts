@@ -69,7 +69,9 @@ function restart(flags: Partial<Record<Component, string>>, image?: string): Pro
   const nodes = {
     shell: async (host: string) => ({ host, run, waiting: () => undefined }),
     read: async () => present(recordedEtcd('healthy')),
-    ...{ hostsOf: () => [], inTurn: turns(), once: async () => undefined },
+    hostsOf: () => [],
+    inTurn: turns(),
+    once: async () => undefined,
   } as unknown as NodesWriter
   const manifests = new Map(
     components.flatMap(name => (flags[name] ? [[name, manifestOf(name, flags[name], image)]] : [])),

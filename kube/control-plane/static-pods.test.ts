@@ -76,7 +76,12 @@ test("a dry run gives what kubeadm has written, and the survey finds the lab's m
   expect(plan()).toEqual({ changes: [], restart: [], reissue: [], fetch: [], strays: [], exposed: [] })
   expect(existsSync(file('tmp'))).toBe(false)
   expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({
-    ...{ cluster: 'demo', hasData: true, isUnfinished: false, isAdopted: false, usesProxy: false, encrypts: false },
+    cluster: 'demo',
+    hasData: true,
+    isUnfinished: false,
+    isAdopted: false,
+    usesProxy: false,
+    encrypts: false,
     sharedFiles: sharedFiles.slice(0, -1),
   })
 })

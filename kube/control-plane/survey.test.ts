@@ -48,7 +48,10 @@ test('the CA is unknown while the only members are silent', () => {
 
 test('a first host that has lost its data is replaced through the others', () => {
   expect(judge(findingsOf([blank, member(), member()]), etcd('one-down'))).toMatchObject({
-    ...{ members: ['cp2', 'cp3'], founder: undefined, leavers: ['127.0.0.1'], refusal: undefined },
+    members: ['cp2', 'cp3'],
+    founder: undefined,
+    leavers: ['127.0.0.1'],
+    refusal: undefined,
     holders: { [nodePaths().ca]: 'cp2' },
   })
 })

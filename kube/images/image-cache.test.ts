@@ -22,7 +22,8 @@ async function imageWith(...layers: readonly string[]): Promise<Image> {
   const [config, ...rest] = ['{}', ...layers].map(text => descriptor(text, `${type}.layer.v1.tar+gzip`))
   const content = Buffer.from(JSON.stringify({ config, layers: rest }))
   const blobs = ['{}', ...layers].map((text, index) => ({
-    ...{ digest: sha256(text), bytes: text.length },
+    digest: sha256(text),
+    bytes: text.length,
     ...(index === 1 ? { file: built } : { content: Buffer.from(text) }),
   }))
   return { manifest: { mediaType: `${type}.manifest.v1+json`, content, digest: sha256(content) }, blobs }

@@ -57,7 +57,9 @@ test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the n
 
 const late = <T>(value: T | undefined) => new Late('something', () => value)
 const node = (address: string | undefined, own: readonly string[] | undefined) => ({
-  ...{ host: 'cp', address: late(address), own: late(own) },
+  host: 'cp',
+  address: late(address),
+  own: late(own),
 })
 const never = { change: () => false }
 

@@ -62,9 +62,16 @@ function nftChains(body: string): Chains {
 }
 
 const iptablesFields: Readonly<Record<string, string>> = {
-  ...{ '-s': 'ip saddr', '-d': 'ip daddr', '-i': 'iifname', '-o': 'oifname', '-p': 'meta l4proto' },
-  ...{ '--dport': 'th dport', '--dports': 'th dport', '--dst-type': 'fib daddr type' },
-  ...{ '--ctstate': 'ct state', '--state': 'ct state' },
+  '-s': 'ip saddr',
+  '-d': 'ip daddr',
+  '-i': 'iifname',
+  '-o': 'oifname',
+  '-p': 'meta l4proto',
+  '--dport': 'th dport',
+  '--dports': 'th dport',
+  '--dst-type': 'fib daddr type',
+  '--ctstate': 'ct state',
+  '--state': 'ct state',
 }
 /** Match modules that have no effect without their options. */
 const iptablesModules = /^(tcp|udp|icmp|comment|conntrack|state|multiport|addrtype)$/
@@ -159,11 +166,20 @@ function valuesOf(packet: Packet, field: string): readonly (string | undefined)[
   const translated = packet.translated ? ['dnat'] : []
   const port = String(packet.port)
   const fields: Readonly<Record<string, readonly (string | undefined)[]>> = {
-    ...{ iif: [packet.in], iifname: [packet.in], oif: [packet.out], oifname: [packet.out] },
-    ...{ 'ip saddr': [packet.source], 'ip daddr': [packet.destination], 'ip protocol': [packet.protocol] },
-    ...{ 'meta l4proto': [packet.protocol], 'meta nfproto': ['ipv4'], [`${packet.protocol} dport`]: [port] },
-    ...{ 'th dport': [port], 'ct state': ['new', ...translated], 'ct status': translated },
-    ...{ 'fib daddr type': [packet.hook === 'input' ? 'local' : 'unicast'] },
+    iif: [packet.in],
+    iifname: [packet.in],
+    oif: [packet.out],
+    oifname: [packet.out],
+    'ip saddr': [packet.source],
+    'ip daddr': [packet.destination],
+    'ip protocol': [packet.protocol],
+    'meta l4proto': [packet.protocol],
+    'meta nfproto': ['ipv4'],
+    [`${packet.protocol} dport`]: [port],
+    'th dport': [port],
+    'ct state': ['new', ...translated],
+    'ct status': translated,
+    'fib daddr type': [packet.hook === 'input' ? 'local' : 'unicast'],
   }
   const isOther = /^(tcp|udp|ip6|icmp|icmpv6) /.test(field) && !field.startsWith(packet.protocol)
   return fields[field] ?? (isOther ? [] : [undefined])

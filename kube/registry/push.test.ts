@@ -33,7 +33,10 @@ beforeEach(async () => {
 
 async function push(mayWrite: () => Promise<void>): Promise<void> {
   const session = await registry.open({
-    ...{ lab: 'demo', stateFolder: folder, hostsOf: () => ['nfs'], addressOf: () => address },
+    lab: 'demo',
+    stateFolder: folder,
+    hostsOf: () => ['nfs'],
+    addressOf: () => address,
     ...{
       readOn: async () => present('there\n'),
       ...noOtherTargets,

@@ -124,13 +124,35 @@ export const defineSystem = <const V extends Vars>(system: System<V>): System<V>
 
 /** The types require every field, so that a new one cannot be forgotten here. */
 const systemFields: Record<keyof System, true> = {
-  ...{ name: true, summary: true, vars: true, requires: true, use: true, folder: true },
-  ...{ checks: true, disruptiveChecks: true, demo: true, access: true, dataFolders: true },
+  name: true,
+  summary: true,
+  vars: true,
+  requires: true,
+  use: true,
+  folder: true,
+  checks: true,
+  disruptiveChecks: true,
+  demo: true,
+  access: true,
+  dataFolders: true,
 }
 const useFields: Record<keyof Use, true> = {
-  ...{ images: true, manifests: true, data: true, credentials: true, storage: true, opens: true, needs: true },
-  ...{ disturbs: true, shows: true, next: true, builds: true, documents: true, namespace: true },
-  ...{ opensOnControlPlanes: true, unsupportedOn: true, warning: true },
+  images: true,
+  manifests: true,
+  data: true,
+  credentials: true,
+  storage: true,
+  opens: true,
+  needs: true,
+  disturbs: true,
+  shows: true,
+  next: true,
+  builds: true,
+  documents: true,
+  namespace: true,
+  opensOnControlPlanes: true,
+  unsupportedOn: true,
+  warning: true,
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 

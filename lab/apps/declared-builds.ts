@@ -116,8 +116,14 @@ function readBuildActions(workflow: string, root: string): readonly DeclaredBuil
 
 const valued = { type: 'string', multiple: true } as const
 const buildOptions = {
-  ...{ tag: { ...valued, short: 't' }, file: { ...valued, short: 'f' } },
-  ...{ 'build-arg': valued, target: valued, platform: valued, label: valued, network: valued, 'cache-from': valued },
+  tag: { ...valued, short: 't' },
+  file: { ...valued, short: 'f' },
+  'build-arg': valued,
+  target: valued,
+  platform: valued,
+  label: valued,
+  network: valued,
+  'cache-from': valued,
 } as const
 
 function readBuildCommand({ file, args }: Command, root: string): readonly DeclaredBuild[] {

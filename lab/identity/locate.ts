@@ -3,7 +3,7 @@ import { hosts } from '../../engine/play/hosts.ts'
 import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
-import { claimFolder, confirmLab, wrongLabWarnings, type Identity, identifyLab, recordInventory } from './identity.ts'
+import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
 
 /** For a lab whose state folder is lost: returns a temporary one. */
 export type Recover = (

@@ -85,11 +85,20 @@ describe('on a built lab', () => {
 
   /** A value other than the default, for each variable. */
   const values: Readonly<Record<string, Json>> = {
-    ...{ certSANs: ['api.lab.test'], ignorePreflightErrors: ['Mem'], apiServerMounts: ['/var/log/kubernetes'] },
-    ...{ apiServerFlags: { v: 2 }, controllerManagerFlags: { v: 2 }, schedulerFlags: { v: 2 } },
-    ...{ etcdFlags: { 'log-level': 'warn' }, encryptSecrets: false, encryptionKey: 2 },
-    ...{ config: { maxPods: 50 }, labels: { disk: 'ssd' }, taints: ['gpu=yes:NoSchedule'] },
-    ...{ proxyMode: 'nftables', corefile: '.:53 {}' },
+    certSANs: ['api.lab.test'],
+    ignorePreflightErrors: ['Mem'],
+    apiServerMounts: ['/var/log/kubernetes'],
+    apiServerFlags: { v: 2 },
+    controllerManagerFlags: { v: 2 },
+    schedulerFlags: { v: 2 },
+    etcdFlags: { 'log-level': 'warn' },
+    encryptSecrets: false,
+    encryptionKey: 2,
+    config: { maxPods: 50 },
+    labels: { disk: 'ssd' },
+    taints: ['gpu=yes:NoSchedule'],
+    proxyMode: 'nftables',
+    corefile: '.:53 {}',
   }
   const variables = [controlPlane, kubelet, addons].flatMap(({ name, vars }) =>
     Object.keys(vars).map(variable => [variable, name] as const),

@@ -13,7 +13,9 @@ async function check(files: Readonly<Record<string, string | Buffer>>, folders: 
   const folder = writeFolder(files)
   const size = { memory: '2G', cpus: 2 }
   const inventory = {
-    ...{ lab: 'bad-input', provider: 'local', source: 'mirror' },
+    lab: 'bad-input',
+    provider: 'local',
+    source: 'mirror',
     hosts: {
       cp: { groups: ['control-plane'], ...size },
       worker: { groups: ['workers'], ...size },

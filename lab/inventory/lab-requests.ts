@@ -61,8 +61,10 @@ export const planNodes = (hosts: readonly InventoryHost[]): readonly SizedNode[]
     const labels = {
       [hostnameLabel]: name,
       [labLabel]: anyValue,
-      ...{ 'kubernetes.io/os': 'linux', 'beta.kubernetes.io/os': 'linux' },
-      ...{ 'kubernetes.io/arch': anyValue, 'beta.kubernetes.io/arch': anyValue },
+      'kubernetes.io/os': 'linux',
+      'beta.kubernetes.io/os': 'linux',
+      'kubernetes.io/arch': anyValue,
+      'beta.kubernetes.io/arch': anyValue,
       ...(isControlPlane && { [controlPlaneRole]: '' }),
       ...Object.fromEntries(
         Object.entries(mappingAt(vars, 'kubelet.labels')).map(([key, value]) => [key, String(value)]),

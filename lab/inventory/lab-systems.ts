@@ -34,7 +34,10 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
     const folder = resolve(dirname(file), written.replace(/^~(?=\/|$)/, homedir()))
     const invalid = (message: string, cause?: string) =>
       usageError({
-        ...{ code: 'system-invalid', message, place: `${file}: systems: ${written}`, ...(cause && { cause }) },
+        code: 'system-invalid',
+        message,
+        place: `${file}: systems: ${written}`,
+        ...(cause && { cause }),
         next: `Name a folder with a system.mjs that exports ({ defineSystem }) => defineSystem({ ... }): docs/systems/overview.md.`,
       })
     const program = join(folder, 'system.mjs')

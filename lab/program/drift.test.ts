@@ -22,7 +22,10 @@ beforeEach(async () => {
 })
 
 const unknownResource: Any = {
-  ...{ kind: 'late', id: 'x', diff: () => [], apply: async () => undefined },
+  kind: 'late',
+  id: 'x',
+  diff: () => [],
+  apply: async () => undefined,
   probe: onOperator(async () => unknown('until it is started')),
 }
 

@@ -51,7 +51,10 @@ it('applies what the check found, with the inventory of that check', async () =>
   expect(JSON.parse(plan)).toMatchObject({
     format: 'andamio-plan/1',
     asked: { inventory: path('lab.yaml'), takeOver: [], pruneData: false },
-    ...{ playbook: 'up', lab: 'planned', hosts: ['cp'], unknown: [] },
+    playbook: 'up',
+    lab: 'planned',
+    hosts: ['cp'],
+    unknown: [],
     changes: [
       { host: 'lab', role: 'files', kind: 'operator-file', id: path('a'), attribute: 'content', before: null },
       { attribute: 'mode', before: null, after: '0600' },
@@ -154,7 +157,10 @@ it('applies nothing that is not in the plan', async () => {
 
 it('continues if an unknown is still unknown', async () => {
   const late: Resource<never, undefined> = {
-    ...{ kind: 'late', id: 'x', diff: () => [], apply: async () => undefined },
+    kind: 'late',
+    id: 'x',
+    diff: () => [],
+    apply: async () => undefined,
     probe: onOperator(async () => unknown('until it is there')),
   }
   expect(await check(steps(late))).toMatchObject({ exit: 3, stdout: expect.stringContaining('\nPlan: ') })
@@ -209,7 +215,8 @@ it.each([
   await expect(reading).rejects.toMatchObject({
     exit: 64,
     failure: {
-      ...{ code: 'plan-unreadable', cause: expect.stringContaining(why) },
+      code: 'plan-unreadable',
+      cause: expect.stringContaining(why),
       next: expect.stringMatching(new RegExp(`--inventory \\S*${inventory} --check --out`)),
     },
   })

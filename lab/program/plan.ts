@@ -44,7 +44,8 @@ export function askedFor({ inventory, limit, only, source, takeOver, pruneData }
     ...(limit === undefined ? {} : { limit }),
     ...(only === undefined ? {} : { only }),
     ...(source === undefined ? {} : { source }),
-    ...{ takeOver: [...takeOver], pruneData },
+    takeOver: [...takeOver],
+    pruneData,
   }
 }
 
@@ -97,7 +98,8 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
 export function optionsOfPlan(options: Options, { asked }: PlanFile): Options {
   const { limit, only, source, ...rest } = asked
   return {
-    ...{ ...options, ...rest },
+    ...options,
+    ...rest,
     ...(limit === undefined ? {} : { limit }),
     ...(only === undefined ? {} : { only }),
     ...(source === undefined ? {} : { source }),

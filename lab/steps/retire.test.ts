@@ -15,7 +15,8 @@ function look(nodes: readonly string[], make: () => readonly Step[] = () => [ret
   }
   const answering: Step = {
     title: 'a cluster that answers',
-    ...{ roles: [], groups: [] },
+    roles: [],
+    groups: [],
     async perform(run: Run) {
       run.api = async () =>
         present({ reader, writerFor: () => undefined, roundTrips: () => 0, close: async () => undefined } as never)
@@ -69,7 +70,8 @@ it('asks for confirmation before anything is done if hosts have left the invento
   const work: Step = { title: 'work', roles: [], groups: [], perform: async () => void done.push('work') }
   const unasked = await eventsOf([askToRetire(), work], { check: false, retired: ['worker3'] })
   expect(unasked.at(-1)).toMatchObject({
-    ...{ type: 'run.end', exit: 64 },
+    type: 'run.end',
+    exit: 64,
     failure: { code: 'cannot-ask', cause: expect.stringContaining('worker3') },
   })
   expect(done).toEqual([])
@@ -81,7 +83,9 @@ it('asks for confirmation before anything is done if hosts have left the invento
 it('keeps serving leaving nodes until they are removed, and only if there are any', async () => {
   const seen: string[] = []
   const step = (title: string): Step => ({
-    ...{ title, roles: [], groups: [] },
+    title,
+    roles: [],
+    groups: [],
     perform: async run => {
       seen.push(`${title}: ${run.view('cp').lab.fact('nodes that leave').value ?? 'none leave'}`)
     },

@@ -47,7 +47,8 @@ async function copyOfUpstream(
 ): Promise<{ server: Server; key: string; variables: Record<string, string> }> {
   const gpg = (...args: string[]) =>
     execFileSync('gpg', ['--homedir', folder, '--batch', '--passphrase', '', ...args], {
-      ...{ encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] },
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'ignore'],
     })
   gpg('--quick-gen-key', 'copy@example.org', 'ed25519', 'sign', validity)
   const key = gpg('--export', '--armor')
@@ -66,9 +67,12 @@ async function copyOfUpstream(
   const url = `http://127.0.0.1:${await listen(server)}`
   const [fingerprint = ''] = fingerprints(key)
   const variables = {
-    ...{ kubernetesUrl: url, kubernetesKeyUrl: `${url}/core:/stable:/v1.36/deb/Release.key` },
-    ...{ dockerUrl: url, dockerKeyUrl: `${url}/linux/debian/gpg` },
-    ...{ kubernetesFingerprint: fingerprint, dockerFingerprint: fingerprint },
+    kubernetesUrl: url,
+    kubernetesKeyUrl: `${url}/core:/stable:/v1.36/deb/Release.key`,
+    dockerUrl: url,
+    dockerKeyUrl: `${url}/linux/debian/gpg`,
+    kubernetesFingerprint: fingerprint,
+    dockerFingerprint: fingerprint,
   }
   return { server, key, variables }
 }

@@ -32,7 +32,9 @@ import { VagrantStandIn } from '../../providers/vagrant/testing/stand-in.ts'
 import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
-  ...{ title: 'Test', roles: [], groups: [] },
+  title: 'Test',
+  roles: [],
+  groups: [],
   perform: async run => void (await perform(run)),
 })
 

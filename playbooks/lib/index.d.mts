@@ -586,6 +586,10 @@ type TextState = {
 } | {
   readonly hidden: string;
 };
+/** The name of a value that a step provides to later steps and roles, with the type of that value. */
+type Fact<T> = string & {
+  readonly valueType?: T;
+};
 /** The host that a role is played on, and the lab around it. Data only: a role cannot act. */
 interface RoleView {
   /** Host name, or the target's name if the role is played on an API. */
@@ -610,7 +614,7 @@ interface RoleView {
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
      * Throws for a name that no step provides.
      */
-    fact<T>(name: string): Late<T>; /** Variables of a role on another host. */
+    fact<T>(name: Fact<T>): Late<T>; /** Variables of a role on another host. */
     varsOf<V extends Vars>(host: string, role: Pick<Role<V>, 'name' | 'vars'>): Resolved<V>;
   };
   /**
@@ -711,51 +715,21 @@ interface About extends OptionsFor {
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean;
 }
-/**
- * Decrypts a file of `name: value` lines, and returns a function that gives a secret by its name. The key is
- * `$ANDAMIO_AGE_KEY`, or else in `$ANDAMIO_AGE_KEY_FILE` or `~/.config/andamio/age.key`. Throws `secret-unreadable`.
- */
-declare function ageSecrets(path: URL | string): Promise<(name: string) => Secret>;
-/**
- * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
- * `hosts-stay` if the provider cannot remove hosts.
- */
-declare function confirmName(consequence: string): Step;
-/**
- * Asks before creating or starting hosts that cost money, once it is known that this is possible. Only on a terminal:
- * the author of a script has decided already. Throws `not-confirmed`.
- */
-declare function askToSpend(): Step;
-/**
- * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
- */
-declare function forgetLab({
-  hostsStay
-}?: {
-  hostsStay?: boolean | undefined;
-}): Step;
-/** Has the inventory's provider create the hosts that are missing and start those that are stopped. */
-declare function hosts$1(): Step;
-/** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
-declare function stopHosts({
-  last
-}?: {
-  readonly last?: string;
-}): Step;
-/** Removes the hosts, including those no longer in the inventory, then what they shared. */
-declare function noHosts(): Step;
-/**
- * Reads a secret from a file on this machine, without the line break at its end:
- * `secretFile('~/.config/site/password')`. Throws `secret-unreadable` if the file is missing, empty, or readable for
- * others.
- */
-declare function secretFile(path: string): Secret;
-/**
- * Asks for a secret on the terminal, without echo: `await askSecret('Password of the database')`. Throws `cannot-ask`
- * without a terminal.
- */
-declare function askSecret(what: string): Promise<Secret>;
+interface RestoreOptions {
+  readonly file: string;
+  readonly key?: string | undefined;
+  /** Whether the backup's volumes replace those of the hosts. Default true, unless `snapshot` is given. */
+  readonly volumes?: boolean;
+  /** Name of a snapshot on one of the hosts, which replaces the backup's own. */
+  readonly snapshot?: string | undefined;
+}
+interface RestoreSteps {
+  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  readonly begin: Step;
+  readonly beforeControlPlane: Step;
+  readonly afterControlPlane: Step;
+}
+declare function restore(options: RestoreOptions): RestoreSteps;
 interface PlayOptions {
   /** A group or host of the inventory, or an API such as the cluster's. */
   readonly on: string | ApiTarget<unknown, unknown>;
@@ -781,7 +755,67 @@ declare const inOrder: (...steps: readonly Step[]) => Step;
  * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
  * one play after the other. The titles of the plays must differ.
  */
-declare const readingAhead: (...steps: readonly Step[]) => readonly Step[];
+declare const readingAhead: (...steps: readonly (Step | readonly Step[])[]) => readonly Step[];
+interface OwnRoles {
+  readonly hasCluster: boolean;
+  readonly roles: readonly Assignment['role'][];
+  /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
+  plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[];
+}
+/** Of an inventory without the key `roles`. */
+declare const ownRoles: OwnRoles;
+interface ClusterPlays {
+  /** Installs containerd and kubeadm. */
+  readonly prepare: Step;
+  /** Runs `kubeadm init`, or changes the settings of an existing control plane. */
+  readonly init: Step;
+  /** Applies the pod network. */
+  readonly network: Step;
+  /** Runs `kubeadm join` on the workers. */
+  readonly join: Step;
+}
+interface Phases {
+  /** Asks about costs and losses, checks the sources of packages, and builds the mirror if it is one of them. */
+  preflight(): readonly Step[];
+  /** Creates or starts the hosts. */
+  createHosts(): readonly Step[];
+  /** Serves packages to the hosts, and reads what the cluster has, to decide who founds, joins or upgrades it. */
+  surveyLab(): readonly Step[];
+  /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
+  buildCluster(plays: ClusterPlays): Step;
+  /** Updates the kubeconfig, removes the hosts that have left the inventory, and creates the systems' credentials. */
+  retireHosts(): readonly Step[];
+  /** Applies the inventory's own roles, and checks the control plane. */
+  finish(): readonly Step[];
+}
+/** A restore needs prepared nodes for its data, and the survey must see that data. So both come earlier than in `up`. */
+declare function restorePhases(ownRoles: OwnRoles, restore: RestoreSteps, prepare: Step): Phases;
+/**
+ * Decrypts a file of `name: value` lines, and returns a function that gives a secret by its name. The key is
+ * `$ANDAMIO_AGE_KEY`, or else in `$ANDAMIO_AGE_KEY_FILE` or `~/.config/andamio/age.key`. Throws `secret-unreadable`.
+ */
+declare function ageSecrets(path: URL | string): Promise<(name: string) => Secret>;
+/** Has the inventory's provider create the hosts that are missing and start those that are stopped. */
+declare function hosts$1(): Step;
+/** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
+declare function stopHosts({
+  last
+}?: {
+  readonly last?: string;
+}): Step;
+/** Removes the hosts, including those no longer in the inventory, then what they shared. */
+declare function noHosts(): Step;
+/**
+ * Reads a secret from a file on this machine, without the line break at its end:
+ * `secretFile('~/.config/site/password')`. Throws `secret-unreadable` if the file is missing, empty, or readable for
+ * others.
+ */
+declare function secretFile(path: string): Secret;
+/**
+ * Asks for a secret on the terminal, without echo: `await askSecret('Password of the database')`. Throws `cannot-ask`
+ * without a terminal.
+ */
+declare function askSecret(what: string): Promise<Secret>;
 /** Trusted shell text that is inserted unquoted. */
 declare class Raw {
   readonly text: string;
@@ -1749,6 +1783,139 @@ interface RegistryReader {
 interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>;
 }
+declare const addons: Role<{
+  /** How kube-proxy routes Services: iptables, nftables or ipvs. */readonly proxyMode: "iptables"; /** CoreDNS's whole configuration, in place of kubeadm's. */
+  readonly corefile: "";
+}>;
+declare const apiProxy: Role<{}>;
+declare const base: Role<{
+  /** Minimum size of the file system that holds /var, for images and the data of pods. */readonly minDiskGiB: 10; /** Minimum free space on it, also when the host is full of images. */
+  readonly minFreeMiB: 512;
+  readonly maxClockSkewSeconds: 30;
+}>;
+declare const clients: Role<{}>;
+declare const containerd: Role<{}>;
+/** Command line flags without their dashes. */
+type Flags = {
+  readonly [name: string]: Json;
+};
+declare const controlPlane: Role<{
+  certSANs: readonly string[];
+  ignorePreflightErrors: readonly string[];
+  apiServerFlags: Flags;
+  controllerManagerFlags: Flags;
+  schedulerFlags: Flags;
+  etcdFlags: Flags;
+  apiServerMounts: readonly string[];
+  encryptSecrets: boolean | null;
+  encryptionKey: number;
+}>;
+declare const etcdSnapshots: Role<{
+  /** Number of snapshots that are kept; 0 takes none. */readonly keep: 0; /** As OnCalendar in systemd.time(7). */
+  readonly schedule: "hourly";
+}>;
+declare const etcdSnapshotStore: Role<{}>;
+declare const flannel: Role<{}>;
+declare const images: Role<{
+  /** Folders of images/, in addition to those of the lab's systems. */readonly names: readonly ["probe"]; /** If the inventory sets it, it replaces the platform of the nodes. */
+  readonly platform: "linux/amd64"; /** With `source: upstream`: builds on this machine, as with the mirror, and not on a host. */
+  readonly buildLocally: false; /** Registry to push to: `docker.io` or another that nodes can pull from; empty means the lab's own. */
+  readonly registry: ""; /** Prefix of the image names there: a user, an organisation, `project/repository`. */
+  readonly account: ""; /** User for the login, if it is not the account: `AWS`, `org+robot`, `_json_key`. */
+  readonly user: ""; /** File on this machine with the password, absolute or in `~/`, readable only by its owner. */
+  readonly passwordFile: ""; /** File on this machine with the registry's certificate authority, if it is not a public one. */
+  readonly caFile: "";
+}>;
+declare const kubelet: Role<{
+  /** Fields of the KubeletConfiguration: `maxPods: 50`. */readonly config: {
+    readonly [field: string]: Json;
+  };
+  readonly labels: {
+    readonly [key: string]: Json;
+  }; /** As for `kubectl taint`: `gpu=yes:NoSchedule`. */
+  readonly taints: readonly string[];
+}>;
+declare const kubernetes: Role<{
+  version: string;
+}>;
+declare const loadBalancer: Role<{
+  readonly installed: false;
+}>;
+declare const localStorage: Role<{
+  /** As in the nfs-server role: pods run as this user. */readonly uid: 10001; /** Further folders of the nodes that a backup saves and a restore replaces, such as a pod's hostPath. */
+  readonly backup: readonly string[];
+}>;
+declare const manifests: Role<{
+  /** In addition to those of the lab's systems. */readonly folders: readonly string[]; /** Seconds until the objects of an app, or of a numbered file, must be ready. */
+  readonly readySeconds: 600; /** Folder of the volumes on the storage host; defaults to the exported folder. */
+  readonly storagePath: "/mnt/nfs-share"; /** Has no effect: the role `images` decides. Inventories may still set it. */
+  readonly platform: "linux/amd64";
+}>;
+declare const nameServer: Role<{
+  readonly installed: false;
+}>;
+declare const nfsClient: Role<{
+  /** Also volumes of iSCSI targets. The lab has none. */readonly iscsi: false;
+}>;
+declare const nfsServer: Role<{
+  readonly path: "/mnt/nfs-share"; /** Folders in it, in addition to those of the lab's systems. */
+  readonly folders: readonly ["FileManagerDir"]; /** Owner of all files: pods run as this user, and root is squashed. */
+  readonly uid: 10001; /** A fixed port for firewalls: by default mountd takes a random one at each start. */
+  readonly mountdPort: 20048;
+  readonly nodes: AddressesOf;
+}>;
+/** Applied after nodes that leave the cluster were drained. */
+declare const nfsServerNarrowed: Role<{}>;
+declare const nodeImages: Role<{}>;
+declare const registry: Role<{
+  readonly folder: "/var/lib/docker-registry";
+}>;
+declare const serviceNetwork: Role<{
+  /** Addresses or networks in the Service range that belong to machines outside the lab. */readonly except: readonly string[];
+}>;
+declare const worker: Role<{}>;
+declare namespace roles_d_exports {
+  export { addons, apiProxy, base, clients, containerd, controlPlane, etcdSnapshotStore, etcdSnapshots, fileManager, flannel, images, kubelet, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, serviceNetwork, worker };
+}
+/** For users' own playbooks: the role `clients` does this for every system of the lab. */
+declare const fileManager: Role<{
+  readonly variant: "none";
+}>;
+/** This machine as a target of plays, under the name that summaries use for what hosts share. */
+declare const thisMachine: {
+  group?: string;
+  open(lab: Reach): Promise<Answer<ApiSession<undefined, undefined>>>;
+  name: string;
+};
+/**
+ * Creates the certificates and tokens of the lab's systems, renews certificates before they expire, and provides both
+ * to roles, with the addresses of the nodes. Prints nothing for a lab whose systems have none.
+ */
+declare function credentials(): Step;
+/** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
+declare function noClients(): Step;
+declare namespace internal_d_exports {
+  export { restorePhases };
+}
+/**
+ * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
+ * `hosts-stay` if the provider cannot remove hosts.
+ */
+declare function confirmName(consequence: string): Step;
+/**
+ * Asks before creating or starting hosts that cost money, once it is known that this is possible. Only on a terminal:
+ * the author of a script has decided already. Throws `not-confirmed`.
+ */
+declare function askToSpend(): Step;
+/**
+ * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
+ * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
+ */
+declare function forgetLab({
+  hostsStay
+}?: {
+  hostsStay?: boolean | undefined;
+}): Step;
 interface Volume {
   readonly host: string;
   readonly path: string;
@@ -1770,21 +1937,6 @@ interface BackupOptions {
 }
 /** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
 declare const backup$1: (options?: BackupOptions) => Step;
-interface RestoreOptions {
-  readonly file: string;
-  readonly key?: string | undefined;
-  /** Whether the backup's volumes replace those of the hosts. Default true, unless `snapshot` is given. */
-  readonly volumes?: boolean;
-  /** Name of a snapshot on one of the hosts, which replaces the backup's own. */
-  readonly snapshot?: string | undefined;
-}
-interface RestoreSteps {
-  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
-  readonly begin: Step;
-  readonly beforeControlPlane: Step;
-  readonly afterControlPlane: Step;
-}
-declare function restore(options: RestoreOptions): RestoreSteps;
 /** Shows what the inventory's lab would cost; needs no account. */
 declare const estimate: () => Step;
 /** Shows the cost of each lab in the account, per hour and so far. */
@@ -1882,112 +2034,6 @@ declare function verifyLab(choice: Choice): Step;
 declare const confirmDisturbing: ({
   system: name
 }?: Pick<Choice, 'system'>) => Step;
-interface OwnRoles {
-  readonly hasCluster: boolean;
-  readonly roles: readonly Assignment['role'][];
-  /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
-  plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[];
-}
-/** Of an inventory without the key `roles`. */
-declare const ownRoles: OwnRoles;
-declare const addons: Role<{
-  /** How kube-proxy routes Services: iptables, nftables or ipvs. */readonly proxyMode: "iptables"; /** CoreDNS's whole configuration, in place of kubeadm's. */
-  readonly corefile: "";
-}>;
-declare const apiProxy: Role<{}>;
-declare const base: Role<{
-  /** Minimum size of the file system that holds /var, for images and the data of pods. */readonly minDiskGiB: 10; /** Minimum free space on it, also when the host is full of images. */
-  readonly minFreeMiB: 512;
-  readonly maxClockSkewSeconds: 30;
-}>;
-declare const clients: Role<{}>;
-/** For users' own playbooks: the role `clients` does this for every system of the lab. */
-declare const fileManager: Role<{
-  readonly variant: "none";
-}>;
-declare const containerd: Role<{}>;
-/** Command line flags without their dashes. */
-type Flags = {
-  readonly [name: string]: Json;
-};
-declare const controlPlane: Role<{
-  certSANs: readonly string[];
-  ignorePreflightErrors: readonly string[];
-  apiServerFlags: Flags;
-  controllerManagerFlags: Flags;
-  schedulerFlags: Flags;
-  etcdFlags: Flags;
-  apiServerMounts: readonly string[];
-  encryptSecrets: boolean | null;
-  encryptionKey: number;
-}>;
-declare const etcdSnapshots: Role<{
-  /** Number of snapshots that are kept; 0 takes none. */readonly keep: 0; /** As OnCalendar in systemd.time(7). */
-  readonly schedule: "hourly";
-}>;
-declare const etcdSnapshotStore: Role<{}>;
-declare const flannel: Role<{}>;
-declare const images: Role<{
-  /** Folders of images/, in addition to those of the lab's systems. */readonly names: readonly ["probe"]; /** If the inventory sets it, it replaces the platform of the nodes. */
-  readonly platform: "linux/amd64"; /** With `source: upstream`: builds on this machine, as with the mirror, and not on a host. */
-  readonly buildLocally: false; /** Registry to push to: `docker.io` or another that nodes can pull from; empty means the lab's own. */
-  readonly registry: ""; /** Prefix of the image names there: a user, an organisation, `project/repository`. */
-  readonly account: ""; /** User for the login, if it is not the account: `AWS`, `org+robot`, `_json_key`. */
-  readonly user: ""; /** File on this machine with the password, absolute or in `~/`, readable only by its owner. */
-  readonly passwordFile: ""; /** File on this machine with the registry's certificate authority, if it is not a public one. */
-  readonly caFile: "";
-}>;
-declare const kubelet: Role<{
-  /** Fields of the KubeletConfiguration: `maxPods: 50`. */readonly config: {
-    readonly [field: string]: Json;
-  };
-  readonly labels: {
-    readonly [key: string]: Json;
-  }; /** As for `kubectl taint`: `gpu=yes:NoSchedule`. */
-  readonly taints: readonly string[];
-}>;
-declare const kubernetes: Role<{
-  version: string;
-}>;
-declare const loadBalancer: Role<{
-  readonly installed: false;
-}>;
-declare const localStorage: Role<{
-  /** As in the nfs-server role: pods run as this user. */readonly uid: 10001; /** Further folders of the nodes that a backup saves and a restore replaces, such as a pod's hostPath. */
-  readonly backup: readonly string[];
-}>;
-declare const manifests: Role<{
-  /** In addition to those of the lab's systems. */readonly folders: readonly string[]; /** Seconds until the objects of an app, or of a numbered file, must be ready. */
-  readonly readySeconds: 600; /** Folder of the volumes on the storage host; defaults to the exported folder. */
-  readonly storagePath: "/mnt/nfs-share"; /** Has no effect: the role `images` decides. Inventories may still set it. */
-  readonly platform: "linux/amd64";
-}>;
-declare const nameServer: Role<{
-  readonly installed: false;
-}>;
-declare const nfsClient: Role<{
-  /** Also volumes of iSCSI targets. The lab has none. */readonly iscsi: false;
-}>;
-declare const nfsServer: Role<{
-  readonly path: "/mnt/nfs-share"; /** Folders in it, in addition to those of the lab's systems. */
-  readonly folders: readonly ["FileManagerDir"]; /** Owner of all files: pods run as this user, and root is squashed. */
-  readonly uid: 10001; /** A fixed port for firewalls: by default mountd takes a random one at each start. */
-  readonly mountdPort: 20048;
-  readonly nodes: AddressesOf;
-}>;
-/** Applied after nodes that leave the cluster were drained. */
-declare const nfsServerNarrowed: Role<{}>;
-declare const nodeImages: Role<{}>;
-declare const registry: Role<{
-  readonly folder: "/var/lib/docker-registry";
-}>;
-declare const serviceNetwork: Role<{
-  /** Addresses or networks in the Service range that belong to machines outside the lab. */readonly except: readonly string[];
-}>;
-declare const worker: Role<{}>;
-declare namespace roles_d_exports {
-  export { addons, apiProxy, base, clients, containerd, controlPlane, etcdSnapshotStore, etcdSnapshots, fileManager, flannel, images, kubelet, kubernetes, loadBalancer, localStorage, manifests, nameServer, nfsClient, nfsServer, nfsServerNarrowed, nodeImages, registry, serviceNetwork, worker };
-}
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;
 /** Throws unless all hosts are running. Unlike `needPlatform`, it logs in to none of them then. */
@@ -2021,19 +2067,6 @@ declare const removeApiProxy: () => Step;
  * because those reports lag behind a restart. Changes nothing.
  */
 declare const checkControlPlane: () => Step;
-/** This machine as a target of plays, under the name that summaries use for what hosts share. */
-declare const thisMachine: {
-  group?: string;
-  open(lab: Reach): Promise<Answer<ApiSession<undefined, undefined>>>;
-  name: string;
-};
-/**
- * Creates the certificates and tokens of the lab's systems, renews certificates before they expire, and provides both
- * to roles, with the addresses of the nodes. Prints nothing for a lab whose systems have none.
- */
-declare function credentials(): Step;
-/** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
-declare function noClients(): Step;
 /** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
 declare const remindOfDrill: () => Step;
 /** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
@@ -2097,9 +2130,6 @@ declare function uninstall(): Step;
 declare function needUpstream(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
-declare namespace vocabulary_d_exports {
-  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, checkControlPlane, cluster, confirmDemo, confirmDisturbing, confirmDown, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needExportedData, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, overlapIfNew, overlapIfNewAndSingle, ownRoles, parallel, play, prepareEtcdHosts, prepareUpgrade, readingAhead, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, storeProtection, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
-}
 /** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;
 /**
@@ -2120,12 +2150,20 @@ declare function refuseUnknownTakeOver(takeOver: readonly string[], {
   hosts,
   file
 }: Pick<LabHosts, 'hosts' | 'file'>): void;
+declare namespace vocabulary_d_exports {
+  export { Secret, ageSecrets, appAddresses, askSecret, askToRetire, askToSpend, backup$1 as backup, buildAhead, checkControlPlane, cluster, confirmDemo, confirmDisturbing, confirmDown, confirmName, cost, credentials, dashboard, defineRole, deletePods, demo, diagnose, doctor, drill, encryptSecrets, estimate, exec, expired, forgetLab, forward, hosts$1 as hosts, imageBuilder, inOrder, internal_d_exports as internal, joinControlPlanes, kubeconfig, kubectl, login, logs, mirror, needCluster, needExportedData, needLaterVersion, needNoRestore, needPlatform, needRunningHosts, needUpstream, noClients, noHosts, noSupply, onlyRoles, overlapIfNew, overlapIfNewAndSingle, ownRoles, parallel, phases, play, prepareEtcdHosts, prepareUpgrade, readingAhead, refuseUnknownGroups, refuseUnknownTakeOver, registry$1 as registry, remindOfDrill, removeApiProxy, removeControlPlanes, resources, restore, retire, roles_d_exports as roles, secretFile, startExternalEtcd, status, stopHosts, storeProtection, strictWords, supply, surveyControlPlane, thisMachine, uninstall, updateKubeconfig, upgradeControlPlanes, upgradeNodes, verifyLab, whatNow };
+}
+/** The steps between the plays of `up`. */
+declare const phases: Phases;
 /**
  * Steps that a playbook performs, in order. Its own roles are made with `defineRole` and `resources`; roles in
  * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
  */
 type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly Step[] | Promise<readonly Step[]>;
-/** @type {import('../../lab/program/steps.ts').Steps} */
+/**
+ * The plays that build the lab, in order: `up` applies them, `drift` checks them.
+ * @type {import('../../lab/program/steps.ts').Steps}
+ */
 declare const labPlays: Steps;
 /**
  * Runs a playbook as a program.

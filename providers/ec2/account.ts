@@ -308,17 +308,25 @@ class OwnNetwork {
 }
 
 const seenVpc = ({ VpcId = '', CidrBlock, CidrBlockAssociationSet = [], Tags }: Vpc): SeenPart => ({
-  ...{ id: VpcId, lab: readTags(Tags)[idTag], vpc: VpcId, cidr: CidrBlock },
+  id: VpcId,
+  lab: readTags(Tags)[idTag],
+  vpc: VpcId,
+  cidr: CidrBlock,
   ranges: CidrBlockAssociationSet.flatMap(one => (one.CidrBlockState?.State === 'associated' && one.CidrBlock) || []),
 })
 
 const seenSubnet = ({ SubnetId = '', VpcId, CidrBlock, AvailabilityZone, Tags }: Subnet): SeenPart => ({
-  ...{ id: SubnetId, lab: readTags(Tags)[idTag], vpc: VpcId },
-  ...{ cidr: CidrBlock, zone: AvailabilityZone, isAdded: zoneTag in readTags(Tags) },
+  id: SubnetId,
+  lab: readTags(Tags)[idTag],
+  vpc: VpcId,
+  cidr: CidrBlock,
+  zone: AvailabilityZone,
+  isAdded: zoneTag in readTags(Tags),
 })
 
 const seenGateway = ({ InternetGatewayId = '', Attachments = [], Tags }: InternetGateway): SeenPart => ({
-  ...{ id: InternetGatewayId, lab: readTags(Tags)[idTag] },
+  id: InternetGatewayId,
+  lab: readTags(Tags)[idTag],
   vpc: Attachments[0]?.VpcId,
 })
 

@@ -129,7 +129,10 @@ test('hosts that may cost more than the inventory allows are refused, and so is 
 
 test('with hours, the price includes the total, the end, and the cost that remains afterwards', () => {
   const host = (name: string, atEnd: 'terminate' | 'stop') => ({
-    ...{ ...priced('t3.small'), name, disk: 73, publicAddress: true },
+    ...priced('t3.small'),
+    name,
+    disk: 73,
+    publicAddress: true,
     expiry: { hours: 2, atEnd },
   })
   const workers = foreseenCost('us-east-1', [host('worker1', 'terminate')])
@@ -151,7 +154,13 @@ const refusedBy = ({ failure }: { failure: { code: string; cause: RegExp } }) =>
 })
 
 const spec = (name: string, more: Partial<HostSpec> = {}): HostSpec => ({
-  ...{ name, type: 't3.medium', otherTypes: [], zones: [], disk: 20, groups: [], publicAddress: true },
+  name,
+  type: 't3.medium',
+  otherTypes: [],
+  zones: [],
+  disk: 20,
+  groups: [],
+  publicAddress: true,
   ...more,
 })
 
@@ -191,10 +200,24 @@ test('nothing new is spent if all instances run', async () => {
 })
 
 const seen = (host: string, more: Partial<SeenInstance> = {}): SeenInstance => ({
-  ...{ id: `i-${host}`, lab: 'mine', host, state: 'running', type: 't3.medium', image: '', token: undefined },
-  ...{ reason: undefined, address: undefined, publicAddress: undefined, groups: [], launched: undefined },
-  ...{ metadata: { tokens: 'required', hops: 1 }, expires: undefined, atEnd: undefined },
-  ...{ zone: undefined, disk: undefined, volume: undefined },
+  id: `i-${host}`,
+  lab: 'mine',
+  host,
+  state: 'running',
+  type: 't3.medium',
+  image: '',
+  token: undefined,
+  reason: undefined,
+  address: undefined,
+  publicAddress: undefined,
+  groups: [],
+  launched: undefined,
+  metadata: { tokens: 'required', hops: 1 },
+  expires: undefined,
+  atEnd: undefined,
+  zone: undefined,
+  disk: undefined,
+  volume: undefined,
   ...more,
 })
 const specs = ['cp', 'worker1', 'nfs'].map(name => spec(name))

@@ -136,7 +136,8 @@ export function billableLeftovers(
   const run = there.filter(one => !isStopped(one))
   const specOf = (host: string) => specs.find(({ name }) => name === host)
   const priced = ({ host, type, publicAddress }: SeenInstance) => ({
-    ...{ type, disk: specOf(host)?.disk ?? gibibytes(undefined) },
+    type,
+    disk: specOf(host)?.disk ?? gibibytes(undefined),
     publicAddress: publicAddress !== undefined || (specOf(host)?.publicAddress ?? false),
   })
   const { hourly, unpriced } = estimate(account.region, run.map(priced))
@@ -167,7 +168,10 @@ export function billableLeftovers(
     text: sentences.join(' '),
     data: {
       instances: there.map(({ id, host, state }) => ({ id, host, state })),
-      ...{ awaited, usdPerHour, unpriced, remove: down },
+      awaited,
+      usdPerHour,
+      unpriced,
+      remove: down,
     },
   }
 }
@@ -212,7 +216,11 @@ function billed(region: string, lab: string, seen: SeenInstance, disk: number): 
   const runs = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])
   const { hourly, unpriced } = isStopped(seen) ? diskAlone(region, disk) : runs
   return {
-    ...{ lab, id: seen.lab ?? 'none', host, state, type },
+    lab,
+    id: seen.lab ?? 'none',
+    host,
+    state,
+    type,
     ...(launched === undefined ? {} : { since: launched }),
     ...(expires === undefined ? {} : { expires }),
     ...(unpriced.length > 0 ? {} : { usdPerHour: hourly }),
@@ -222,7 +230,10 @@ function billed(region: string, lab: string, seen: SeenInstance, disk: number): 
 function billedDisk(region: string, { VolumeId = '', Size = 0, CreateTime, Tags }: Volume): BilledDisk {
   const tags = readTags(Tags)
   return {
-    ...{ lab: tags[labTag] ?? '', id: tags[idTag] ?? 'none', disk: VolumeId, gibibytes: Size },
+    lab: tags[labTag] ?? '',
+    id: tags[idTag] ?? 'none',
+    disk: VolumeId,
+    gibibytes: Size,
     ...(CreateTime === undefined ? {} : { since: CreateTime.toISOString() }),
     usdPerHour: diskAlone(region, Size).hourly,
   }

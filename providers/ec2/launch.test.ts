@@ -69,7 +69,8 @@ function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, sett
     },
   ])
   const provider = ec2Provider(labHere('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state), {
-    ...{ table: [], clock: time },
+    table: [],
+    clock: time,
     open: () => Object.fromEntries(api) as Ec2Api,
   })
   const { shared, hosts } = provider.create()

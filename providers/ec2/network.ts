@@ -88,7 +88,8 @@ const subnet: NetworkPart = {
   make: async lab => {
     const zone = await lab.zone()
     const place = {
-      ...{ VpcId: await lab.vpc(), CidrBlock: lab.network.own },
+      VpcId: await lab.vpc(),
+      CidrBlock: lab.network.own,
       ...(zone === undefined ? {} : { AvailabilityZone: zone }),
     }
     const spec = { ...place, TagSpecifications: tagged(named(lab), 'subnet') }

@@ -118,7 +118,10 @@ async function look(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<Run
   const nameOf = (id: string) => groups.find(group => group.id === id)?.group ?? id
   return lookAt(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
     present({
-      ...{ id, state, groups: groups.map(nameOf).sort(), expires: expires ?? null },
+      id,
+      state,
+      groups: groups.map(nameOf).sort(),
+      expires: expires ?? null,
       metadata: `tokens ${metadata.tokens}, hops ${metadata.hops}`,
       expiryDue: isDue(expires, atEnd, expiry, lab.account.clock.now()),
       known: isKnown(lab, name),

@@ -48,7 +48,10 @@ export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: Ss
   const host = { ...(lab.settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
   const { port, user, agent } = host
   const asked = {
-    ...{ host: host.address ?? name, port, user, agent },
+    host: host.address ?? name,
+    port,
+    user,
+    agent,
     identityFiles: host.key === undefined ? undefined : [besideInventory(host.key, lab.file)],
     // The inventory has validated them.
     jump: host.jump?.map(text => readJump(text) ?? { address: text }),

@@ -115,7 +115,10 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
             ...(own
               ? [
                   machineFile(folder, layout, {
-                    ...{ lab: lab.name, host: name, memory, cpus },
+                    lab: lab.name,
+                    host: name,
+                    memory,
+                    cpus,
                     box,
                   }),
                 ]

@@ -157,7 +157,10 @@ stat -fc '%n=%T %b %a %S' /sys/fs/cgroup /var`
 
 function requirement({ id, found, expect, next }: Requirement): AnyResource {
   const probe: HostProbe<string> = {
-    ...{ of: 'host', merge: 'requirements', keys: [], script: () => requirementsScript },
+    of: 'host',
+    merge: 'requirements',
+    keys: [],
+    script: () => requirementsScript,
     parse: output => present(found(Object.fromEntries(output.split('\n').map(line => line.split('=', 2))))),
   }
   return { ...assertion({ id, script: requirementsScript, expect, next }), probe }

@@ -44,7 +44,9 @@ test('all names of the domain lead to the load balancer, or else to a worker', (
   const leadingTo = (address: string) =>
     holding(
       template(new URL('../name-server/name-server.service', import.meta.url), {
-        ...{ domain: 'demo.test', listen: '10.55.0.15', address },
+        domain: 'demo.test',
+        listen: '10.55.0.15',
+        address,
       }) as string,
     )
   expect(unit({})).toBe(leadingTo('10.55.0.15'))

@@ -63,8 +63,13 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     const groups = own.filter(group => group.hosts.has(host.name)).map(({ name }) => groupOf.get(name) ?? name)
     return [
       {
-        ...{ name: nameOf.get(host.name) ?? host.name, original: host.name, writtenAs: host.writtenAs },
-        ...{ groups: [...new Set(groups)], place: host.place, login: read.login, notes: read.notes },
+        name: nameOf.get(host.name) ?? host.name,
+        original: host.name,
+        writtenAs: host.writtenAs,
+        groups: [...new Set(groups)],
+        place: host.place,
+        login: read.login,
+        notes: read.notes,
       },
     ]
   })
@@ -76,7 +81,8 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     ...(sshConfigs.size === 1 && sshConfig !== undefined ? { sshConfig } : {}),
     hosts: hosts.map(host => ({ ...host, notes: host.notes.filter(note => !shared.has(note)) })),
     groups: own.map(({ name, children, vars, folderVars }) => ({
-      ...{ name: groupOf.get(name) ?? name, original: name },
+      name: groupOf.get(name) ?? name,
+      original: name,
       children: [...children].map(child => groupOf.get(child) ?? child),
       notes: lost([vars, folderVars]),
     })),

@@ -98,7 +98,8 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
       ...rest,
     },
     ...(read.sshConfig === undefined ? {} : { sshConfig: read.sshConfig }),
-    ...{ notes: [...new Set(notes)], used: isUsed ? words.internal : [] },
+    notes: [...new Set(notes)],
+    used: isUsed ? words.internal : [],
     ...(ssh.test(connection) ? {} : { unfit: unfit(connection) }),
   }
 }

@@ -56,8 +56,10 @@ export class AnsibleInventory {
     for (const [name, group] of this.groups)
       copy.groups.set(name, {
         ...group,
-        ...{ hosts: new Set(group.hosts), children: new Set(group.children) },
-        ...{ vars: new Map(group.vars), folderVars: new Map(group.folderVars) },
+        hosts: new Set(group.hosts),
+        children: new Set(group.children),
+        vars: new Map(group.vars),
+        folderVars: new Map(group.folderVars),
       })
     for (const [name, host] of this.hosts)
       copy.hosts.set(name, { ...host, vars: new Map(host.vars), folderVars: new Map(host.folderVars) })
@@ -68,8 +70,12 @@ export class AnsibleInventory {
 
   group(name: string, place: string): AnsibleGroup {
     const group = this.groups.get(name) ?? {
-      ...{ name, place, hosts: new Set<string>(), children: new Set<string>() },
-      ...{ vars: new Map(), folderVars: new Map() },
+      name,
+      place,
+      hosts: new Set<string>(),
+      children: new Set<string>(),
+      vars: new Map(),
+      folderVars: new Map(),
     }
     this.groups.set(name, group)
     return group

@@ -12,18 +12,24 @@ const known = [
   { variable: 'ansible_user', env: 'ANSIBLE_REMOTE_USER', section: 'defaults', key: 'remote_user' },
   { variable: 'ansible_port', env: 'ANSIBLE_REMOTE_PORT', section: 'defaults', key: 'remote_port' },
   {
-    ...{ variable: 'ansible_private_key_file', env: 'ANSIBLE_PRIVATE_KEY_FILE' },
-    ...{ section: 'defaults', key: 'private_key_file' },
+    variable: 'ansible_private_key_file',
+    env: 'ANSIBLE_PRIVATE_KEY_FILE',
+    section: 'defaults',
+    key: 'private_key_file',
   },
   { variable: 'ansible_connection', env: 'ANSIBLE_TRANSPORT', section: 'defaults', key: 'transport' },
   { variable: 'ansible_ssh_args', env: 'ANSIBLE_SSH_ARGS', section: 'ssh_connection', key: 'ssh_args' },
   {
-    ...{ variable: 'ansible_ssh_common_args', env: 'ANSIBLE_SSH_COMMON_ARGS' },
-    ...{ section: 'ssh_connection', key: 'ssh_common_args' },
+    variable: 'ansible_ssh_common_args',
+    env: 'ANSIBLE_SSH_COMMON_ARGS',
+    section: 'ssh_connection',
+    key: 'ssh_common_args',
   },
   {
-    ...{ variable: 'ansible_ssh_extra_args', env: 'ANSIBLE_SSH_EXTRA_ARGS' },
-    ...{ section: 'ssh_connection', key: 'ssh_extra_args' },
+    variable: 'ansible_ssh_extra_args',
+    env: 'ANSIBLE_SSH_EXTRA_ARGS',
+    section: 'ssh_connection',
+    key: 'ssh_extra_args',
   },
 ] as const
 

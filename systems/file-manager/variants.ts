@@ -22,11 +22,16 @@ export const localFolder = '/srv/file-manager'
 export const variants: Readonly<Record<string, Variant>> = {
   basic: { folders: [], replicas: 1 },
   advanced1: {
-    ...{ folders: ['file-manager/advanced1'], replicas: 3, claim: 'local-pvc' },
+    folders: ['file-manager/advanced1'],
+    replicas: 3,
+    claim: 'local-pvc',
     storage: { firstWorker: localFolder },
   },
   advanced2: {
-    ...{ folders: ['file-manager/advanced2'], replicas: 3, claim: 'nfs-pvc', shared: true },
+    folders: ['file-manager/advanced2'],
+    replicas: 3,
+    claim: 'nfs-pvc',
+    shared: true,
     storage: { shared: sharedFolder },
   },
 }

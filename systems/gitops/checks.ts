@@ -53,11 +53,15 @@ export async function withRepository<T>(
   const writer = await writerOf(run)
   const [metadata, interval, folder] = [{ name, namespace: 'flux-system' }, '10s', `/tmp/${name}`]
   const source = {
-    ...{ apiVersion: 'source.toolkit.fluxcd.io/v1', kind: 'GitRepository', metadata },
+    apiVersion: 'source.toolkit.fluxcd.io/v1',
+    kind: 'GitRepository',
+    metadata,
     spec: { url: urlOf(name), ref: { branch: 'main' }, interval },
   }
   const applied = {
-    ...{ apiVersion: 'kustomize.toolkit.fluxcd.io/v1', kind: 'Kustomization', metadata },
+    apiVersion: 'kustomize.toolkit.fluxcd.io/v1',
+    kind: 'Kustomization',
+    metadata,
     spec: {
       sourceRef: { kind: source.kind, name },
       path: './deploy',

@@ -18,8 +18,13 @@ it('the workflow of the guide builds changed images once, and commits their name
   const script = (parse(text) as Workflow).jobs.publish.steps.flatMap(({ run }) => run ?? []).join('\n')
   const folder = writeFolder()
   const env = {
-    ...{ PATH: `${folder}/bin:${process.env.PATH}`, HOME: folder, GITHUB_REPOSITORY: 'Ada/Shop' },
-    ...{ GIT_AUTHOR_NAME: 'a', GIT_AUTHOR_EMAIL: 'a@b', GIT_COMMITTER_NAME: 'a', GIT_COMMITTER_EMAIL: 'a@b' },
+    PATH: `${folder}/bin:${process.env.PATH}`,
+    HOME: folder,
+    GITHUB_REPOSITORY: 'Ada/Shop',
+    GIT_AUTHOR_NAME: 'a',
+    GIT_AUTHOR_EMAIL: 'a@b',
+    GIT_COMMITTER_NAME: 'a',
+    GIT_COMMITTER_EMAIL: 'a@b',
   }
   const bash = (script: string) =>
     execFileSync('bash', ['-e', '-c', script], { cwd: `${folder}/work`, env, encoding: 'utf8' })

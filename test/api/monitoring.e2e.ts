@@ -31,8 +31,11 @@ const stack = new Stack(cluster, programs)
 const browser = await Browser.start(join(programs, 'profile'))
 const lab = { vars: { monitoring: { installed: true, privateLogs: true } } }
 const { run, events } = runWithoutHosts({
-  ...{ reader: api, lab, folder: stack.stateFolder },
-  ...{ controlPlanes: Object.keys(controlPlanes), ports: { 443: ports.ingress } },
+  reader: api,
+  lab,
+  folder: stack.stateFolder,
+  controlPlanes: Object.keys(controlPlanes),
+  ports: { 443: ports.ingress },
 })
 const page = `http://127.0.0.1:${ports.page}/`
 const markup = (place: string) => `<img src=x onerror=alert(1) class=injected>${place}</td></pre>`
@@ -73,7 +76,8 @@ async function createWorkloads(): Promise<void> {
     api.create({ apiVersion, kind, metadata: { namespace, name }, ...fields })
   const workload = (app: string, replicas: number, ...images: readonly string[]) => ({
     spec: {
-      ...{ replicas, selector: { matchLabels: { app } } },
+      replicas,
+      selector: { matchLabels: { app } },
       template: {
         metadata: { labels: { app } },
         spec: { containers: images.map((image, i) => ({ name: `${app}${i || ''}`, image })) },
@@ -92,7 +96,9 @@ async function createWorkloads(): Promise<void> {
   })
   await create('v1', 'Event', 'odd', 'odd', {
     involvedObject: { kind: markup('kind'), namespace: 'odd', name: markup('name') },
-    ...{ type: 'Warning', reason: markup('reason'), message: markup('message') },
+    type: 'Warning',
+    reason: markup('reason'),
+    message: markup('message'),
   })
   await api.until('the pods', 120, async () => {
     const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })

@@ -29,7 +29,9 @@ const ids = ['CIS-audit', 'CIS-admission', 'CIS-pod-security']
 const root = '/run/host'
 
 const podOf = (namespace: string, name: string, command: readonly string[] = []): AnyObject => ({
-  ...{ apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name, labels: { component: name } } },
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { namespace, name, labels: { component: name } },
   spec: { nodeName: 'cp', containers: [{ name, image: name, command, imagePullPolicy: 'Never' }] },
 })
 

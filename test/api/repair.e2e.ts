@@ -62,15 +62,23 @@ async function apply(resource: AnyResource): Promise<string> {
   const read = () => (resource.probe as ApiProbe<null>).read(nodes)
   const start = await read()
   const { outcome } = await converge(resource, {
-    ...{ check: false, will: { change: () => false }, alteredBy: () => undefined },
-    ...{ start: () => start, now: async () => start, again: read },
+    check: false,
+    will: { change: () => false },
+    alteredBy: () => undefined,
+    start: () => start,
+    now: async () => start,
+    again: read,
     writerFor: async () => ({ ...nodes, inTurn: turns() }),
   })
   return outcome
 }
 
 let settings: NodeSettings = {
-  ...{ lab: 'demo', host: 'cp', address: '192.0.2.10', podSubnet: '10.244.0.0/16', encryption: 'key1' },
+  lab: 'demo',
+  host: 'cp',
+  address: '192.0.2.10',
+  podSubnet: '10.244.0.0/16',
+  encryption: 'key1',
   kubernetesVersion: (await run('kubeadm version -o short')).slice(1),
 }
 
@@ -85,7 +93,10 @@ async function repair(changed: Partial<NodeSettings> = {}): Promise<string> {
 
 async function findBlocker(): Promise<string | undefined> {
   const { blocker, repairBlocker } = decide({
-    ...{ lab: { name: 'demo', groups: new Map() }, etcdHosts: new Map(), takeOver: [], addressOf: () => undefined },
+    lab: { name: 'demo', groups: new Map() },
+    etcdHosts: new Map(),
+    takeOver: [],
+    addressOf: () => undefined,
     controlPlanes: new Map([['cp', present(parseEvidence(await run(`set +e\n${evidenceScript()}`)))]]),
   })
   return (blocker ?? repairBlocker)?.code

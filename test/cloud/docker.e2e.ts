@@ -60,7 +60,10 @@ step(`${engine} runs in a local host, with the image debian:12`, async () => {
 await writeFile(
   lab.inventory,
   stringify({
-    ...{ lab: lab.name, provider: 'docker', source: 'upstream', docker: { engine } },
+    lab: lab.name,
+    provider: 'docker',
+    source: 'upstream',
+    docker: { engine },
     hosts: {
       cp: { groups: ['control-plane'], memory: '1G', cpus: 1 },
       nfs: { groups: ['storage'], memory: '1G', publish: ['8080:80'] },

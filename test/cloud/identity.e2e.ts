@@ -92,7 +92,9 @@ const fixture = fileURLToPath(new URL('../../lab/identity/fixtures/shared-3b60f1
 
 test.each(['local', 'ec2'] as const)('labs that shared a folder both work, and %s can go first', async first => {
   const withHost = (lab: LabHosts, name: string): LabHosts => ({
-    ...{ ...lab, selected: ['cp', name], groups: new Map([['all', ['cp', name]]]) },
+    ...lab,
+    selected: ['cp', name],
+    groups: new Map([['all', ['cp', name]]]),
     hosts: lab.hosts.flatMap(host => [host, { ...host, name }]),
   })
   const labs = { local: withHost(machine.lab('local'), 'nfs'), ec2: withHost(machine.lab('ec2'), 'web') }

@@ -69,7 +69,9 @@ beforeAll(async () => {
   await mkdir(env.VAGRANT_HOME)
   const box = join(await folderOf(cacheFolder(), libvirtBox), 'debian.box')
   const document = {
-    ...{ lab, provider: 'vagrant', source: 'upstream' },
+    lab,
+    provider: 'vagrant',
+    source: 'upstream',
     vagrant: { hypervisor: 'libvirt', box, boxSha256: await readFile(`${box}.sha256`, 'utf8') },
     hosts: { cp: { groups: ['control-plane', 'storage'], memory: '2G', cpus: 2 } },
     groups: { cluster: { children: ['control-plane'] } },

@@ -138,8 +138,11 @@ async function start(name: string, command: readonly string[], args: readonly st
   await writeFile(join(root, 'etc/hosts'), '127.77.14.1 localhost\n')
   const identity = await new CredentialsStore(folder, 'file-manager', credentials).open('outside')
   const files = {
-    ...{ 'tls.crt': identity.certificate, 'tls.key': identity.key.reveal(), 'ca.crt': identity.ca },
-    ...{ 'client-token': identity.clientToken?.reveal() ?? '', 'server-token': identity.serverToken?.reveal() ?? '' },
+    'tls.crt': identity.certificate,
+    'tls.key': identity.key.reveal(),
+    'ca.crt': identity.ca,
+    'client-token': identity.clientToken?.reveal() ?? '',
+    'server-token': identity.serverToken?.reveal() ?? '',
   }
   for (const [file, text] of Object.entries(files)) await writeFile(join(root, 'etc/file-manager', file), text)
   const data = join(folder, `${name}-data`)

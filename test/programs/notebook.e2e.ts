@@ -33,8 +33,12 @@ const contained = [
 ]
 const env = {
   ...process.env,
-  ...{ PGHOST: '127.0.0.1', PGPORT: String(databasePort), PGDATABASE: 'notebook' },
-  ...{ PGUSER: 'notebook', PGPASSWORD: "it's secret", CACHE_PORT: String(cachePort) },
+  PGHOST: '127.0.0.1',
+  PGPORT: String(databasePort),
+  PGDATABASE: 'notebook',
+  PGUSER: 'notebook',
+  PGPASSWORD: "it's secret",
+  CACHE_PORT: String(cachePort),
 }
 const running = new Set<ChildProcess>()
 

@@ -177,8 +177,13 @@ step("a project's playbook and role run, and the compiler checks them", async ()
   }
   await planned(node24, 'site.ts')
   const compilerOptions = {
-    ...{ module: 'nodenext', target: 'es2023', strict: true, noEmit: true, allowImportingTsExtensions: true },
-    ...{ types: ['node'], typeRoots: [join(project, 'node_modules/@types')] },
+    module: 'nodenext',
+    target: 'es2023',
+    strict: true,
+    noEmit: true,
+    allowImportingTsExtensions: true,
+    types: ['node'],
+    typeRoots: [join(project, 'node_modules/@types')],
   }
   await writeFile(join(installed, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['site.ts'] }))
   const compiler = [join(project, 'node_modules/.bin/tsc')]

@@ -34,7 +34,10 @@ export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: Ans
     })),
     ...work.mounts.map(each => ({
       'ansible.posix.mount': {
-        ...{ path: each.path, src: each.source, fstype: 'tmpfs', state: 'mounted' },
+        path: each.path,
+        src: each.source,
+        fstype: 'tmpfs',
+        state: 'mounted',
         opts: mountOptions(each).join(','),
       },
     })),

@@ -40,7 +40,13 @@ export const isConverted = (folder: string): boolean =>
 export function convertCompose(written: ComposeProject, root: string): Conversion {
   const project = exposeProxiedPorts(written, root)
   const result: Conversion = {
-    ...{ files: new Map(), objects: [], images: new Map(), pull: [], secrets: {}, configMaps: {}, forwards: [] },
+    files: new Map(),
+    objects: [],
+    images: new Map(),
+    pull: [],
+    secrets: {},
+    configMaps: {},
+    forwards: [],
     warnings: project.inactive.map(key => `${key}: left out, because COMPOSE_PROFILES does not name its profile`),
   }
   if (project.defaulted.length > 0)
@@ -64,7 +70,13 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
   for (const [key, service] of Object.entries(project.services)) {
     const warnings = new Set<string>()
     const scope: Scope = {
-      ...{ project, root, service, key, name: hosts.of(key.toLowerCase()), hosts, renamed },
+      project,
+      root,
+      service,
+      key,
+      name: hosts.of(key.toLowerCase()),
+      hosts,
+      renamed,
       warn: text => warnings.add(text),
       supply(field, path, entry) {
         const name = dataNames.of(JSON.stringify([field, entry]), relative(root, path) || basename(root))

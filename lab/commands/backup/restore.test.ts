@@ -23,7 +23,10 @@ const exported = { host: 'nfs', path: '/mnt/nfs-share', diskBytes: 5e6 }
 
 async function write(differing: Partial<Contents> = {}): Promise<void> {
   await writeBackup(at('backup'), await readKey(at('config/andamio/backup.key')), {
-    ...{ lab: lab.lab, time: '2026-01-02T03:04:05.000Z', kubernetesVersion: versions.kubernetes.version, ca: '' },
+    lab: lab.lab,
+    time: '2026-01-02T03:04:05.000Z',
+    kubernetesVersion: versions.kubernetes.version,
+    ca: '',
     storageAddress: '192.0.2.1',
     volumes: [exported],
     state: new Map([['registry.json', Buffer.from('{}')]]),
@@ -34,7 +37,9 @@ async function write(differing: Partial<Contents> = {}): Promise<void> {
 
 const run = (playbook: string, ...args: string[]) =>
   inProcess(playbook, ['--inventory', lab.file, ...args], {
-    ...{ XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config'), XDG_DATA_HOME: at('data') },
+    XDG_STATE_HOME: at('state'),
+    XDG_CONFIG_HOME: at('config'),
+    XDG_DATA_HOME: at('data'),
   })
 
 /** With --check, so that a missing refusal builds no lab; both take the same first step. */

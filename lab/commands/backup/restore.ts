@@ -151,7 +151,10 @@ async function stage(run: Run, { backup, snapshot, time }: Restore, member: stri
  */
 async function replaceCluster(run: Run, { backup, time }: Restore, founder: string, member: string): Promise<void> {
   const taskOn = (target: string, id: string, change: Change, work: (on: HostShell) => Promise<void>): Task => ({
-    ...{ target, kind: 'restore', id, changes: [change] },
+    target,
+    kind: 'restore',
+    id,
+    changes: [change],
     perform: async () => work(await run.hostWriter(target)),
   })
   const restored = (attribute: string): Change => ({ attribute, before: null, after: `of ${time.toISOString()}` })
@@ -173,7 +176,10 @@ async function replaceCluster(run: Run, { backup, time }: Restore, founder: stri
 
 function restoreEncryption(run: Run, { path, config, source }: Encryption, hosts: readonly string[]): Promise<void> {
   const taskOn = (target: string): Task => ({
-    ...{ target, kind: 'restore', id: path, changes: [{ attribute: 'keys', before: null, after: `from ${source}` }] },
+    target,
+    kind: 'restore',
+    id: path,
+    changes: [{ attribute: 'keys', before: null, after: `from ${source}` }],
     perform: async () => installEncryption(await run.hostWriter(target), path, config),
   })
   return playTasks(run, titles.encryption, hosts.map(taskOn))
@@ -183,7 +189,9 @@ function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
   const tasks = volumes.map((volume): Task => {
     const { host, path, diskBytes, section } = volume
     return {
-      ...{ target: host, kind: 'restore', id: path },
+      target: host,
+      kind: 'restore',
+      id: path,
       changes: [{ attribute: 'files', before: null, after: `${megabytes(diskBytes)} of ${backup.time}` }],
       perform: async () => unpackFolder(await run.hostWriter(host), path, section, () => readSection(backup, section)),
     }
@@ -194,14 +202,18 @@ function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
 function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<void> {
   const api = () => run.apiWriter(cluster, cluster.name)
   const nodes: Task = {
-    ...{ target: cluster.name, kind: 'restore', id: 'nodes' },
+    target: cluster.name,
+    kind: 'restore',
+    id: 'nodes',
     changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
     perform: async () => releaseNodes(await api(), founder),
   }
   const [before, after] = [backup.storageAddress, addressOf(run, exportOf(run))]
   if (!before || !after || before === after) return playTasks(run, titles.adapt, [nodes])
   const volumes: Task = {
-    ...{ target: cluster.name, kind: 'restore', id: 'NFS volumes' },
+    target: cluster.name,
+    kind: 'restore',
+    id: 'NFS volumes',
     changes: [{ attribute: 'server', before, after }],
     perform: async () => moveNfsVolumes(await api(), before, after),
   }

@@ -9,8 +9,13 @@ import { billByLab, cost, estimate, expired, isExpired } from './bill.ts'
 
 const now = Date.parse('2026-11-21T12:00:00Z')
 const host = (name: string, more: Partial<BilledHost> = {}): BilledHost => ({
-  ...{ lab: 'lab', id: 'aa', host: name, state: 'running', type: 't3.small' },
-  ...{ since: '2026-11-21T10:00:00.000Z', usdPerHour: 0.5 },
+  lab: 'lab',
+  id: 'aa',
+  host: name,
+  state: 'running',
+  type: 't3.small',
+  since: '2026-11-21T10:00:00.000Z',
+  usdPerHour: 0.5,
   ...more,
 })
 
@@ -32,8 +37,11 @@ test('sums up the hosts of a lab, and separates labs with the same name', () => 
         leftDisks: [],
         since: '2026-11-21T08:00:00.000Z',
       },
-      ...{ expires: '2026-11-21T11:00:00.000Z', usdPerHour: 1.5, usdSoFar: 5 },
-      ...{ usdPerHourKnown: 1.5, unpriced: [] },
+      expires: '2026-11-21T11:00:00.000Z',
+      usdPerHour: 1.5,
+      usdSoFar: 5,
+      usdPerHourKnown: 1.5,
+      unpriced: [],
     },
     {
       ...{
@@ -45,7 +53,10 @@ test('sums up the hosts of a lab, and separates labs with the same name', () => 
         since: '2026-11-21T10:00:00.000Z',
         expires: null,
       },
-      ...{ usdPerHour: null, usdSoFar: null, usdPerHourKnown: 0.5, unpriced: ['x9.huge'] },
+      usdPerHour: null,
+      usdSoFar: null,
+      usdPerHourKnown: 0.5,
+      unpriced: ['x9.huge'],
     },
   ])
   expect(labs.map(lab => isExpired(lab, now))).toEqual([true, false])
@@ -93,7 +104,12 @@ test('reports each lab as text and data; a provider without costs says so', asyn
 
 test('a detached disk belongs to its lab, and makes a lab of its own if nothing else is left', async () => {
   const disk = (more: Partial<BilledDisk> = {}): BilledDisk => ({
-    ...{ lab: 'lab', id: 'aa', disk: 'vol-1', gibibytes: 500, since: '2026-11-21T11:00:00.000Z', usdPerHour: 0.25 },
+    lab: 'lab',
+    id: 'aa',
+    disk: 'vol-1',
+    gibibytes: 500,
+    since: '2026-11-21T11:00:00.000Z',
+    usdPerHour: 0.25,
     ...more,
   })
   const bill = { hosts: [host('cp')], disks: [disk(), disk({ id: 'bb', disk: 'vol-2' })] }

@@ -46,7 +46,9 @@ export function billByLab({ hosts, disks }: Bill, now: number): readonly BilledL
       since === undefined ? 0 : ((now - Date.parse(since)) / hour) * usdPerHour
     const first = (dates: readonly (string | undefined)[]) => dates.filter(date => date !== undefined).sort()[0] ?? null
     return {
-      ...{ lab, id, hosts: hostsOf(members).map(nameOf).sort() },
+      lab,
+      id,
+      hosts: hostsOf(members).map(nameOf).sort(),
       stopped: hostsOf(members).filter(isStopped).map(nameOf).sort(),
       leftDisks: members.flatMap(one => ('disk' in one ? { disk: one.disk, gibibytes: one.gibibytes } : [])),
       since: first(members.map(({ since }) => since)),

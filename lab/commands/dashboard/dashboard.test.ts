@@ -39,7 +39,9 @@ test.each([
 ])('even an `up` without changes warns while the logs are open: %o', async (monitoring, expected) => {
   const reminders: string[] = []
   const run = {
-    ...{ lab: { groups: new Map([['control-plane', ['cp']]]) }, counts: new Map(), options: {} },
+    lab: { groups: new Map([['control-plane', ['cp']]]) },
+    counts: new Map(),
+    options: {},
     view: () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others: { monitoring } }),
     remind: (text: string) => reminders.push(text),
   }

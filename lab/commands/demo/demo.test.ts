@@ -16,7 +16,8 @@ beforeEach(async () => {
 const table = `POD${' '.repeat(60)}ADDRESS        NODE`
 const scenes: readonly Check[] = [
   {
-    ...{ id: 'S1-A4', title: 'On different workers' },
+    id: 'S1-A4',
+    title: 'On different workers',
     async look(run) {
       for (const text of ['cp$ kubectl get pods', table]) run.emit({ type: 'notice', level: 'info', text, shown: true })
       return 'as shown'

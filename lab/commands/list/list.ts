@@ -42,7 +42,13 @@ async function readState(stored: StoredLab, signal: AbortSignal): Promise<string
   if (stored.provider === 'static' || hasOwnVagrantfile) return 'existing hosts'
   if (stored.provider === 'ec2' && region === undefined) return 'unknown: the next up records its region'
   const lab: LabHosts = {
-    ...{ name, file: stored.inventory ?? '', source: 'upstream', hosts: [], selected: [], groups: new Map(), vars: {} },
+    name,
+    file: stored.inventory ?? '',
+    source: 'upstream',
+    hosts: [],
+    selected: [],
+    groups: new Map(),
+    vars: {},
     provider: stored.provider as LabHosts['provider'],
     settings: { ...(region && { region }), ...(place?.startsWith('podman') && { engine: 'podman' }) },
   }

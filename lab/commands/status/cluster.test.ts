@@ -66,7 +66,8 @@ async function statusOf(
           }),
     reach: () => ({ readOn: async (host: string) => (host === 'cp' ? present(rules) : absent) }),
     view: (host: string) => ({
-      ...{ host, groups: ['control-plane'] },
+      host,
+      groups: ['control-plane'],
       lab: {
         fact: () => new Late('systems', () => []),
         hostsOf: () => [host],
@@ -92,8 +93,14 @@ it('shows the reason and restarts of a pod that does not run, as text and as dat
   ])
   expect(data.at(-3)).toEqual({ cluster: 'present', pods: 2, ready: 1, restarts: 5 })
   expect(data.at(-2)).toEqual({
-    ...{ namespace: 'kube-system', pod: 'kube-controller-manager-cp', node: 'cp', phase: 'Running' },
-    ...{ reason: 'CrashLoopBackOff', container: 'manager', message: null, restarts: 4 },
+    namespace: 'kube-system',
+    pod: 'kube-controller-manager-cp',
+    node: 'cp',
+    phase: 'Running',
+    reason: 'CrashLoopBackOff',
+    container: 'manager',
+    message: null,
+    restarts: 4,
   })
   expect(ended).toMatchObject({ exit: 70, failure: { code: 'lab-not-ready', cause: '1 of 2 pods not ready' } })
 })

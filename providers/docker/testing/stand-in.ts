@@ -60,7 +60,9 @@ export class DockerStandIn {
             .filter(({ Name }) => Name === 'bridge')
             .map(bridge => ({ ...bridge, Options: this.bridgeOptions })),
           ...[...this.networks].map(([Name, { labels: Labels, subnet: Subnet }]) => ({
-            ...{ Name, Labels, IPAM: { Driver: 'default', Config: [{ Subnet }] } },
+            Name,
+            Labels,
+            IPAM: { Driver: 'default', Config: [{ Subnet }] },
           })),
         ])
       case 'network create':

@@ -91,10 +91,18 @@ export class MultipassStandIn {
     const info = names.map(name => {
       const { state, ipv4, size } = this.remembered.instances[name] as Guest
       const instance = {
-        ...{ zone, state, image_hash: '7c5ca4ab6dff', image_release: '24.04 LTS', release: 'Ubuntu 24.04.1 LTS' },
-        ...{ cpu_count: String(size?.cpus), snapshot_count: '0', load: [0.4, 0.1, 0] },
+        zone,
+        state,
+        image_hash: '7c5ca4ab6dff',
+        image_release: '24.04 LTS',
+        release: 'Ubuntu 24.04.1 LTS',
+        cpu_count: String(size?.cpus),
+        snapshot_count: '0',
+        load: [0.4, 0.1, 0],
         disks: { sda1: { used: '1883242496', total: String(size?.disk) } },
-        ...{ memory: { used: 222298112, total: size?.memory }, ipv4, mounts: {} },
+        memory: { used: 222298112, total: size?.memory },
+        ipv4,
+        mounts: {},
       }
       return [name, instance]
     })

@@ -205,7 +205,9 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
   const { run } = trial
   // By default a pod waits 300 s for its node.
   const tolerations = ['unreachable', 'not-ready'].map(state => ({
-    ...{ key: `node.kubernetes.io/${state}`, operator: 'Exists', effect: 'NoExecute' },
+    key: `node.kubernetes.io/${state}`,
+    operator: 'Exists',
+    effect: 'NoExecute',
     tolerationSeconds: 5,
   }))
   const { pods, nodePort } = await deployWeb(trial, replicas, { tolerations })

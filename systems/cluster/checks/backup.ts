@@ -141,7 +141,9 @@ async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<
   const [key, on] = [await readKey(keyFile), await run.hostWriter(pickControlPlane(run))]
   const identity = parseIdentity(await outputOf(run, on.host, identityScript))
   await writeBackup(file, key, {
-    ...{ lab: run.lab.name, time: new Date().toISOString(), ...identity },
+    lab: run.lab.name,
+    time: new Date().toISOString(),
+    ...identity,
     ...{
       volumes: [],
       state: new Map(),

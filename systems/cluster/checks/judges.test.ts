@@ -130,7 +130,11 @@ test('a takeover needs another host, within two terms of the Lease', () => {
 
 test("a kubelet is compared with the defaults, and with the inventory's values in their place", () => {
   const config = {
-    ...{ address: '0.0.0.0', port: 10250, cgroupDriver: 'systemd', clusterDNS: ['10.96.0.10'], maxPods: 110 },
+    address: '0.0.0.0',
+    port: 10250,
+    cgroupDriver: 'systemd',
+    clusterDNS: ['10.96.0.10'],
+    maxPods: 110,
     authentication: { anonymous: { enabled: false }, webhook: { enabled: true } },
     authorization: { mode: 'Webhook' },
     containerRuntimeEndpoint: 'unix:///run/containerd/containerd.sock',

@@ -6,7 +6,9 @@ import { type Lesson, sideBySide } from './lesson.ts'
 test('the chosen lessons begin together, and one that must be alone waits for their end', async () => {
   const log: string[] = []
   const lesson = (id: string, more: Partial<Lesson> = {}): Lesson => ({
-    ...{ id, title: id, ...more },
+    id,
+    title: id,
+    ...more,
     async look() {
       log.push(`${id} begins`)
       await new Promise(setImmediate)

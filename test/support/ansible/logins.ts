@@ -77,8 +77,11 @@ export async function loginsOfAnsible(python: string, all: readonly Vars[]): Pro
     const jump = value('proxyjump') ?? /(\S+)$/.exec(value('proxycommand') ?? '')?.[1] ?? 'none'
     logins.push(
       plain({
-        ...{ address: value('hostname') ?? '', user: value('user') ?? '', port: Number(value('port')) },
-        ...{ key: value('identityfile') ?? '', jump: jump === 'none' ? [] : jump.split(',') },
+        address: value('hostname') ?? '',
+        user: value('user') ?? '',
+        port: Number(value('port')),
+        key: value('identityfile') ?? '',
+        jump: jump === 'none' ? [] : jump.split(','),
       }),
     )
   }
@@ -95,5 +98,9 @@ export function loginsOfImport(all: readonly Vars[], defaults: Login): readonly 
 }
 
 const plain = ({ address = '', user = '', port = 22, key = '', jump = [] }: Login): Login => ({
-  ...{ address, user, port, key, jump },
+  address,
+  user,
+  port,
+  key,
+  jump,
 })

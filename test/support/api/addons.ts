@@ -25,8 +25,11 @@ const list = names.map(name => kubeadmAddon(name, new Late('address', () => '192
 const available = {
   Deployment: { replicas: 2, readyReplicas: 2, availableReplicas: 2 },
   DaemonSet: {
-    ...{ currentNumberScheduled: 1, desiredNumberScheduled: 1, numberMisscheduled: 0 },
-    ...{ numberReady: 1, numberAvailable: 1 },
+    currentNumberScheduled: 1,
+    desiredNumberScheduled: 1,
+    numberMisscheduled: 0,
+    numberReady: 1,
+    numberAvailable: 1,
   },
 }
 
@@ -113,7 +116,10 @@ export function addonsOf(): void {
     const nowhere = { spec: { template: { spec: { nodeSelector: { 'no-such': 'node' } } } } }
     await session.writer.patch(addons['kube-proxy'].workload, nowhere)
     await setStatus(addons['kube-proxy'].workload, {
-      ...{ currentNumberScheduled: 0, desiredNumberScheduled: 0, numberMisscheduled: 0, numberReady: 0 },
+      currentNumberScheduled: 0,
+      desiredNumberScheduled: 0,
+      numberMisscheduled: 0,
+      numberReady: 0,
     })
     expect(
       await Promise.all(names.map(async name => addonTrouble(name, await readAddon(session.reader, name)))),

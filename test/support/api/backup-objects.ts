@@ -33,7 +33,8 @@ const untilBound = () =>
 
 /** Encrypts another kind than Secrets, so that one etcd has both forms. */
 const encryption = JSON.stringify({
-  ...{ apiVersion: 'apiserver.config.k8s.io/v1', kind: 'EncryptionConfiguration' },
+  apiVersion: 'apiserver.config.k8s.io/v1',
+  kind: 'EncryptionConfiguration',
   resources: [
     {
       resources: ['persistentvolumeclaims'],

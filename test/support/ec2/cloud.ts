@@ -74,7 +74,9 @@ async function parts(spec: CloudOptions, then: (end: () => Promise<unknown>) => 
   const upstreamFolder = join(folder, 'upstream')
   await mkdir(upstreamFolder, { recursive: true })
   const upstream = await startSecondUpstream({
-    ...{ lab, folder: upstreamFolder, cacheFolder: cacheFolder() },
+    lab,
+    folder: upstreamFolder,
+    cacheFolder: cacheFolder(),
     addresses: [first, second],
     bases,
   })

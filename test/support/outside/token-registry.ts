@@ -79,8 +79,14 @@ function jwt(certificate: string, key: string, subject: string, access: readonly
   const now = Math.floor(Date.now() / 1000)
   const x5c = [new X509Certificate(certificate).raw.toString('base64')]
   const claims = {
-    ...{ iss: names.issuer, sub: subject, aud: names.service, jti: randomUUID(), access },
-    ...{ iat: now, nbf: now - 60, exp: now + 300 },
+    iss: names.issuer,
+    sub: subject,
+    aud: names.service,
+    jti: randomUUID(),
+    access,
+    iat: now,
+    nbf: now - 60,
+    exp: now + 300,
   }
   const part = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url')
   const text = `${part({ typ: 'JWT', alg: 'ES256', x5c })}.${part(claims)}`

@@ -29,7 +29,8 @@ export const published = {
   ],
   kubernetes: [
     ...['kubeadm', 'kubelet', 'kubectl'].map(name => ({
-      ...{ name, fields: [] },
+      name,
+      fields: [],
       versions: ['1.36.0-1.1', '1.36.1-1.1', '1.36.2-2.1', '1.36.3-1.1', '1.36.5-1.1', '1.36.6-1.1'],
     })),
     { name: 'kubernetes-cni', versions: ['1.9.1-1.1'], fields: [] },

@@ -59,7 +59,11 @@ export class Doubles implements World {
       ),
     )
     const result = await this.#machine.run(playbook, this.#labOf(inventory, limit), this.#stepsOf(playbook), {
-      ...{ yes, check, pruneData, unread: cut.signal, known: { [systemsFact]: systems, [writesFact]: !check } },
+      yes,
+      check,
+      pruneData,
+      unread: cut.signal,
+      known: { [systemsFact]: systems, [writesFact]: !check },
       ...(inventory.file !== 'namesake' && { provider: async context => this.#provider(context) }),
       onEvent: () => --left < 0 && queueMicrotask(() => cut.abort()),
     })
@@ -117,7 +121,9 @@ export class Doubles implements World {
     }
     const lab = labOf(['cp', ...workers, 'nfs'], groups)
     return {
-      ...{ ...lab, file: join(this.#machine.folder, `${file}.yaml`), vars: { manifests: { folders: [] } } },
+      ...lab,
+      file: join(this.#machine.folder, `${file}.yaml`),
+      vars: { manifests: { folders: [] } },
       provider: file === 'namesake' ? 'multipass' : 'local',
       hosts: lab.hosts.map(host => ({ ...host, size: { memory: '1G', cpus: 1 } })),
       ...(limit && { selected: [limit] }),
@@ -161,7 +167,9 @@ export class Doubles implements World {
     const local = withoutBoot(context, join(this.#machine.folder, 'image'))
     const names = context.lab.hosts.map(({ name }) => name)
     const power = (host: string, after: boolean): AnyResource => ({
-      ...{ kind: 'power', id: host, probe: onOperator(async () => present(this.#running.has(host))) },
+      kind: 'power',
+      id: host,
+      probe: onOperator(async () => present(this.#running.has(host))),
       diff: is => (is.is === 'present' && is.state === after ? [] : [{ attribute: 'running', before: !after, after }]),
       apply: async () => void (after ? this.#running.add(host) : this.#running.delete(host)),
     })

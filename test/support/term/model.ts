@@ -51,15 +51,22 @@ const spec = { storageClassName: 'term', accessModes: ['ReadWriteOnce'], resourc
 /** What an operator brings; a world keeps it installed. */
 export const prerequisites: readonly AnyObject[] = [
   {
-    ...{ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition', metadata: { name: 'dbs.lab.test' } },
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: 'dbs.lab.test' },
     spec: {
-      ...{ group: 'lab.test', scope: 'Namespaced', names: { kind: 'Db', plural: 'dbs' } },
+      group: 'lab.test',
+      scope: 'Namespaced',
+      names: { kind: 'Db', plural: 'dbs' },
       versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } }],
     },
   },
   {
-    ...{ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'term' } },
-    ...{ provisioner: 'lab.test/none', volumeBindingMode: 'WaitForFirstConsumer' },
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: 'term' },
+    provisioner: 'lab.test/none',
+    volumeBindingMode: 'WaitForFirstConsumer',
   },
 ]
 

@@ -50,7 +50,9 @@ const size = { memory: '2G', cpus: 1 }
 
 /** Fails every line that names a value. */
 const weak: InventoryValues = {
-  ...{ lab: `weak-${process.pid}`, provider: 'local', source: 'mirror' },
+  lab: `weak-${process.pid}`,
+  provider: 'local',
+  source: 'mirror',
   hosts: {
     cp: { groups: ['control-plane'], ...size },
     worker2: { groups: ['workers'], ...size },
@@ -66,8 +68,12 @@ const weak: InventoryValues = {
     },
     kubelet: {
       config: {
-        ...{ authentication: { anonymous: { enabled: true } }, readOnlyPort: 10255, rotateCertificates: false },
-        ...{ tlsMinVersion: 'VersionTLS10', streamingConnectionIdleTimeout: '4h', eventRecordQPS: 1 },
+        authentication: { anonymous: { enabled: true } },
+        readOnlyPort: 10255,
+        rotateCertificates: false,
+        tlsMinVersion: 'VersionTLS10',
+        streamingConnectionIdleTimeout: '4h',
+        eventRecordQPS: 1,
       },
     },
   },
