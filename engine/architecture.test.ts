@@ -83,8 +83,10 @@ function wrong(from: string, to: string): string | undefined {
   if (!(otherFolder in folders) && !around.includes(otherFolder)) return undefined // a package, package.json
   if (around.includes(folder)) return undefined
   if (folder !== otherFolder) {
-    // Tests take real systems, inventories and playbooks as their input. The engine's tests stand alone.
-    const isAllowed = folders[folder]?.includes(otherFolder) || (folder !== 'engine' && isTest({ path: from }))
+    // Tests take real systems, inventories and playbooks as their input.
+    const isAllowed =
+      folders[folder]?.includes(otherFolder) ||
+      (isTest({ path: from }) && (folder !== 'engine' || otherFolder === 'scripts'))
     return isAllowed ? undefined : `${folder} may not import ${otherFolder}`
   }
   const layers = orders[folder]?.split(' ')

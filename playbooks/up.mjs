@@ -4,7 +4,7 @@
 import { playbook } from './lib/playbook.mjs'
 import { upSteps } from './lib/up-variants.mjs'
 
-/** @type {import('../lab/program/steps.ts').NestedSteps} */
+/** @type {import('../lab/program/steps.ts').NestedSteps} status, drift, doctor and restore use these plays too. */
 export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster, registry, thisMachine, phases }) => [
   phases.preflight(),
   phases.createHosts(),
@@ -62,5 +62,4 @@ const about = {
   ],
 }
 
-// drift, doctor and restore import this file as up.mjs?steps, for its plays alone.
-if (!import.meta.url.endsWith('?steps')) await playbook('up', about, upSteps(buildLab))
+await playbook('up', about, upSteps(buildLab))

@@ -46,13 +46,14 @@ async function written(playbook: string): Promise<Written> {
   const before = known.get(playbook)
   if (before) return before
   const begin = vi.fn<(...call: Written) => void>()
-  vi.doMock('../../playbooks/lib/playbook.mjs', () => ({ playbook: begin }))
+  vi.doMock('../../playbooks/lib/playbook.mjs', async original => ({ ...(await original<object>()), playbook: begin }))
   try {
     await import(`../../playbooks/${playbook}.mjs`)
   } finally {
     vi.doUnmock('../../playbooks/lib/playbook.mjs')
   }
-  const [call] = begin.mock.calls
+  // A playbook may import another for its plays.
+  const call = begin.mock.calls.findLast(([name]) => name === playbook)
   if (call === undefined) throw new Error(`${playbook}.mjs does not call playbook()`)
   known.set(playbook, call)
   return call

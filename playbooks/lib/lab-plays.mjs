@@ -1,9 +1,10 @@
 // @ts-check
 // The plays of up.mjs, for the playbooks that share them.
+import { importPlaybook } from './playbook.mjs'
 import { labSteps } from './up-variants.mjs'
 
 /** @type {{ buildLab: import('../../lab/program/steps.ts').NestedSteps }} */
-const { buildLab } = await import(new URL('../up.mjs?steps', import.meta.url).href)
+const { buildLab } = await importPlaybook(new URL('../up.mjs', import.meta.url))
 
 /**
  * The plays that build the lab, in order: `up` applies them, `drift` checks them.

@@ -7,6 +7,22 @@ import { watchOutput } from '../../engine/process/output.mjs'
 import { withManuals } from '../../engine/report/manuals.mjs'
 import { loadProgram } from './program.mjs'
 
+let isImporting = false
+
+/**
+ * Returns the exports of a playbook's file without running it. The query makes it a module of its own: that file may be
+ * the program, and waiting for the end of its run.
+ * @param {URL} file
+ */
+export async function importPlaybook(file) {
+  isImporting = true
+  try {
+    return await import(`${file.href}?exports`)
+  } finally {
+    isImporting = false
+  }
+}
+
 /**
  * Runs a playbook as a program.
  * @param {string} name
@@ -14,6 +30,7 @@ import { loadProgram } from './program.mjs'
  * @param {import('../../lab/program/steps.ts').Steps} steps
  */
 export async function playbook(name, about, steps) {
+  if (isImporting) return
   watchOutput()
   performance.mark('andamio called')
   const read = readOptions(name, programIn().args, about)

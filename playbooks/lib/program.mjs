@@ -30,7 +30,7 @@ const entries = {
  * }} Parts
  */
 /** Files that load everything else through `loadProgram`. */
-const ours = ['playbook.mjs', 'index.mjs', 'program.mjs', 'lab-plays.mjs'].map(name => join(here, name))
+const ours = ['playbook.mjs', 'index.mjs', 'program.mjs'].map(name => join(here, name))
 /** @type {Promise<string | undefined> | undefined} */
 let bundle
 /** The CPU time that counts as a program's start. The heap grows with the work done, not with the time waited. */
