@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { write } from '../engine/testing/files.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { compiledObjects, missingOptions } from './kernel.ts'
+import { compiledObjects, isTestedWithPrecompiledHeaders, missingOptions } from './kernel.ts'
 
 const folder = useEmptyFolder()
 
@@ -26,4 +26,10 @@ test('names options that were dropped, changed or left on', () => {
     'CONFIG_NAME="-lab"',
     '# CONFIG_SOUND is not set',
   ])
+})
+
+test('precompiled headers are used only for the tested kernel and compiler', () => {
+  expect(isTestedWithPrecompiledHeaders('7.2.13\n', '12.2.0\n')).toBe(true)
+  expect(isTestedWithPrecompiledHeaders('7.20.1', '12.2.0')).toBe(false)
+  expect(isTestedWithPrecompiledHeaders('7.2.13', '14.2.0')).toBe(false)
 })

@@ -6,6 +6,7 @@ import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 const wanted = new URL('./kernel/lab.config', import.meta.url)
+const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
 const objects = 1370
 
@@ -31,8 +32,11 @@ export const kernel: MirrorStep = {
   },
   build: async work => {
     const tree = await unpackedSource(work)
+    const isPrecompiled = await suitsPrecompiledHeaders(work, tree)
+    if (isPrecompiled) await cp(precompiledHeaders, join(tree, 'pch'), { recursive: true })
+    const compiler = isPrecompiled ? [`CC=sh ${join(tree, 'pch', 'cc')}`] : []
     const make = (targets: readonly string[], onLine?: (line: string) => void) =>
-      work.run('make', ['ARCH=um', `-j${availableParallelism()}`, ...targets], {
+      work.run('make', ['ARCH=um', `-j${availableParallelism()}`, ...compiler, ...targets], {
         cwd: tree,
         ...(onLine ? { onLine } : {}),
       })
@@ -43,6 +47,7 @@ export const kernel: MirrorStep = {
     const missing = missingOptions(await readFile(wanted, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
     if (missing.length > 0) throw new Error(`the kernel's configuration did not take: ${missing.join(', ')}`)
 
+    if (isPrecompiled) await make(['PRECOMPILE=1', 'kernel/exit.o'])
     const compiled = new Set(await compiledObjects(tree))
     await make(['linux'], line => {
       const [, object] = /^ {2}CC +(\S+)$/.exec(line) ?? []
@@ -54,6 +59,18 @@ export const kernel: MirrorStep = {
     await cp(join(tree, '.config'), join(work.out, 'config'))
     await modulesFolder(work, tree)
   },
+}
+
+/**
+ * A macro that a file defines before its includes does not reach a precompiled header, and gcc does not warn of that. So
+ * they are only used for the pair of Linux and gcc whose kernel has passed `npm run e2e -- kernel`.
+ */
+export const isTestedWithPrecompiledHeaders = (linux: string, gcc: string): boolean =>
+  /^7\.2\./.test(linux) && /^12\./.test(gcc)
+
+async function suitsPrecompiledHeaders(work: StepWork, tree: string): Promise<boolean> {
+  const linux = await work.run('make', ['--silent', 'kernelversion'], { cwd: tree })
+  return isTestedWithPrecompiledHeaders(linux, await work.run('gcc', ['-dumpfullversion']))
 }
 
 /**

@@ -1,0 +1,3 @@
+/* The headers that nearly every file of the kernel includes. */
+#include "prologue.h"
+#include "epilogue.h"
