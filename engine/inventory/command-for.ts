@@ -48,7 +48,7 @@ export function adviseRestore(
   lost: 'objects' | 'volumes',
 ): string {
   const backup = (lost === 'volumes' && lab.backup?.withVolumes) || lab.backup
-  const flags = lost === 'objects' ? ['--no-volumes'] : []
+  const flags = [...(backup?.key ? ['--key', backup.key] : []), ...(lost === 'objects' ? ['--no-volumes'] : [])]
   const command = commandFor(
     { asked: { inventory: lab.asked?.inventory } },
     'restore',

@@ -9,7 +9,8 @@ import type { RunCore } from './run-parts.ts'
 
 /** The lab's backups, which the engine cannot make itself. */
 export interface Backups {
-  newest(): Promise<NewestBackup>
+  /** Its summary says if it lacks any of these hosts. */
+  newest(hosts?: readonly string[]): Promise<NewestBackup>
   /** Returns warnings about what the backup lacks. Missing if no backup is possible. */
   readonly take?: (() => Promise<readonly string[]>) | undefined
 }
@@ -68,8 +69,8 @@ export class LossGate {
     })
   }
 
-  async newestBackup(): Promise<NewestBackup | undefined> {
-    return this.#backups()?.newest()
+  async newestBackup(losses: readonly HostLoss[] = []): Promise<NewestBackup | undefined> {
+    return this.#backups()?.newest(losses.map(({ host }) => host))
   }
 
   async #decide(losses: readonly HostLoss[], question: Question): Promise<void> {
@@ -87,7 +88,7 @@ export class LossGate {
     throw usageError({
       code: 'cannot-ask',
       message: 'This destroys data, and there is no terminal to ask on',
-      cause: listLosses(losses, question, await this.newestBackup()),
+      cause: listLosses(losses, question, await this.newestBackup(losses)),
       next: lines(question.next, `To accept the loss, give ${[...flags].join(' ')}.`),
     })
   }
@@ -105,7 +106,7 @@ export class LossGate {
     const prompt = question.byName ? `Type the lab's name, ${lab.name}, to go on: ` : 'Continue? (yes/no) '
     const isAccepted = (answer: string): boolean => (question.byName ? answer === lab.name : isYes(answer))
     const askWith = async (notes: readonly string[]): Promise<string> =>
-      (await ask(lines(listLosses(losses, question, await backups?.newest()), ...notes, prompt), signal)).trim()
+      (await ask(lines(listLosses(losses, question, await this.newestBackup(losses)), ...notes, prompt), signal)).trim()
 
     let answer = await askWith(backups?.take ? ['To make a backup first, type: back up'] : [])
     if (backups?.take && !isAccepted(answer) && /^back ?up$/i.test(answer)) {
@@ -125,7 +126,7 @@ export class LossGate {
 
   async #report(losses: readonly HostLoss[]): Promise<void> {
     const { options, emit } = this.#run
-    const newestBackup = await this.newestBackup()
+    const newestBackup = await this.newestBackup(losses)
     for (const loss of losses) {
       const verb = options.check ? 'Would destroy' : 'Destroying'
       const text = `${loss.risk ? 'May destroy' : verb} on ${describeLoss(loss)}`

@@ -54,6 +54,8 @@ export interface NewestBackup {
   /** ISO 8601. */
   readonly time?: string
   readonly file?: string
+  /** File of its key, unless that is the default one. */
+  readonly key?: string
   /** If this one has no volumes: the newest that has them. */
   readonly withVolumes?: NewestBackup
 }

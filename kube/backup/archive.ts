@@ -111,6 +111,16 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
   return { ...parsed.data, file, key, state, encryption: encryption && new Secret(encryption.toString()) }
 }
 
+/** Whether the file begins as one that this key opens. Reads only its first chunk. */
+export async function opensWith(file: string, key: BackupKey): Promise<boolean> {
+  try {
+    for await (const _ of decrypt(file, key)) return true
+  } catch {
+    // Every error of `decrypt` is a no.
+  }
+  return false
+}
+
 /** The tar entries of one section. */
 export async function* readSection({ file, key, sections }: Backup, name: string): AsyncGenerator<Uint8Array> {
   const section = sections[name]

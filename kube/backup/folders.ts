@@ -26,6 +26,12 @@ async function* outputOf(
 }
 
 /**
+ * For a folder that NFS exports. tar opens files without blocking, which fails while a client has a write delegation, as
+ * it has for a while after an upload. A blocking open makes the server recall it.
+ */
+export const recallDelegations = 'find . -type f -exec head -qc 0 {} + 2>/dev/null || :'
+
+/**
  * Packs the folder that the script `enter` changes to, as the section `name`. Files are read while they are in use;
  * `onChanged` gets those that tar saw changing.
  */
@@ -106,7 +112,8 @@ export interface Usage {
 
 /**
  * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
- * Moving a folder changes only its own ctime, so all files in such a folder count.
+ * Moving a folder changes only its own ctime, so all files in such a folder count. So do those that a clock
+ * that is behind has dated too early.
  */
 export const usageScript = (folder: string, since: Date): string => sh`
 parent=${folder}
@@ -114,7 +121,9 @@ while [ ! -d "$parent" ]; do parent=$(dirname "$parent"); done
 echo $(($(stat -fc '%a * %S' "$parent/")))
 cd ${folder} 2>/dev/null || exit 0
 du -sB1 . 2>/dev/null | cut -f 1
-since=${`@${since.getTime() / 1000}`}
+behind=$((${Math.floor(Date.now() / 1000)} - $(date +%s)))
+if [ "$behind" -lt 5 ]; then behind=0; fi
+since=@$((${Math.floor(since.getTime() / 1000)} - behind)).${String(since.getMilliseconds()).padStart(3, '0')}
 find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
   -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c`
 

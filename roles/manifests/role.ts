@@ -18,11 +18,14 @@ import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use }
 import { platformOf, referenceOf } from '../images/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
 
-/** Name of the fact that is true if there can be nothing to prune, which saves a request for every kind. */
+/** True if there can be nothing to prune, which saves a request for every kind. */
 export const prunedFact = defineFact<boolean>('pruned')
 
-/** Name of the fact that is true outside check mode. */
+/** True outside check mode. */
 export const writesFact = defineFact<boolean>('writes')
+
+/** True if only the health of the resources is probed, for which the tags of images do not matter. */
+export const healthOnlyFact = defineFact<boolean>('health only')
 
 export const manifests = defineRole({
   name: 'manifests',
@@ -43,7 +46,7 @@ export const manifests = defineRole({
     const only = selectedApp(view)
     const systems = systemsOf(view)
     const catalog = readCatalog(vars, view, system =>
-      only === undefined || system === only
+      (only === undefined || system === only) && !view.lab.fact(healthOnlyFact).value
         ? imagesOfSystem(systems, system, platformOf(view), context => referenceOf(view, context))
         : withoutImages,
     )
@@ -150,6 +153,9 @@ function dataFor(storagePath: string, view: RoleView): TemplateData {
 /** Defaults to the exported folder. */
 const pathOn = (storage: string, given: string, { lab }: RoleView): string =>
   given === nfsServer.vars.path ? lab.varsOf(storage, nfsServer).path : given
+
+export const storagePathOf = (view: RoleView, storage: string): string =>
+  pathOn(storage, view.varsOf(manifests).storagePath, view)
 
 /** Values of a system for its templates. Credentials are base64, as in a Secret's `data`. */
 function dataOf({ name }: AnySystem, { data = {}, credentials }: Use, { lab }: RoleView): TemplateData {

@@ -8,6 +8,7 @@ import { directPorts } from '../../engine/play/testing/ports.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { ask } from '../../kube/checks/http.ts'
+import { viewOf } from '../../roles/testing/role-fixture.ts'
 import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
 
 suiteNeeds('ssh-keygen')
@@ -67,14 +68,18 @@ async function nodes(
     kind: 'Service',
     spec: { ports: [{ nodePort: name === probe.service ? probe.nodePort : probe.localNodePort }] },
   })
+  const scripts: string[] = []
   const run = {
     signal,
+    hostsIn: () => ['nfs'],
+    view: (host: string) => viewOf({ host }),
+    hostWriter: async () => ({ run: async (script: string) => scripts.push(script) }),
     lab: { groups: new Map([['workers', workers]]) },
     api: async () => present({ reader: { list: async () => pods, get } }),
     reach: () => ({ hostsOf: () => names }),
     ports: directPorts(addresses),
   }
-  return { run: run as unknown as Run, connections }
+  return { run: run as unknown as Run, connections, scripts }
 }
 
 describe('a transfer', () => {
@@ -97,9 +102,12 @@ describe('a transfer', () => {
   })
 
   it('fails with a wrong hash if one node alters the content', async () => {
-    const { run } = await nodes((name, body) => (name === 'c' ? Buffer.from(body).fill(0, 7, 8).fill(1, 8, 9) : body))
+    const { run, scripts } = await nodes((name, body) =>
+      name === 'c' ? Buffer.from(body).fill(0, 7, 8).fill(1, 8, 9) : body,
+    )
     const looking = transfers(1, { bothWays: false }).look(run)
     await expect(looking).rejects.toThrow(/^GET http:\/\/127\.9\.9\.3:30080\/files\/verify-1: SHA-256 \S+, sent /)
+    expect(scripts, 'its file is removed all the same').toEqual(['rm -f -- /mnt/nfs-share/verify-1'])
   })
 })
 

@@ -3,10 +3,13 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { cluster } from '../../kube/api/cluster.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
 import { ask, readBodyPrefix, reason } from '../../kube/checks/http.ts'
+import { storagePathOf } from '../../roles/manifests/role.ts'
 
 const limitMs = 180_000
 
@@ -31,35 +34,53 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
   return {
     id: `S1-A9-${megabytes}MB`,
     title: `${megabytes} MB written on one node are equal on the others and through every NodePort`,
-    async look(run: Run): Promise<string> {
-      const addresses = nodeAddresses(run)
-      const nodes = await nodesWithPods(run)
-      // As many as manifests/probe asks for.
-      const expected = Math.min(3, run.lab.groups.get('workers')?.length ?? 0)
-      expect(
-        nodes.length >= expected && nodes.length > 0 && new Set(nodes).size === nodes.length,
-        `probe pods run on ${nodes.join(', ') || 'no node'}; expected: ${expected} different nodes`,
-      )
-      const bytes = new TestBytes(megabytes * 1_000_000)
-      const sha256 = bytes.digest()
-      const [writer = '', ...readers] = nodes
-      const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
-      const [port, localPort] = [await nodePortOf(run, probe.service), await nodePortOf(run, probe.localService)]
-      const began = performance.now()
-      await put(at(writer, localPort), bytes, sha256, run)
-      const wroteIn = (performance.now() - began) / 1000
-      // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
-      const reads = [
-        ...(bothWays ? readers : []).map(node => at(node, localPort)),
-        ...[...addresses.keys()].map(node => at(node, port)),
-      ]
-      for (const url of reads) await sameBytes(url, sha256, run)
-      for (const node of bothWays ? addresses.keys() : []) {
-        await put(at(node, port), bytes, sha256, run)
-        await sameBytes(at(writer, localPort), sha256, run)
-      }
-      return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
-    },
+    look: run =>
+      removingFile(run, `verify-${megabytes}`, async () => {
+        const addresses = nodeAddresses(run)
+        const nodes = await nodesWithPods(run)
+        // As many as manifests/probe asks for.
+        const expected = Math.min(3, run.lab.groups.get('workers')?.length ?? 0)
+        expect(
+          nodes.length >= expected && nodes.length > 0 && new Set(nodes).size === nodes.length,
+          `probe pods run on ${nodes.join(', ') || 'no node'}; expected: ${expected} different nodes`,
+        )
+        const bytes = new TestBytes(megabytes * 1_000_000)
+        const sha256 = bytes.digest()
+        const [writer = '', ...readers] = nodes
+        const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
+        const [port, localPort] = [await nodePortOf(run, probe.service), await nodePortOf(run, probe.localService)]
+        const began = performance.now()
+        await put(at(writer, localPort), bytes, sha256, run)
+        const wroteIn = (performance.now() - began) / 1000
+        // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
+        const reads = [
+          ...(bothWays ? readers : []).map(node => at(node, localPort)),
+          ...[...addresses.keys()].map(node => at(node, port)),
+        ]
+        for (const url of reads) await sameBytes(url, sha256, run)
+        for (const node of bothWays ? addresses.keys() : []) {
+          await put(at(node, port), bytes, sha256, run)
+          await sameBytes(at(writer, localPort), sha256, run)
+        }
+        return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
+      }),
+  }
+}
+
+/** The probe cannot delete a file, and every later backup would have it. */
+async function removingFile(run: Run, name: string, work: () => Promise<string>): Promise<string> {
+  try {
+    return await work()
+  } finally {
+    const [storage] = run.hostsIn('storage')
+    if (storage !== undefined) {
+      const script = sh`rm -f -- ${`${storagePathOf(run.view(cluster.name), storage)}/${name}`}`
+      // A failure here must not hide the result of the check.
+      await run
+        .hostWriter(storage)
+        .then(on => on.run(script, { what: `remove ${name}` }))
+        .catch(() => run.remind(`${name} could not be removed from the NFS export.`))
+    }
   }
 }
 

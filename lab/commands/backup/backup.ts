@@ -4,19 +4,16 @@ import { dirname, join, resolve } from 'node:path'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { sharedTarget, withRetiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
-import { megabytes, shortened } from '../../../engine/report/text.ts'
+import { megabytes } from '../../../engine/report/text.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
-import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
-import { packFolder } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
-import { volumesOutside } from '../../../kube/backup/objects.ts'
 import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
@@ -27,6 +24,7 @@ import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { defaultFile, recordBackup } from './history.ts'
 import { addressOf, exportOf, measure, needSpace, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
+import { findRetiredFolders, packVolume, warnOfOtherVolumes } from './volumes.ts'
 
 export interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
@@ -35,11 +33,8 @@ export interface BackupOptions {
   readonly key?: string | undefined
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean
-  /**
-   * For a backup before a change of the hosts: the folders of those that have left the inventory. With it, even if it is
-   * empty, hosts that do not exist yet are left out.
-   */
-  readonly also?: readonly Volume[]
+  /** For a backup before a change of the hosts: those that do not exist yet are left out. */
+  readonly skipsAbsentHosts?: boolean
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string
 }
@@ -48,55 +43,55 @@ const title = 'Back up the lab'
 
 /** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
 export const backup = (options: BackupOptions = {}): Step =>
-  defineStep({
-    title,
-    plays: [title],
-    async perform(run: Run): Promise<void> {
-      refuseDuringRestore(run)
-      refuseDuringDrill(run, 'A backup would keep its fault.')
-      const time = new Date().toISOString()
-      const file = resolve(options.out ?? defaultFile(labKey(run.lab), time))
-      const keyFile = resolve(options.key ?? defaultKeyFile())
-      const isNewKey = options.key === undefined && !existsSync(keyFile)
-      if (!isNewKey) await readKey(keyFile)
-      if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
+  defineStep({ title, plays: [title], perform: run => withRetiredHosts(run, () => backUp(run, options)) })
 
-      const { sources, etcdBytes, ...identity } = await findSources(run)
-      const isEmpty = await hasStartedEmpty(run, sources.member)
-      if (isEmpty) run.remind(`${startedEmpty} Find the cause: ${commandFor(run.lab, 'status')}`)
-      const hasVolumes = options.volumes !== false
-      const found = hasVolumes ? await findVolumes(run, options.also) : []
-      const exported = found.findLast(({ path }) => path === exportOf(run)?.path)
-      const volumes = exported ? [...found.filter(volume => volume !== exported), exported] : found
-      const storageAddress = addressOf(run, exported ?? exportOf(run))
-      const sizes = new Map([[controlPlaneSection, etcdBytes]])
-      for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
-      const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
-      needSpace('this machine', file, bytes, await freeBytesAt(file))
-      if (hasVolumes) await warnOfOtherVolumes(run, volumeFolders(run, options.also))
+async function backUp(run: Run, options: BackupOptions): Promise<void> {
+  refuseDuringRestore(run)
+  refuseDuringDrill(run, 'A backup would keep its fault.')
+  const time = new Date().toISOString()
+  const file = resolve(options.out ?? defaultFile(labKey(run.lab), time))
+  const keyFile = resolve(options.key ?? defaultKeyFile())
+  const isNewKey = options.key === undefined && !existsSync(keyFile)
+  if (!isNewKey) await readKey(keyFile)
+  if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
 
-      async function perform(): Promise<void> {
-        if (isNewKey) await createDefaultKey(run)
-        const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes }
-        const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
-        await mkdir(dirname(file), { recursive: true, mode: 0o700 })
-        await writeBackup(file, await readKey(keyFile), contents)
-        await recordBackup(run, { file, time, hasVolumes, isEmpty })
-      }
-      const { occasion } = options
-      const changes = [...sizes].map(([attribute, size]) => ({
-        attribute,
-        before: null,
-        after: occasion ? 'saved' : megabytes(size),
-      }))
-      await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
-      if (run.options.check) return
-      const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
-      const advice = isEmpty ? '' : ` To restore it:\n${restore}`
-      const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
-      run.emit({ type: 'notice', level: 'info', text, path: file })
-    },
-  })
+  const { sources, etcdBytes, ...identity } = await findSources(run)
+  const isEmpty = await hasStartedEmpty(run, sources.member)
+  if (isEmpty) run.remind(`${startedEmpty} Find the cause: ${commandFor(run.lab, 'status')}`)
+  const hasVolumes = options.volumes !== false
+  const folders = hasVolumes ? volumeFolders(run, await findRetiredFolders(run)) : []
+  const found = await findVolumes(run, folders, options)
+  const exported = found.findLast(({ path }) => path === exportOf(run)?.path)
+  const volumes = exported ? [...found.filter(volume => volume !== exported), exported] : found
+  const storageAddress = addressOf(run, exported ?? exportOf(run))
+  const sizes = new Map([[controlPlaneSection, etcdBytes]])
+  for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
+  const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
+  needSpace('this machine', file, bytes, await freeBytesAt(file))
+  if (hasVolumes) await warnOfOtherVolumes(run, folders)
+
+  async function perform(): Promise<void> {
+    if (isNewKey) await createDefaultKey(run)
+    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes }
+    const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
+    await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+    await writeBackup(file, await readKey(keyFile), contents)
+    const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
+    await recordBackup(run, { file, time, hasVolumes, isEmpty, hosts, key: keyFile, bytes: (await stat(file)).size })
+  }
+  const { occasion } = options
+  const changes = [...sizes].map(([attribute, size]) => ({
+    attribute,
+    before: null,
+    after: occasion ? 'saved' : megabytes(size),
+  }))
+  await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
+  if (run.options.check) return
+  const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
+  const advice = isEmpty ? '' : ` To restore it:\n${restore}`
+  const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
+  run.emit({ type: 'notice', level: 'info', text, path: file })
+}
 
 async function createDefaultKey(run: Run): Promise<void> {
   await createKey(defaultKeyFile())
@@ -154,8 +149,12 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
 }
 
 /** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
-async function findVolumes(run: Run, also: BackupOptions['also']): Promise<Contents['volumes']> {
-  const folders = volumeFolders(run, also).filter(({ host }) => !also || run.found.get(host)?.is !== 'absent')
+async function findVolumes(
+  run: Run,
+  all: readonly Volume[],
+  { skipsAbsentHosts }: BackupOptions,
+): Promise<Contents['volumes']> {
+  const folders = all.filter(({ host }) => !skipsAbsentHosts || run.found.get(host)?.is !== 'absent')
   const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
   if (down) throw impossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
@@ -167,22 +166,6 @@ async function findVolumes(run: Run, also: BackupOptions['also']): Promise<Conte
 
 const impossible = (message: string, cause: string, next: string): AndamioError =>
   new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
-
-async function warnOfOtherVolumes(run: Run, folders: readonly Volume[]): Promise<void> {
-  const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
-  const places = folders.flatMap(folder => [
-    `${addressOf(run, folder)}:${folder.path}`,
-    ...(isExport(folder) ? [] : [folder.path]),
-  ])
-  try {
-    const others = await volumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
-    const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
-    if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
-  } catch (error) {
-    if (!(error instanceof AndamioError)) throw error
-    run.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
-  }
-}
 
 async function freeBytesAt(path: string): Promise<number> {
   if (!existsSync(path)) return freeBytesAt(dirname(path))
@@ -207,17 +190,6 @@ async function sectionsOf(run: Run, sources: Sources, volumes: Contents['volumes
     run.hostWriter(sources.member),
   ])
   const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
-  for (const volume of volumes) {
-    const { host, path } = volume
-    const on = await run.hostWriter(host)
-    sections.set(sectionOf(volume), async function* () {
-      const changed: string[] = []
-      yield* packFolder(on, sh`cd ${path}`, sectionOf(volume), file => changed.push(path + file))
-      if (changed.length > 0)
-        run.remind(
-          `Changed on ${host} while being copied, and may be inconsistent: ${shortened(changed, 5).join(', ')}.`,
-        )
-    })
-  }
+  for (const volume of volumes) sections.set(sectionOf(volume), () => packVolume(run, volume))
   return sections
 }

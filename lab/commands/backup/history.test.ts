@@ -1,19 +1,23 @@
 import { rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { defaultKeyFile } from '../../../kube/backup/key.ts'
+import { writeEncryptedFile } from '../../testing/backups.ts'
 import { newestBackup, recordBackup } from './history.ts'
 
 const stateFolder = useEmptyFolder()
 
 const now = Date.parse('2026-03-10T12:00:00Z')
-const newest = () => newestBackup({ stateFolder }, now)
+const newest = () => newestBackup({ stateFolder }, { now })
+
+beforeEach(() => void vi.stubEnv('XDG_CONFIG_HOME', stateFolder))
 
 async function record(name: string, hoursAgo: number, hasVolumes = true): Promise<string> {
   const file = join(stateFolder, name)
-  writeFileSync(file, '')
+  await writeEncryptedFile(file)
   await recordBackup({ stateFolder }, { file, hasVolumes, time: new Date(now - hoursAgo * 3600_000).toISOString() })
   return file
 }
@@ -72,7 +76,7 @@ it("finds a backup of an earlier release by its name, but not another lab's or a
     writeFileAtomically(at(end), '')
   expect(await newest()).toEqual({ summary: 'none known' })
   const file = at('20260301T120000Z.tar.age')
-  writeFileAtomically(file, '')
+  await writeEncryptedFile(file)
   expect(await newest()).toEqual({
     file,
     summary: '9 days ago, contents not checked',
@@ -80,4 +84,28 @@ it("finds a backup of an earlier release by its name, but not another lab's or a
   })
   await recordBackup({ stateFolder }, { file, time: '2026-03-01T12:00:00.000Z', hasVolumes: true, isEmpty: true })
   expect(await newest()).toEqual({ summary: 'none known' })
+})
+
+it('counts no backup that cannot be opened', async () => {
+  const file = await record('whole', 5)
+  writeFileSync(await record('emptied', 1), '')
+  const cut = { file: await record('cut', 0), time: new Date(now).toISOString(), hasVolumes: true, bytes: 10 ** 6 }
+  await recordBackup({ stateFolder }, cut)
+  expect(await newest()).toMatchObject({ file, summary: '5 hours ago' })
+  rmSync(defaultKeyFile())
+  expect(await newest()).toEqual({ summary: expect.stringMatching(/^none that can be opened .* key \S+ is missing/) })
+})
+
+it('advises the key that a backup was made with', async () => {
+  const [file, key] = [join(stateFolder, 'own'), join(stateFolder, 'own.key')]
+  await writeEncryptedFile(file, key)
+  await recordBackup({ stateFolder }, { file, key, time: new Date(now).toISOString(), hasVolumes: true })
+  expect(adviseRestore({ backup: await newest() }, 'volumes')).toContain(`${file} --key ${key}`)
+})
+
+it('says if the backup lacks a host whose data is at stake', async () => {
+  const file = await record('partial', 0)
+  await recordBackup({ stateFolder }, { file, time: new Date(now).toISOString(), hasVolumes: true, hosts: ['cp'] })
+  const { summary } = await newestBackup({ stateFolder }, { hosts: ['cp', 'worker3'], now })
+  expect(summary).toBe('just now, without worker3')
 })

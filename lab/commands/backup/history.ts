@@ -1,4 +1,5 @@
 // The lab's backups are recorded in its state folder: a file may have any name, and another lab may have this lab's.
+
 import { existsSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
@@ -8,6 +9,8 @@ import { writePrivateFile } from '../../../engine/pki/authority.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
+import { opensWith } from '../../../kube/backup/archive.ts'
+import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 
 const entry = z.object({
   file: z.string(),
@@ -15,6 +18,10 @@ const entry = z.object({
   hasVolumes: z.boolean(),
   /** Its etcd had started empty, so it is never the one to restore. */
   isEmpty: z.boolean().optional(),
+  /** Releases up to 0.4.0 did not record the key's file, the size, and the hosts that were read. */
+  key: z.string().optional(),
+  bytes: z.number().optional(),
+  hosts: z.array(z.string()).optional(),
 })
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
@@ -64,22 +71,55 @@ async function findUnrecorded(
 
 const noBackup: NewestBackup = { summary: 'none known' }
 
-/** Of the backups whose files are still there. Never throws. */
-export async function newestBackup(lab: Lab, now: number = Date.now()): Promise<NewestBackup> {
+/** Undefined if the backup can be opened, as far as its size and its first chunk show. */
+async function findObstacle({
+  file,
+  bytes,
+  key = defaultKeyFile(),
+}: Omit<Entry, 'hasVolumes'>): Promise<string | undefined> {
+  const found = await readKey(key).catch(() => undefined)
+  if (!found) return `its key ${key} is missing`
+  const size = (await stat(file).catch(() => undefined))?.size
+  if (bytes !== undefined && size !== bytes) return 'its size has changed'
+  return (await opensWith(file, found)) ? undefined : `it is damaged, or its key is not ${key}`
+}
+
+async function findLastOpening(backups: readonly Entry[]): Promise<Entry | undefined> {
+  for (const backup of backups.toReversed()) if ((await findObstacle(backup)) === undefined) return backup
+  return undefined
+}
+
+interface Question {
+  /** Hosts whose data is at stake. */
+  readonly hosts?: readonly string[] | undefined
+  readonly now?: number
+}
+
+/** Of the backups that can be opened. Never throws. */
+export async function newestBackup(lab: Lab, { hosts = [], now = Date.now() }: Question = {}): Promise<NewestBackup> {
   const history = await readHistory(lab)
   const backups = history.filter(({ file, isEmpty }) => !isEmpty && existsSync(file))
-  const [newest, full] = [backups.at(-1), backups.findLast(({ hasVolumes }) => hasVolumes)]
   const age = ({ time }: Pick<Entry, 'time'>): string => describeAge(now - Date.parse(time))
+  const newest = await findLastOpening(backups)
   if (!newest) {
-    const found = await findUnrecorded(lab, history).catch(() => undefined)
-    return found ? { ...found, summary: `${age(found)}, contents not checked` } : noBackup
+    const found = backups.at(-1) ?? (await findUnrecorded(lab, history).catch(() => undefined))
+    if (!found) return noBackup
+    const obstacle = await findObstacle(found)
+    if (obstacle) return { summary: `none that can be opened (one is from ${age(found)}, but ${obstacle})` }
+    return { file: found.file, time: found.time, summary: `${age(found)}, contents not checked` }
   }
-  const describe = ({ file, time }: Entry): NewestBackup => ({ summary: age({ time }), time, file })
-  if (newest === full) return describe(newest)
+  function describe({ file, time, key, hasVolumes, hosts: read }: Entry): NewestBackup {
+    const lacking = [...new Set(hosts)].filter(host => hasVolumes && read && !read.includes(host))
+    const summary = `${age({ time })}${lacking.length > 0 ? `, without ${lacking.join(', ')}` : ''}`
+    return { summary, time, file, ...(key && key !== defaultKeyFile() && { key }) }
+  }
+  if (newest.hasVolumes) return describe(newest)
+  const full = await findLastOpening(backups.filter(({ hasVolumes }) => hasVolumes))
+  const withVolumes = full ? describe(full) : noBackup
   return {
     ...describe(newest),
-    summary: `${age(newest)}, without volumes${full ? ` (with them: ${age(full)})` : ''}`,
-    withVolumes: full ? describe(full) : noBackup,
+    summary: `${age(newest)}, without volumes${full ? ` (with them: ${withVolumes.summary})` : ''}`,
+    withVolumes,
   }
 }
 

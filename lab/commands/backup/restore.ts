@@ -118,7 +118,12 @@ function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true 
   async function perform(): Promise<void> {
     await writePrivateFile(restoreMarker(run), commandFor(run.lab, 'restore', backup.file, ...flags))
     for (const [path, content] of backup.state) await writePrivateFile(join(run.stateFolder, path), content)
-    await recordBackup(run, { file: backup.file, time: backup.time, hasVolumes: backup.volumes.length > 0 })
+    await recordBackup(run, {
+      file: backup.file,
+      key: backup.key.file,
+      time: backup.time,
+      hasVolumes: backup.volumes.length > 0,
+    })
   }
   const changes = [{ attribute: 'CA, certificates and tokens', before: null, after: `of ${backup.time}` }]
   return playTasks(run, titles.state, [

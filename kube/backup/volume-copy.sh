@@ -1,0 +1,61 @@
+# shellcheck shell=sh
+# Functions that keep a copy of a folder in use. They run on its host, in that folder, with $work set to a private one.
+: "${work:?}"
+export LC_ALL=C
+
+# Runs a command, and ignores its complaints about files that have gone in the meantime.
+unless_vanished() {
+  "$@" 2>"$work/errors" && return
+  [ -s "$work/errors" ] || return
+  ! grep -vE 'No such file or directory|Not a directory|Exiting with failure status' "$work/errors" >&2
+}
+
+# An NFS client with a write delegation may change a file without changing its ctime. Opening the file ends that.
+recall_delegations() {
+  sed -n 's/.* DELEG .* WRITE .*:[0-9a-f]*:\([0-9]*\) .*/^\1 /p' /proc/locks >"$work/delegated"
+  [ -s "$work/delegated" ] || return 0
+  find . -type f -printf '%i %p\0' 2>/dev/null | grep -zf "$work/delegated" | cut -zd ' ' -f 2- |
+    xargs -0r head -qc 0 2>/dev/null || :
+}
+
+# Writes one record for each entry: TYPE INODE CTIME SIZE PATH.
+list_entries() {
+  recall_delegations
+  unless_vanished find . -printf '%y %i %C@ %s %p\0' >"$work/unsorted"
+  sort -z "$work/unsorted" >"$work/$1"
+}
+
+# Filters for these records, and for shorter ones: TYPE PATH.
+shorten() { cut -zd ' ' -f 1,5- | sort -z; }
+paths() { cut -zd ' ' -f 2-; }
+
+# Makes $work/copy equal to the folder. It copies only what has changed since the last call.
+refresh_copy() {
+  mkdir -p "$work/copy"
+  touch "$work/old"
+  list_entries new
+  shorten <"$work/new" >"$work/wanted"
+  comm -z13 "$work/old" "$work/new" | shorten >"$work/changed"
+  (cd "$work/copy" && find . -printf '%y %p\0') | sort -z >"$work/copied"
+  # Only paths that find has seen in the copy, so that none leads through a link.
+  { comm -z23 "$work/copied" "$work/wanted"; comm -z12 "$work/copied" "$work/changed" | sed -z '/^d /d'; } | paths |
+    (cd "$work/copy" && xargs -0r rm -rf --)
+  comm -z13 "$work/copied" "$work/wanted" | sort -zu - "$work/changed" >"$work/due"
+  sed -z '/^d /d' "$work/due" | paths >"$work/files"
+  unless_vanished xargs -0r -s 1000000 -a "$work/files" cp -a --reflink=auto --parents -t "$work/copy" --
+  # Folders come last, for their times, and because an empty one has no file that creates it.
+  sed -zn '/^d /p' "$work/due" | paths >"$work/folders"
+  if [ -s "$work/folders" ]; then
+    set -- --numeric-owner --acls --xattrs --xattrs-include='*' --file "$work/folders.tar"
+    unless_vanished tar --create --format posix "$@" --no-recursion --null --files-from "$work/folders"
+    tar --extract "$@" --directory "$work/copy"
+  fi
+  mv "$work/new" "$work/old"
+}
+
+# Prints the paths that have changed since the last refresh began, one in a line.
+list_changes() {
+  list_entries new
+  { comm -z23 "$work/old" "$work/new"; comm -z13 "$work/old" "$work/new"; } | shorten | paths | sort -zu |
+    tr '\n\0' '?\n'
+}

@@ -1,0 +1,72 @@
+import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, test } from 'vitest'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import { copyVolume, folderOfCopy, pauseScript } from './volume-copy.ts'
+
+suiteNeeds('linux')
+
+const runScript = async (script: string, cwd?: string) =>
+  (await promisify(execFile)('sh', ['-euc', script], { cwd })).stdout.trim()
+
+/** This machine as a host, with plain files for a pod's cgroup. `before` runs ahead of each command. */
+function setUp(before: (what: string, call: number) => string = () => ':') {
+  const root = writeFolder({ 'pod/cgroup.freeze': '0\n', 'volume/kept': 'kept' })
+  const [volume, pod] = [join(root, 'volume'), join(root, 'pod')]
+  const paths = { work: join(root, 'work'), cgroups: root, pauses: join(root, 'pauses') }
+  const isFrozen = () => readFileSync(join(pod, 'cgroup.freeze'), 'utf8') === '1\n'
+  const frozenDuring: boolean[] = []
+  const on = {
+    signal: new AbortController().signal,
+    waiting: () => undefined,
+    async run(script: string, { what }: { what: string }) {
+      if (what.startsWith('copy')) frozenDuring.push(isFrozen())
+      await runScript(before(what, frozenDuring.length), volume)
+      return runScript(script)
+    },
+  } as unknown as HostShell
+  const copy = () => copyVolume(on, volume, [{ node: on, cgroups: [pod, join(root, 'ended')] }], paths)
+  return { root, volume, pod, paths, isFrozen, frozenDuring, copy }
+}
+
+const describeTree = (folder: string) =>
+  runScript(`find . -printf '%p %y %m %n %l\\n' | sort; find . -type f -exec sha256sum {} + | sort`, folder)
+
+test('the copy is the folder as it was while its writers were paused', async () => {
+  const first = `mkdir -p a/inner b empty was-folder/x; echo a >a/f; echo b >b/f; echo 1 >edited; echo 1 >deleted
+echo 1 >was-file; echo 1 >renamed; ln -s .. was-link; echo 1 >'odd
+name'; echo 1 >linked; ln linked link; truncate -s 1G sparse; rm sparse`
+  const last = `mv a swap; mv b a; mv swap b; echo 2 >edited; rm deleted; mv renamed new-name; chmod 700 empty
+rm was-file was-link; mkdir was-file was-link; echo 2 >was-link/kept; rm -r was-folder; echo 2 >was-folder
+echo 2 >>linked; mkdir new-empty; mkfifo pipe`
+  const { volume, paths, isFrozen, frozenDuring, copy } = setUp((what, call) =>
+    what.startsWith('pause') ? last : what.startsWith('copy') && call === 1 ? first : ':',
+  )
+  expect(await copy()).toMatchObject({ changed: [] })
+  expect(await describeTree(folderOfCopy(paths))).toBe(await describeTree(volume))
+  expect([...frozenDuring, isFrozen()]).toEqual([false, true, false])
+})
+
+test('the writers resume if the last pass fails', async () => {
+  const { isFrozen, copy } = setUp((what, call) => (what.startsWith('copy') && call === 2 ? 'exit 1' : ':'))
+  await expect(copy()).rejects.toThrow()
+  expect(isFrozen()).toBe(false)
+})
+
+test('the writers resume by themselves if the run is gone', async () => {
+  const { root, pod, isFrozen } = setUp()
+  const record = join(root, 'pauses/one')
+  expect(await runScript(`${pauseScript(record, [pod], 3)}\ncat ${pod}/cgroup.freeze`)).toBe('1')
+  await expect.poll(() => [isFrozen(), existsSync(record)]).toEqual([false, false])
+})
+
+test('a change that the pause has not prevented is named', async () => {
+  const { volume, root } = setUp()
+  const functions = readFileSync(new URL('./volume-copy.sh', import.meta.url), 'utf8')
+  const script = `work=${root}/work\n${functions}\nrefresh_copy; echo longer >kept; list_changes`
+  expect(await runScript(script, volume)).toBe('./kept')
+})

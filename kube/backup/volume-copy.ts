@@ -1,0 +1,129 @@
+// A crash-consistent copy of a folder that pods write to. It is made on the folder's host while they run, and brought up
+// to date while they are paused, so the pause depends on the recent writes and not on the folder's size.
+
+import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path/posix'
+import type { HostShell } from '../../engine/resource/host-shell.ts'
+import { sh } from '../../engine/shell/sh.ts'
+
+/** With the default probes, the kubelet restarts a container that has not answered for 20 to 30 s. */
+export const longestPauseSeconds = 15
+
+const copySeconds = 24 * 3600
+
+/** Places on a host. Tests have their own. */
+export interface CopyPaths {
+  readonly work: string
+  readonly cgroups: string
+  /** Has a file for each pause, which lists its cgroups. */
+  readonly pauses: string
+}
+
+export const copyPaths: CopyPaths = {
+  work: '/var/tmp/andamio-backup',
+  cgroups: '/sys/fs/cgroup',
+  pauses: '/run/andamio/paused',
+}
+
+/** The pods of one node that can write to a folder. */
+export interface Writers {
+  readonly node: HostShell
+  readonly cgroups: readonly string[]
+}
+
+/**
+ * Reads only, and needs no API. Prints the cgroup of each pod with a writable mount of `folder` or of a part of it, if
+ * that is a folder of this node, and with `nfs` of each pod with a writable NFS mount.
+ */
+export const writersScript = (
+  { folder, nfs }: { readonly folder?: string | undefined; readonly nfs: boolean },
+  paths: CopyPaths = copyPaths,
+): string => sh`
+device=none root=
+if folder=$(realpath -e ${folder ?? ''} 2>/dev/null); then
+  set -- $(findmnt -rno MAJ:MIN,FSROOT,TARGET -T "$folder" | tail -n 1)
+  device=$1 root=\${2%/}\${folder#"\${3%/}"}
+fi
+for container in $(find ${paths.cgroups} -type d -name 'cri-containerd-*' 2>/dev/null); do
+  read -r pid <"$container/cgroup.procs" || continue
+  awk -v device="$device" -v root="$root/" -v nfs=${nfs ? 1 : 0} -v pod="\${container%/*}" '
+    $6 ~ /^rw/ && (($3 == device && index($4 "/", root) == 1) || (nfs && / - nfs4? /)) { print pod; exit }
+  ' "/proc/$pid/mountinfo" || :
+done 2>/dev/null | sort -u`
+
+/** A copy must leave a fifth of the disk free, because the kubelet evicts pods below 15 %. */
+export async function hasRoomForCopy(on: HostShell, bytes: number, { work }: CopyPaths = copyPaths): Promise<boolean> {
+  const script = sh`rm -rf ${work}; echo $(($(stat -fc '(%a - %b / 5) * %S' ${dirname(work)})))`
+  return Number(await on.run(script, { what: 'measure the free space for a copy' })) > bytes
+}
+
+export interface VolumeCopy {
+  readonly pauseSeconds: number
+  /** Paths that changed during the last pass. The copy is crash-consistent if there are none. */
+  readonly changed: readonly string[]
+}
+
+/** Leaves the copy in `folderOfCopy`, until `removeCopy`. */
+export async function copyVolume(
+  on: HostShell,
+  folder: string,
+  writers: readonly Writers[],
+  paths: CopyPaths = copyPaths,
+): Promise<VolumeCopy> {
+  const functions = readFileSync(new URL('./volume-copy.sh', import.meta.url), 'utf8')
+  const call = (commands: string): Promise<string> =>
+    on.run([sh`work=${paths.work}; cd ${folder}`, functions, commands].join('\n'), {
+      what: `copy ${folder}`,
+      timeoutSeconds: copySeconds,
+    })
+  on.waiting(`a copy of ${folder}`, copySeconds)
+  // After sync, the next write to a mapped page changes the file's ctime. The second pass catches up with a long first one.
+  await call('rm -rf "$work"; mkdir -m 0700 "$work"; sync -f .; refresh_copy; sync -f .; refresh_copy')
+  on.signal.throwIfAborted()
+  const record = `${paths.pauses}/${randomUUID()}`
+  const began = performance.now()
+  let output: string
+  try {
+    const pauses = await Promise.allSettled(
+      writers.map(({ node, cgroups }) =>
+        node.run(pauseScript(record, cgroups), { what: `pause the writers of ${folder}` }),
+      ),
+    )
+    for (const pause of pauses) if (pause.status === 'rejected') throw pause.reason
+    output = await call('refresh_copy; list_changes')
+  } finally {
+    // A node that does not answer resumes them by itself.
+    await Promise.allSettled(
+      writers.map(({ node }) => node.run(resumeScript(record), { what: `resume the writers of ${folder}` })),
+    )
+  }
+  const changed = output.split('\n').flatMap(path => (path ? [folder + path.slice(1)] : []))
+  return { pauseSeconds: (performance.now() - began) / 1000, changed }
+}
+
+export const folderOfCopy = ({ work }: CopyPaths = copyPaths): string => `${work}/copy`
+
+export const removeCopy = async (on: HostShell, { work }: CopyPaths = copyPaths): Promise<void> =>
+  void (await on.run(sh`rm -rf ${work}`, { what: 'remove the copy of a volume', timeoutSeconds: 1800 }))
+
+/**
+ * Starts the process that ends the pause before the pause begins, in a session of its own and without the host's lock: so
+ * the pods resume even if the run is killed or its connection breaks. A pod that has ended since is no error.
+ */
+export const pauseScript = (record: string, cgroups: readonly string[], seconds = longestPauseSeconds): string => sh`
+mkdir -p ${dirname(record)}
+printf '%s\n' ${cgroups} >${record}
+setsid -f sh -c ${`sleep ${seconds}\n${resumeScript(record)}`} </dev/null >/dev/null 2>&1 9>&-
+for pod in ${cgroups}; do echo 1 >"$pod/cgroup.freeze" || :; done 2>/dev/null
+for pod in ${cgroups}; do
+  while [ -e ${record} ] && grep -qs 'frozen 0' "$pod/cgroup.events"; do sleep 0.05; done
+done
+# What they have written may still be in this node's cache.
+for mount in $(findmnt -rno TARGET -t nfs,nfs4); do timeout ${seconds} sync -f "$mount" || :; done`
+
+const resumeScript = (record: string): string => sh`
+if [ -e ${record} ]; then
+  while read -r pod; do echo 0 >"$pod/cgroup.freeze" || :; done <${record} 2>/dev/null
+  rm -f ${record}
+fi`

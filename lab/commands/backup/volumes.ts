@@ -1,0 +1,99 @@
+// Which folders a backup has, and how each gets into it.
+import { AndamioError } from '../../../engine/errors.ts'
+import { retiredHosts } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
+import { isDataFolder, volumesOutside } from '../../../kube/backup/objects.ts'
+import {
+  copyVolume,
+  folderOfCopy,
+  hasRoomForCopy,
+  removeCopy,
+  type Writers,
+  writersScript,
+} from '../../../kube/backup/volume-copy.ts'
+import { expectPresent } from '../../../kube/nodes/target.ts'
+import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
+import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
+
+/** The inventory no longer says what these hosts store, and theirs is the data that the next `up` deletes. */
+export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
+  const retired = retiredHosts(run).filter(host => run.found.get(host)?.is !== 'absent')
+  const volumes = retired.length > 0 ? await listVolumes(run) : []
+  const folders = retired.map(async host => {
+    if (run.found.get(host)?.is !== 'running') {
+      run.remind(
+        `Not in the backup: ${host}, which has left the inventory and is not running. Put it back and run up first.`,
+      )
+      return []
+    }
+    const paths = (await findDataFolders(run, host, volumes)).flatMap(({ path }) => path ?? [])
+    return [...nodeFolders(run, host), ...paths.filter(isDataFolder).map(path => ({ host, path }))]
+  })
+  return (await Promise.all(folders)).flat()
+}
+
+export async function warnOfOtherVolumes(run: Run, folders: readonly Volume[]): Promise<void> {
+  const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
+  const places = folders.flatMap(folder => [
+    `${addressOf(run, folder)}:${folder.path}`,
+    ...(isExport(folder) ? [] : [folder.path]),
+  ])
+  try {
+    const others = await volumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
+    const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
+    if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    run.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
+  }
+}
+
+/** The volume's section. If pods write to it, that is a crash-consistent copy, or the run warns that it is not. */
+export async function* packVolume(run: Run, volume: Volume & { readonly diskBytes: number }): AsyncGenerator<Buffer> {
+  const { host, path, diskBytes } = volume
+  const on = await run.hostWriter(host)
+  const warnOfChanges = (paths: readonly string[]): void => {
+    if (paths.length === 0) return
+    run.remind(`Changed on ${host} while being copied, and may be inconsistent: ${shortened(paths, 5).join(', ')}.`)
+  }
+  const writers = await findWriters(run, volume)
+  if (writers.length > 0 && (await hasRoomForCopy(on, diskBytes))) {
+    try {
+      const { pauseSeconds, changed } = await copyVolume(on, path, writers)
+      const text = `The pods that write to ${path} on ${host} were paused for ${pauseSeconds.toFixed(1)} s.`
+      run.emit({ type: 'notice', level: 'info', text, data: { host, folder: path, pauseSeconds } })
+      warnOfChanges(changed)
+      yield* packFolder(on, sh`cd ${folderOfCopy()}`, sectionOf(volume))
+    } finally {
+      // After a lost connection, the next backup removes it.
+      await removeCopy(on).catch(() => undefined)
+    }
+    return
+  }
+  if (writers.length > 0)
+    run.remind(
+      `${host} has no room for a copy of ${path}, so it was read while pods wrote to it, and a database in it may not ` +
+        'start. Free some space there, or scale the database to 0, and back up again.',
+    )
+  const changed: string[] = []
+  yield* packFolder(on, `${sh`cd ${path}`}\n${recallDelegations}`, sectionOf(volume), file => changed.push(path + file))
+  warnOfChanges(changed)
+}
+
+/** Any node may write to the NFS export. If one does not answer, its writes show as changes of the last pass. */
+async function findWriters(run: Run, { host, path }: Volume): Promise<readonly Writers[]> {
+  const retired = retiredHosts(run)
+  const isLeavingExport = retired.includes(host) && !nodeFolders(run, host).some(folder => folder.path === path)
+  const nfs = isLeavingExport || (host === exportOf(run)?.host && path === exportOf(run)?.path)
+  const nodes = new Set([host, ...(nfs ? [...run.reach().hostsOf('cluster'), ...retired] : [])])
+  const found = [...nodes].map(async node => {
+    const output = await tryRead(run, node, writersScript({ folder: node === host ? path : undefined, nfs }))
+    const cgroups = output?.split('\n').filter(Boolean) ?? []
+    return cgroups.length > 0 ? [{ node: await run.hostWriter(node), cgroups }] : []
+  })
+  return (await Promise.all(found)).flat()
+}
