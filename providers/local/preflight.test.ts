@@ -113,3 +113,9 @@ it('reports nothing for a stopped host, which will start with the new size', asy
   await rm(layout.disk)
   expect(await differs('3G', 2, '20G')).toEqual([])
 })
+
+it('hosts that have their disks start with little free space', () => {
+  const [hosts, room] = [[1, 1, 1, 1, 1], { memoryFile: 9, memory: 9, disk: 2 ** 30 }]
+  expect(shortOf(hosts, room, 5)).toEqual([])
+  expect(shortOf(hosts, room, 4)).toEqual([{ what: 'disk', has: 2 ** 30, needs: 2.9e9 }])
+})

@@ -107,6 +107,8 @@ interface Lack {
 const usedShare = 0.55
 /** Amount that a new cluster node writes to its disk. */
 const diskPerHost = 2.5e9
+/** Reserve for a host that has its disk already: logs, and etcd's next file. */
+const diskPerStart = 1e8
 
 /** Free space that hosts of these sizes need, all in bytes. */
 export const neededFor = (hosts: readonly number[]): { readonly memory: number; readonly disk: number } => ({
@@ -114,9 +116,9 @@ export const neededFor = (hosts: readonly number[]): { readonly memory: number; 
   disk: hosts.length * diskPerHost,
 })
 
-/** Lists what is missing to run hosts of these sizes, in bytes; empty if they fit. */
-export function shortOf(hosts: readonly number[], { memoryFile, memory, disk }: Room): Lack[] {
-  const needed = neededFor(hosts)
+/** Lists what is missing to run hosts of these sizes, in bytes, of which `withDisk` exist; empty if they fit. */
+export function shortOf(hosts: readonly number[], { memoryFile, memory, disk }: Room, withDisk = 0): Lack[] {
+  const needed = { ...neededFor(hosts), disk: (hosts.length - withDisk) * diskPerHost + withDisk * diskPerStart }
   const wants: Lack[] = [
     { what: 'room for memory files', has: memoryFile, needs: needed.memory },
     { what: 'memory', has: memory, needs: needed.memory },
@@ -127,7 +129,7 @@ export function shortOf(hosts: readonly number[], { memoryFile, memory, disk }: 
 
 /** Returns `no-room` if this machine has too little space for hosts of these sizes. Reads only. */
 export async function lackOfRoom(
-  hosts: readonly { readonly memory: string }[],
+  hosts: readonly { readonly memory: string; readonly hasDisk?: boolean }[],
   stateFolder: string,
 ): Promise<Failure | undefined> {
   // Other systems than Linux cannot run them at all. Another check reports that.
@@ -139,6 +141,7 @@ export async function lackOfRoom(
       memory: await availableMemory(),
       disk: await freeBytes(stateFolder),
     },
+    hosts.filter(({ hasDisk }) => hasDisk).length,
   )
   return lacking.length > 0 ? noRoom(lacking, stateFolder) : undefined
 }
@@ -166,7 +169,13 @@ const noRoom = (lacking: readonly Lack[], stateFolder: string): Failure => ({
   cause: lacking
     .map(({ what, has, needs }) => `${what}: ${formatGiB(has)} free, ${formatGiB(needs)} needed`)
     .join('; '),
-  next: `Give the hosts less memory in the inventory, or free some. ${memoryFolder} grows by: mount -o remount,size=100% ${memoryFolder}`,
+  next: [
+    lacking.some(({ what }) => what === 'disk') && `Free some space on the disk of ${stateFolder}.`,
+    lacking.some(({ what }) => what !== 'disk') &&
+      `Give the hosts less memory in the inventory, or free some. ${memoryFolder} grows by: mount -o remount,size=100% ${memoryFolder}`,
+  ]
+    .filter(Boolean)
+    .join('\n'),
 })
 
 interface SizeSpec {

@@ -94,7 +94,10 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
         await lackOfSetting(1, forwarding),
         await lackOfSetting(mappingsFor(hosts), mappings),
         await lackOfNetwork(network),
-        await lackOfRoom(coming, stateFolder),
+        await lackOfRoom(
+          coming.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
+          stateFolder,
+        ),
       ]
       return [...(why ? [notHere(why)] : []), ...lacks.filter(lack => lack !== undefined)]
     },
