@@ -1,10 +1,11 @@
 #!/usr/bin/env zx
 // Shows the state of the lab's hosts, nodes and pods; changes nothing.
+import { labPlays } from './lib/lab-plays.mjs'
 import { playbook } from './lib/playbook.mjs'
 
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
-  summary: 'Shows the state of hosts, nodes and pods, and the causes of trouble; exits 0 only if all are healthy.',
+  summary: 'Shows the state of hosts, nodes and pods, and the causes of trouble; exits 0 only if the lab works.',
   uses: ['inventory', 'json', 'verbose'],
   examples: ['                      the lab of the default inventory', '--inventory my.yaml   of another inventory'],
   exits: [0, 64, 65, 69, 70, 130],
@@ -12,4 +13,4 @@ const about = {
   patienceSeconds: 3,
 }
 
-await playbook('status', about, ({ status }) => [status()])
+await playbook('status', about, (words, options) => [words.status(() => labPlays(words, options))])

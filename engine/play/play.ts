@@ -29,6 +29,7 @@ export function play(title: string, options: PlayOptions): Step {
     place: calledFrom(),
     roles: roles as readonly Role<Readonly<Record<string, Var>>>[],
     groups: typeof on === 'string' ? [on] : [],
+    maintains: [{ on, roles }],
     needs: needsOf(on, roles),
     plays: [title],
     readAhead(run: Run): void {
@@ -70,6 +71,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[]):
   title,
   roles: assignments.map(({ role }) => role),
   groups: ['all'],
+  maintains: assignments.flatMap(({ role, on }) => on.map(group => ({ on: group, roles: [role] }))),
   needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
   plays: [title],
   async perform(run: Run): Promise<void> {
@@ -190,6 +192,7 @@ const together = (steps: readonly Step[], perform: Step['perform']): Step => ({
   title: steps.map(step => step.title).join(' | '),
   roles: steps.flatMap(step => step.roles),
   groups: steps.flatMap(step => step.groups),
+  maintains: steps.flatMap(step => step.maintains ?? []),
   needs: steps.flatMap(step => step.needs ?? []),
   plays: steps.flatMap(step => step.plays ?? []),
   readAhead(run: Run): void {

@@ -8,13 +8,14 @@ import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactAsItIs } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
-import { sharedTarget } from './hosts.ts'
+import { hosts, sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { type Holder, holderOf, holderWords, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
 import { refuseLeftOut, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
+import { recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
 import { Watchdog } from './watchdog.ts'
 
 interface Playbook {
@@ -203,7 +204,9 @@ class Execution {
       await step.perform(run)
     }
     const exit = this.isInterrupted ? exitCode.interrupted : verdict(run, this.#playbook)
-    if (this.#locks && exit === exitCode.done) located.succeeded?.()
+    if (!this.#locks || exit !== exitCode.done) return exit
+    located.succeeded?.()
+    if (buildsLab) recordFinishedRun(run.stateFolder, this.#context.command, !run.isPartial && createsHosts(steps))
     return exit
   }
 
@@ -228,6 +231,8 @@ class Execution {
     this.#underWay.on(stamped)
     this.#watchdog.on(stamped)
     this.#hasBegun ||= begins(stamped)
+    if (isChange(stamped) && this.#lock && this.#playbook.buildsLab && this.#run)
+      recordUnfinishedRun(this.#run.stateFolder, this.#context.command)
     for (const reporter of this.#context.reporters) reporter.on(stamped)
     this.#hasEnded = event.type === 'run.end'
   }
@@ -303,6 +308,9 @@ class Execution {
   }
 }
 
+export const createsHosts = (steps: readonly Step[]): boolean =>
+  steps.some(({ plays }) => plays?.includes(hosts().title))
+
 function memoize<T>(make: (key: string) => T): (key: string) => T {
   const made = new Map<string, T>()
   return key => {
@@ -365,6 +373,8 @@ const begins = (event: Event): boolean =>
   event.type === 'progress' ||
   event.type === 'host.unreachable' ||
   (event.type === 'resource.end' && (event.outcome === 'changed' || event.outcome === 'failed'))
+
+const isChange = (event: Event): boolean => event.type === 'resource.end' && event.outcome === 'changed'
 
 /** Fields by which reporters tell events apart: fixed words and names of the inventory. They are not redacted. */
 const names = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts', 'role', 'kind', 'outcome', 'level'])

@@ -1,5 +1,6 @@
 import { usageError } from '../errors.ts'
-import type { Role } from './role.ts'
+import type { ApiTarget } from '../resource/probe.ts'
+import type { AnyRole, Role } from './role.ts'
 import type { Run } from './run.ts'
 
 /** The target of a step, and a group whose first host must exist for it. */
@@ -14,6 +15,12 @@ export interface OnApi {
   readonly group?: string
 }
 
+/** Roles, and the group, host or API that they are played on. */
+export interface RolesOn {
+  readonly on: string | ApiTarget<unknown, unknown>
+  readonly roles: readonly AnyRole[]
+}
+
 /** One entry of a playbook. */
 export interface Step {
   readonly title: string
@@ -21,6 +28,8 @@ export interface Step {
   readonly place?: string | undefined
   /** Roles that it may play, so that unknown variables are refused before any connection. */
   readonly roles: readonly Role[]
+  /** What it plays in every run, so that the health of those resources can be probed without performing it. */
+  readonly maintains?: readonly RolesOn[]
   /** Groups that it names, so that unknown ones are refused before any connection. */
   readonly groups: readonly string[]
   /** Hosts that must exist for it, even if `--limit` excludes them. */

@@ -1,6 +1,7 @@
 import type { UploadEntry } from '../connection/connection.ts'
 import type { Change, Failure, Json, Loss } from '../report/events.ts'
 import type { Secret } from '../shell/secret.ts'
+import type { Health } from './health.ts'
 import type { HostWriter } from './host.ts'
 import type { Eventual } from './late.ts'
 import {
@@ -59,6 +60,9 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    */
   readonly wish?: Json
   readonly probe: Probe<S>
+  /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
+  // biome-ignore lint/suspicious/noExplicitAny: the state of its own probe.
+  readonly health?: Health<any>
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(is: Present<S> | Absent, will: WillChange): readonly Change[]
   /**
@@ -87,8 +91,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    */
   puts?(is: Present<S> | Absent): UploadEntry | undefined
   /**
-   * The only method that changes anything. Called with the answer in which `diff` found differences. A returned text is
-   * the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
+   * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
+   * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
    */
   apply(on: W, is: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>
 }

@@ -77,6 +77,15 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     kind: 'nfs-export',
     id: path,
     probe: exportProbe(path, file.path),
+    health: {
+      probe: exportProbe(path, file.path),
+      findOutage(is: Found, host) {
+        const refused = (known(to) ?? []).filter(client => !found(is).exported[client])
+        if (refused.length === 0) return undefined
+        const state = `is not exported to ${refused.join(', ')}`
+        return { part: `${path} on ${host}`, state, within: `nfs-server on ${host}` }
+      },
+    },
     diff: is => {
       const { exported, file } = found(is)
       const clients = known(wished(is))

@@ -1,4 +1,5 @@
 import type { Change } from '../report/events.ts'
+import type { Health } from '../resource/health.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { Absent, Present, Ref, Resource, WillChange } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
@@ -219,6 +220,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     after: watches,
     watches,
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
+    ...(running && { health: unitHealth(unit) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
     diff: (is, will) => unitChanges(wish, is, will),
     refuse: (is, will) =>
@@ -230,6 +232,18 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(file && { warnings: partWarnings(file) }),
     texts: is => (file ? [partText('file', file, is.is === 'present' ? is.state.file : null)] : []),
     apply: (on, is, unseen) => applyUnit(on, wish, is, unseen),
+  }
+}
+
+function unitHealth(unit: string): Health<UnitState> {
+  return {
+    probe: unitProbe({ unit, inputs: [] }),
+    findOutage(is, host) {
+      const part = `${unit.replace(/\.service$/, '')} on ${host}`
+      if (is.is === 'absent') return { part, state: 'is not installed' }
+      if (running(is.state)) return undefined
+      return { part, state: is.state.active === 'inactive' ? 'is stopped' : `is not running (${is.state.active})` }
+    },
   }
 }
 

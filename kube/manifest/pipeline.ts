@@ -2,15 +2,18 @@
  * One pipeline for systems and apps: read (read/, folders.ts), normalize and identify (catalog.ts), order (order.ts),
  * apply (manifest.ts), wait (ready.ts), prune (prune.ts).
  */
+
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog, Declared } from './catalog.ts'
+import { objectHealth } from './health.ts'
 import type { PruneOptions } from './leftovers.ts'
 import { manifest } from './manifest.ts'
 import { orderSteps } from './order.ts'
 import { pruned, pruneWorkloads } from './prune.ts'
 import { refuseMistakes } from './read/reading.ts'
 import { manifestReady } from './ready.ts'
+import { rebindVolumes } from './rebind.ts'
 import { isAwaited } from './status.ts'
 
 interface Options {
@@ -34,16 +37,19 @@ export function applied(catalog: Catalog, { readySeconds, only, prune, writes }:
 
   const names = new Set<string>()
   const makeRoom = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
+  const unblock = (on: ClusterWriter) => rebindVolumes(on, catalog)
   const resources = orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
     if ('apply' in step)
-      return included.has(step.apply) ? [{ ...manifest(step.apply, catalog, writes), batch: step.batch }] : []
+      return included.has(step.apply)
+        ? [{ ...manifest(step.apply, catalog, writes), batch: step.batch, health: objectHealth(step.apply) }]
+        : []
     const { name, bundle, objects } = step.wait
     const awaited = objects.filter(declared => isSelected(declared) && isAwaited(declared.object))
     if (awaited.length === 0 || readySeconds === undefined) return []
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    return [manifestReady(id, awaited, { limitSeconds: readySeconds, makeRoom })]
+    return [manifestReady(id, awaited, { limitSeconds: readySeconds, makeRoom, unblock })]
   })
   return prune ? [...resources, pruned(catalog, prune)] : resources
 }

@@ -42,13 +42,15 @@ interface Wait {
   readonly limitSeconds: number
   /** Called once if a pod finds no room, which a workload that has left the files may still take. */
   makeRoom(on: ClusterWriter): Promise<void>
+  /** Called while objects stay unready, to repair what would keep them so for ever. */
+  unblock?(on: ClusterWriter): Promise<void>
 }
 
 /** Waits until the objects of one stage are ready. */
 export function manifestReady(
   stage: string,
   objects: readonly Declared[],
-  { limitSeconds, makeRoom }: Wait,
+  wait: Wait,
 ): Resource<Reasons, ClusterWriter> {
   return {
     kind: 'manifest-ready',
@@ -69,8 +71,8 @@ export function manifestReady(
         .filter(({ id }) => is.is === 'absent' || id in is.state || will.change({ kind: 'manifest', id }))
         .map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' })),
     async apply(on) {
-      const rollout = new Rollout(on, objects, makeRoom)
-      await on.until(`${stage} to be ready`, limitSeconds, () => rollout.poll())
+      const rollout = new Rollout(on, objects, wait)
+      await on.until(`${stage} to be ready`, wait.limitSeconds, () => rollout.poll())
     },
   }
 }
@@ -91,11 +93,11 @@ class Rollout {
   #lastProgress = performance.now()
   readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
   readonly #shown = new Set<string>()
-  readonly #makeRoom: Wait['makeRoom']
+  readonly #wait: Wait
   #hasMadeRoom = false
 
-  constructor(on: ClusterWriter, objects: readonly Declared[], makeRoom: Wait['makeRoom']) {
-    this.#makeRoom = makeRoom
+  constructor(on: ClusterWriter, objects: readonly Declared[], wait: Wait) {
+    this.#wait = wait
     this.#on = on
     this.#objects = objects
   }
@@ -103,6 +105,7 @@ class Rollout {
   async poll(): Promise<Met> {
     const unready = await findUnready(this.#on, this.#objects)
     if (unready.length === 0) return true
+    if (performance.now() >= this.#examineFrom) await this.#wait.unblock?.(this.#on)
     const failed = unready.find(({ status }) => status.failed)
     const examined = failed ? [failed] : unready.slice(0, mostExamined)
     if (unready.some(({ declared }) => !this.#faults.has(declared))) this.#lastProgress = performance.now()
@@ -144,7 +147,7 @@ class Rollout {
       throw failure(declared, why, await readEvidence(this.#on, pod), fault.next)
     if (fault.needsRoom && !this.#hasMadeRoom) {
       this.#hasMadeRoom = true
-      await this.#makeRoom(this.#on)
+      await this.#wait.makeRoom(this.#on)
     }
     if (performance.now() - since >= (fault.quietSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
       this.#on.notify(

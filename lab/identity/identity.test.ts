@@ -2,7 +2,9 @@ import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
+import { hosts } from '../../engine/play/hosts.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
+import { readUnfinishedRun } from '../../engine/play/unfinished-run.ts'
 import { recordName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
@@ -94,4 +96,16 @@ test('up names a vanished host whose private key is not kept here, as on EC2', a
   const { folder } = await machine.up(machine.lab('local'))
   for (const file of ['disk.img', 'ssh_host_ed25519_key']) rmSync(join(folder, 'hosts/cp', file))
   expect((await machine.up(machine.lab('local'))).warnings).toEqual([expect.stringContaining('empty disks')])
+})
+
+test('an up that has changed the lab stays on record until one succeeds', async () => {
+  const machine = new TestMachine()
+  const lab = machine.lab('local')
+  const fail = stepOf(() => Promise.reject(new Error('the lid was closed')))
+  const { folder } = await machine.run('up', lab, [hosts(), fail])
+  expect(readUnfinishedRun(folder)).toBe('up')
+  await machine.run('up', lab, [], { command: 'up --app shop' })
+  expect(readUnfinishedRun(folder)).toBe('up')
+  await machine.up(lab, { command: 'up --yes' })
+  expect(readUnfinishedRun(folder)).toBeUndefined()
 })

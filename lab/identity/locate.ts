@@ -1,6 +1,5 @@
 // Tells a run which lab it is for, and keeps that lab's record.
-import { hosts } from '../../engine/play/hosts.ts'
-import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
+import { createsHosts, type LabSearch, type LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
@@ -23,7 +22,7 @@ export interface Purpose {
 
 /** Goes by name and steps, not by `About`, so that it holds for users' own `up` and `down` too. */
 export const purposeOf = (playbook: string, steps: readonly Step[]): Pick<Purpose, 'buildsLab' | 'removesLab'> => ({
-  buildsLab: playbook === 'up' || steps.some(({ plays }) => plays?.includes(hosts().title)),
+  buildsLab: playbook === 'up' || createsHosts(steps),
   removesLab: playbook === 'down',
 })
 

@@ -34,9 +34,10 @@ import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
 import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
+import { setsClocksFact } from '../../roles/base/clock.ts'
 import { builderFact } from '../../roles/images/builder.ts'
 import { platformFact } from '../../roles/images/platform.ts'
-import { prunedFact, writesFact } from '../../roles/manifests/role.ts'
+import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
 import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
@@ -70,6 +71,7 @@ const labFacts = [
   surveyFact,
   upgradeFact,
   fillsExportFact,
+  healthOnlyFact,
 ]
 
 /** Only the version of Kubernetes is a variable. */
@@ -199,6 +201,7 @@ export async function runPlaybook(
           [selectedAppFact]: app,
           [prunedFact]: isPruned,
           [writesFact]: !options.check,
+          [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
         },
         outdated: round?.outdated,
         provider: context => providerFor(context, known),

@@ -7,7 +7,8 @@ import { absent, present } from '../../engine/resource/resource.ts'
 import { answerOf } from '../../engine/resources/testing/laws.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
-import { base, clockAgrees, preflight, timeSync } from './role.ts'
+import { clockAgrees, timeSync } from './clock.ts'
+import { base, preflight } from './role.ts'
 
 const run = promisify(execFile)
 
@@ -161,4 +162,14 @@ test('a wrong clock is refused, unless time synchronization is still inactive', 
   const refused = clockAgrees(30, keeper).refuse?.(wrong, { change: () => false })
   expect(refused).toMatchObject({ code: 'clock-differs', cause: 'It is 600 s behind; 30 s are allowed.' })
   expect(clockAgrees(30, keeper).refuse?.(wrong, { change: ({ id }) => id === keeper.id })).toBeUndefined()
+})
+
+test('the clock of a host that andamio has created is set, unless that would go back more than a day', () => {
+  const refuse = (state: string) =>
+    clockAgrees(30, keeper, true).refuse?.(present(state), { change: () => false })?.code
+  expect(['600000 s behind', '3600 s ahead', '600000 s ahead'].map(refuse)).toEqual([
+    undefined,
+    undefined,
+    'clock-differs',
+  ])
 })

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
+import { writeEncryptedFile } from '../../testing/backups.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
 import { recordBackup } from '../backup/history.ts'
 import { status } from './status.ts'
@@ -108,7 +109,8 @@ test.each<[string, (lab: FakeLab) => unknown]>([
 test('the advice to restore names the newest backup', async () => {
   const lab = new FakeLab(single)
   const file = `${lab.folder}/monday.tar.age`
-  write(file)
+  vi.stubEnv('XDG_CONFIG_HOME', lab.folder)
+  await writeEncryptedFile(file)
   await recordBackup(lab.run(), { file, hasVolumes: true, time: new Date(Date.now() - 2 * 3600_000).toISOString() })
   lab.found.set('cp', { is: 'absent' })
   expect(await causesIn(lab)).toEqual([

@@ -60,7 +60,8 @@ async function statusOf(
         ? absent
         : present({
             reader: {
-              list: async ({ kind }: { kind: string }) => ({ Node: nodes, Pod: pods, Service: [] })[kind],
+              list: async ({ kind }: { kind: string }) =>
+                ({ Node: nodes, Pod: pods, Service: [], PersistentVolumeClaim: [] })[kind],
               get: async (ref: object) => ({ ...ref, metadata: {}, spec: { replicas }, status: {} }),
             },
           }),

@@ -13,11 +13,16 @@ import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { newestBackup } from '../backup/history.ts'
 import { type Cause, type ClusterObjects, diskCauses, hostCauses, objectCauses, silentServers } from './causes.ts'
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
+import type { Outages } from './outages.ts'
 import { serviceCauses } from './services.ts'
+import { findDeletedClaims, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
 
 export interface Seen extends ClusterObjects {
   readonly services: readonly Service[]
   readonly serviceCauses: readonly Cause[]
+  readonly claimCauses: readonly Cause[]
+  /** Of the objects that the inventory declares. */
+  readonly outages: readonly Cause[]
 }
 
 /** `exit` if this is a failure, and not just a lab that is not built or not started. */
@@ -34,20 +39,35 @@ export interface LabState {
 }
 
 /** Asks hosts and API at once. Does not throw if they do not answer. */
-export async function readState(run: Run): Promise<LabState> {
+export async function readState(run: Run, outages?: Outages): Promise<LabState> {
   const reading = readEvidence(run)
-  const [seen, evidence, firewalls, disks] = await Promise.all([
-    seeCluster(run, reading),
+  const [seen, evidence, firewalls, disks, hostOutages = []] = await Promise.all([
+    seeCluster(run, reading, outages?.inCluster),
     reading,
     closedFirewalls(run),
     diskCauses(run),
+    outages?.onHosts,
   ])
   const onHosts = hostCauses({ ...run.lab, backup: await newestBackup(run) }, run.found, evidence)
+  // The evidence explains a unit better than its resource does.
+  const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
+  // Without a cluster, all else is a consequence, or can wait.
   const others =
     'nodes' in seen
-      ? [...objectCauses(run.lab, seen, onHosts), ...seen.serviceCauses]
+      ? [
+          ...hostOutages.filter(({ part }) => !explained.includes(part)),
+          ...seen.claimCauses,
+          ...seen.outages,
+          ...objectCauses(run.lab, seen, onHosts),
+          ...seen.serviceCauses,
+        ]
       : await silentServers(run, evidence, onHosts)
-  return { seen, findings: controlPlaneFindings(evidence), firewalls, causes: [...disks, ...onHosts, ...others] }
+  return {
+    seen,
+    findings: controlPlaneFindings(evidence),
+    firewalls,
+    causes: [...findUnfinishedRestore(run), ...disks, ...onHosts, ...others, ...findUnfinishedRun(run)],
+  }
 }
 
 /** What makes the lab unhealthy: what does not exist or answer, and all the rest. */
@@ -83,8 +103,9 @@ const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
     return readiness(node).ready ? [] : [`node ${host} is not Ready`]
   })
 
+/** A pod that is ending is no fault: its workload has another, or is gone too. */
 function podsUnready({ pods }: Seen): readonly string[] {
-  const unready = pods.filter(pod => !podStanding(pod).ready).length
+  const unready = pods.filter(pod => !podStanding(pod).ready && !pod.metadata.deletionTimestamp).length
   return unready === 0 ? [] : [`${unready} of ${counted(pods.length, 'pod')} not ready`]
 }
 
@@ -105,14 +126,18 @@ async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
 const limitSeconds = 20
 
 /** The objects, or why they cannot be read. An API that cannot answer, by the evidence of the hosts, is not waited for. */
-async function seeCluster(run: Run, evidence: Promise<Evidence>): Promise<Seen | Unseen> {
+async function seeCluster(
+  run: Run,
+  evidence: Promise<Evidence>,
+  outages?: Outages['inCluster'],
+): Promise<Seen | Unseen> {
   const exit = exitCode.unreachable
   const late = { why: `The cluster did not answer within ${limitSeconds} s.`, exit }
   const clock = new AbortController()
   const limit = setTimeout(limitSeconds * 1000, late, { signal: clock.signal })
   const down = evidence.then(({ whyNoApi }) => (whyNoApi ? { why: `The API is down: ${whyNoApi}.`, exit } : limit))
   try {
-    return await Promise.race([read(run), limit, down])
+    return await Promise.race([read(run, outages), limit, down])
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const { message, cause } = error.failure
@@ -122,17 +147,26 @@ async function seeCluster(run: Run, evidence: Promise<Evidence>): Promise<Seen |
   }
 }
 
-async function read(run: Run): Promise<Seen | Unseen> {
+async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Unseen> {
   const session = await run.api(cluster)
   if (session.is === 'absent') return { why: 'There is no cluster.' }
   // A stopped control plane is a state to show, not a failure.
   if (session.is === 'unknown') return { why: `The state of the cluster is unknown: ${session.why}.` }
   const { reader } = session.state
-  const [nodes, pods, services, ...states] = await Promise.all([
+  const [nodes, pods, services, claims, ...states] = await Promise.all([
     reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }),
+    reader.list({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }),
     ...(Object.keys(addons) as AddonName[]).map(async name => ({ name, ...(await readAddon(reader, name)) })),
   ])
-  return { nodes, pods, services, addons: states, serviceCauses: await serviceCauses(run, reader, services, pods) }
+  return {
+    nodes,
+    pods,
+    services,
+    addons: states,
+    serviceCauses: await serviceCauses(run, reader, services, pods),
+    claimCauses: findDeletedClaims(run.lab, claims),
+    outages: (await outages) ?? [],
+  }
 }

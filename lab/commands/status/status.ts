@@ -11,27 +11,32 @@ import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podStanding } from '../../../kube/api/readiness.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import type { Cause } from './causes.ts'
+import { findOutages, type PlaysOfUp } from './outages.ts'
 import { addonTroubles, hostsNotThere, type LabState, readState, troublesOf } from './state.ts'
+import { findUnfinishedRun } from './unfinished.ts'
 
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
  * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
  * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
  */
-export function status(): Step {
+export function status(playsOfUp?: PlaysOfUp): Step {
   return defineStep({
     title: 'Show the state of the lab',
     async perform(run: Run): Promise<void> {
       const say = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
+      const outages = playsOfUp && findOutages(run, playsOfUp)
       if (!hasCluster(run.lab)) {
         await askHosts(run)
-        for (const line of hostLines(run, undefined)) say(line)
+        const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
+        for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) say(line)
         stopIfFailed(run)
         const notThere = hostsNotThere(run)
-        if (notThere.length > 0) throw notReady(run, { notThere, unready: [] }, [])
+        const unready = causes.flatMap(({ text, isWarning }) => (isWarning ? [] : [text]))
+        if (notThere.length + unready.length > 0) throw notReady(run, { notThere, unready }, causes)
         return
       }
-      const [state] = await Promise.all([readState(run), askHosts(run)])
+      const [state] = await Promise.all([readState(run, outages), askHosts(run)])
       for (const line of stateLines(run, state)) say(line)
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
@@ -50,11 +55,13 @@ const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): 
     text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
     data: { firewall: { ...failure } },
   })),
-  ...causes.map(cause => ({
-    text: `CAUSE  ${cause.text}\nNEXT   ${cause.next.replaceAll('\n', '\n       ')}`,
-    data: { cause },
-  })),
+  ...causes.map(causeLine),
 ]
+
+const causeLine = (cause: Cause): Line => ({
+  text: `CAUSE  ${cause.text}\nNEXT   ${cause.next.replaceAll('\n', '\n       ')}`,
+  data: { cause },
+})
 
 interface Line {
   readonly text: string

@@ -1,0 +1,69 @@
+// Whether a declared object works. Drift that its users do not notice, such as 2 replicas in place of 3, is no outage.
+import type { Health, Outage } from '../../engine/resource/health.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { cluster } from '../api/cluster.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, refOf, showRef } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { Declared } from './catalog.ts'
+import { fieldAt } from './read/reading.ts'
+import { statusOf } from './status.ts'
+
+/** Pods run and answer without these. */
+const optionalKinds = new Set(
+  'CronJob HorizontalPodAutoscaler LimitRange NetworkPolicy PodDisruptionBudget ResourceQuota'.split(' '),
+)
+
+type Problem = Omit<Outage, 'part' | 'within'>
+
+/** The answer is the verdict, because an object may have secrets. */
+export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
+  probe: {
+    of: 'api',
+    target: cluster,
+    read: async (reader: ClusterReader) => present(JSON.stringify(findProblem(object, await reader.find(ref)) ?? null)),
+  },
+  findOutage(is) {
+    const problem: Problem | null = is.is === 'present' ? JSON.parse(is.state) : null
+    const within = ref.namespace && showRef({ kind: 'Namespace', name: ref.namespace })
+    return problem ? { part: showRef(ref), ...(within && { within }), ...problem } : undefined
+  },
+})
+
+export function findProblem(declared: AnyObject, live: AnyObject | undefined): Problem | undefined {
+  const kind = kindOf(declared)
+  // A Job may be deleted when it has finished, also by its own TTL.
+  if (kind === 'Job') return undefined
+  if (!live) return { state: 'does not exist', ...(optionalKinds.has(kind) && { isHarmless: true }) }
+  if (kind === 'Namespace' && live.metadata.deletionTimestamp) return { state: 'is being deleted' }
+  if (kind === 'PersistentVolumeClaim' && !live.metadata.deletionTimestamp) {
+    const { ready, why } = statusOf(live)
+    return ready ? undefined : { state: `has no volume: ${why}` }
+  }
+  return ['Deployment', 'StatefulSet', 'ReplicaSet', 'DaemonSet'].includes(kind) ? findIdle(declared, live) : undefined
+}
+
+/** A workload without any pod. Pods that exist and are not ready show their own reasons. */
+function findIdle(declared: AnyObject, live: AnyObject): Problem | undefined {
+  const { kind, namespace = '', name } = refOf(live)
+  const kubectl = (verb: string, ...flags: string[]): NonNullable<Outage['next']> => [
+    'kubectl',
+    '-n',
+    namespace,
+    verb,
+    `${kind.toLowerCase()}/${name}`,
+    ...flags,
+  ]
+  const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
+  if (kind === 'DaemonSet')
+    return count('status', 'desiredNumberScheduled') > 0 && count('status', 'currentNumberScheduled') === 0
+      ? { state: 'has no pod', next: kubectl('describe') }
+      : undefined
+  const wanted = fieldAt(declared, ['spec', 'replicas'])
+  if (wanted === 0) return undefined
+  // `up` leaves the number alone if the manifest has none.
+  if (count('spec', 'replicas') === 0)
+    return { state: 'is scaled to 0', ...(wanted === undefined && { next: kubectl('scale', '--replicas', '1') }) }
+  if (count('status', 'replicas') > 0) return undefined
+  return { state: `has no pod: ${statusOf(live).why || 'its rollout is paused'}`, next: kubectl('describe') }
+}

@@ -1,0 +1,85 @@
+// What must work is derived from the plays of `up`: each of their resources whose failure stops the lab has a `health`.
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { askRoles } from '../../../engine/play/ask-roles.ts'
+import type { AnyRole } from '../../../engine/play/role.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Step } from '../../../engine/play/step.ts'
+import { failureOf } from '../../../engine/play/stop.ts'
+import { ask } from '../../../engine/resource/ask.ts'
+import type { Outage } from '../../../engine/resource/health.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import { packagesFact } from '../../../kube/source.ts'
+import { healthOnlyFact } from '../../../roles/manifests/role.ts'
+import type { Cause } from './causes.ts'
+
+export type PlaysOfUp = () => readonly Step[] | Promise<readonly Step[]>
+
+export interface Outages {
+  readonly onHosts: Promise<readonly Cause[]>
+  /** Only settles once the API has answered. */
+  readonly inCluster: Promise<readonly Cause[]>
+}
+
+/** Neither promise rejects. A mistake in a role or manifest is a warning, because the lab may work in spite of it. */
+export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
+  run.setFact(healthOnlyFact, true)
+  for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
+  const plays = (async () => (await playsOfUp()).flatMap(step => step.maintains ?? []))()
+  const rolesOf = async (target: string): Promise<readonly AnyRole[]> =>
+    (await plays).flatMap(({ on, roles }) =>
+      (typeof on === 'string' ? run.hostsIn(on).includes(target) : on.name === target) ? roles : [],
+    )
+  const causesOf = async (targets: readonly string[]): Promise<readonly Cause[]> => {
+    const found = await Promise.all(targets.map(target => probeHealth(run, target, rolesOf(target))))
+    return toCauses(run, found.flat())
+  }
+  const running = run.hostsIn('all').filter(host => run.found.get(host)?.is === 'running')
+  return { onHosts: causesOf(running), inCluster: causesOf([cluster.name]) }
+}
+
+async function probeHealth(run: Run, target: string, roles: Promise<readonly AnyRole[]>): Promise<readonly Outage[]> {
+  const notChecked = (part: string, why: string): Outage => ({
+    part,
+    state: `could not be checked: ${why}`,
+    isHarmless: true,
+    next: ['up', '--check'],
+  })
+  try {
+    // A host that does not answer is reported as such.
+    const session = target === cluster.name ? undefined : await run.session(target).catch(() => null)
+    if (session === null) return []
+    const lists = await Promise.allSettled((await roles).map(role => askRoles(run, target, [role])))
+    const mistakes = lists.flatMap(list =>
+      list.status === 'rejected' ? [notChecked('The inventory', failureOf(list.reason).message)] : [],
+    )
+    const probes = lists
+      .flatMap(list => (list.status === 'fulfilled' ? list.value : []))
+      .flatMap(({ resource: { kind, id, health } }) => (health ? [{ kind, id, ...health }] : []))
+    const answers = await ask(probes, { session: api => run.api(api), ...(session && { host: session.connection }) })
+    const unknown = [...answers.values()].find(answer => answer.is === 'unknown')
+    return [
+      ...[...answers].flatMap(([{ findOutage }, is]) => (is.is !== 'unknown' && findOutage(is, target)) || []),
+      ...mistakes,
+      ...(unknown ? [notChecked(`A part of ${target}`, unknown.why)] : []),
+    ]
+  } catch (error) {
+    return [notChecked('The inventory', failureOf(error).message)]
+  }
+}
+
+/** `up` repairs many at once, so a few show enough. */
+const mostShown = 6
+
+function toCauses({ lab }: Run, outages: readonly Outage[]): readonly Cause[] {
+  const byPart = new Map(outages.map(outage => [outage.part, outage]))
+  const own = [...byPart.values()]
+    .filter(({ within }) => within === undefined || !byPart.has(within))
+    .sort((a, b) => Number(a.isHarmless ?? false) - Number(b.isHarmless ?? false))
+  const more = own.length - mostShown
+  return own.slice(0, mostShown).map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
+    part,
+    text: `${part} ${state}${more > 0 && index === mostShown - 1 ? ` (and ${more} more)` : ''}`,
+    next: commandFor(lab, command, ...args),
+    ...(isHarmless && { isWarning: true }),
+  }))
+}

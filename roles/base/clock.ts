@@ -1,0 +1,115 @@
+import { defineFact } from '../../engine/play/fact.ts'
+import type { HostProbe } from '../../engine/resource/probe.ts'
+import {
+  type Absent,
+  type AnyResource,
+  type Present,
+  present,
+  type Ref,
+  type Resource,
+} from '../../engine/resource/resource.ts'
+import { installPackages } from '../../engine/resources/apt-packages.ts'
+import { neverApplied } from '../../engine/resources/assertion.ts'
+import { command } from '../../engine/resources/command.ts'
+import { sh } from '../../engine/shell/sh.ts'
+
+/** Common time daemons, which one query finds. For any other, timedatectl says whether the clock is synchronised. */
+const daemons = ['systemd-timesyncd', 'chrony', 'chronyd', 'ntpsec', 'ntp', 'ntpd', 'ntpd-rs', 'openntpd']
+
+/** Time synchronisation: an existing daemon, the clock of the machine that runs the host, or else systemd-timesyncd. */
+export function timeSync(): AnyResource {
+  const start = 'systemctl enable --now systemd-timesyncd'
+  const id = 'keep the time in step'
+  const kept = command({
+    id,
+    reason: 'any of several daemons will do; containers and User Mode Linux guests have the clock of their machine',
+    done: `grep -q 'User Mode Linux' /proc/cpuinfo && exit 0
+[ -e /run/systemd/container ] && exit 0
+systemctl is-active --quiet ${daemons.join(' ')} && exit 0
+[ "$(timedatectl show --property=NTPSynchronized --value 2>/dev/null)" = yes ]`,
+    run: start,
+  })
+  return {
+    ...kept,
+    apply: async on => {
+      const look = 'systemctl cat systemd-timesyncd >/dev/null 2>&1 || echo missing'
+      const found = await on.run(look, { what: 'look for systemd-timesyncd' })
+      if (found === 'missing') await installPackages(on, ['systemd-timesyncd'])
+      await on.run(start, { what: id })
+    },
+  }
+}
+
+/** True for virtual machines that andamio has created on this machine. Their clocks stand still while it sleeps. */
+export const setsClocksFact = defineFact<boolean>('sets clocks')
+
+/** No sleep puts a host ahead. Beyond a wrong time zone, it is this machine's clock that has been reset. */
+const mostSecondsAhead = 24 * 3600
+
+/**
+ * The host's clock must agree with this machine's: otherwise certificates made here would be "not yet valid" there. The
+ * duration of the round trip is taken into account. While `keeper`, which synchronises the time, is not active yet, a
+ * difference is not an error. With `maySet`, it is corrected.
+ */
+export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false): Resource<string> {
+  const probe = clockProbe(withinSeconds)
+  const canSet = (is: Present<string> | Absent): boolean =>
+    maySet && !(is.is === 'present' && is.state.endsWith('ahead') && Number.parseInt(is.state, 10) > mostSecondsAhead)
+  return {
+    kind: 'assertion',
+    id: `clock within ${withinSeconds} s of the operator's`,
+    after: [keeper],
+    probe,
+    health: {
+      probe,
+      findOutage: (is, host) =>
+        is.is === 'absent' || is.state === agrees
+          ? undefined
+          : { part: `The clock of ${host}`, state: `is ${is.state}`, isHarmless: true },
+    },
+    diff: is => {
+      const before = is.is === 'present' ? is.state : null
+      return before === agrees ? [] : [{ attribute: 'clock', before, after: agrees }]
+    },
+    refuse(is, will) {
+      if (will.change(keeper) || canSet(is)) return undefined
+      return {
+        code: 'clock-differs',
+        message: "The host's clock differs from this machine's",
+        cause: `It is ${is.is === 'present' ? is.state : 'not known'}; ${withinSeconds} s are allowed.`,
+        next: 'Find the wrong clock (date -u on both, timedatectl), correct it, and run again.',
+      }
+    },
+    async apply(on, is) {
+      if (!canSet(is)) return neverApplied()
+      await on.run(sh`date -s ${`@${Date.now() / 1000}`}`, { what: 'set the clock' })
+    },
+  }
+}
+
+function clockProbe(withinSeconds: number): HostProbe<string> {
+  let asked = Date.now()
+  return {
+    of: 'host',
+    keys: [],
+    script: () => {
+      asked = Date.now()
+      return 'date +%s'
+    },
+    parse: output => {
+      const seconds = Number(output)
+      if (output === '' || !Number.isInteger(seconds)) throw new Error(`not a time: ${output}`)
+      return present(verdict(seconds - asked / 1000, seconds - Date.now() / 1000, withinSeconds))
+    },
+  }
+}
+
+const agrees = 'right'
+
+/** The host's clock was read between the question and the answer: only a time outside that interval is a difference. */
+function verdict(sinceAsked: number, sinceAnswer: number, within: number): string {
+  // The host reports whole seconds: 12:00:00 means any time up to 12:00:01.
+  if (sinceAnswer > within) return `${Math.round(sinceAnswer)} s ahead`
+  if (sinceAsked + 1 < -within) return `${Math.round(-sinceAsked)} s behind`
+  return agrees
+}
