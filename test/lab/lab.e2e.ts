@@ -1,14 +1,16 @@
 /**
- * The life of a lab on this machine: check, up, up again, verify, a worker that dies, a worker that is added and
- * removed, down, nothing left. Needs root. With the argument `trixie`, the hosts run Debian 13.
+ * The life of a lab on this machine: check, up, up again, verify, a backup, a student's slips, a worker that dies, a worker
+ * that is added and removed, down, nothing left. Needs root. With the argument `trixie`, the hosts run Debian 13.
  */
 
 import assert from 'node:assert'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import { runTool } from '../../kube/images/tool.ts'
 import { stepsToBuild } from '../../mirror/build-mirror.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
+import { causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
 import { readExecLog } from '../support/exec-log.ts'
 import { smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
@@ -81,8 +83,34 @@ step('verify passes', async () => {
   figure('memory of verify', (verified.end?.memoryBytes ?? 1e12) / 1e6, { atMost: 150 }, 'MB')
 })
 
-step("the exit status of status depends on the lab's state", async () => {
-  expect((await lab.run('status')).exit, 'exit status').toBe(0)
+const files = new FileUser(lab)
+
+step('a backup right after an upload has the file, and no warning', async () => {
+  await files.upload()
+  const file = join(lab.folder, 'lab.tar.age')
+  const warnings = warningsIn(await lab.succeed('backup', '--out', file))
+  expect(warnings.filter(text => !text.startsWith('Created the key'))).toEqual([])
+  const key = join(lab.env.XDG_CONFIG_HOME, 'andamio/backup.key')
+  const names = await runTool('sh', ['-c', 'age -d -i "$0" "$1" | tar -t', key, file], { timeoutSeconds: 120 })
+  expect(names).toContain(`/FileManagerDir/${files.acknowledged[0]}\n`)
+  expect(names).not.toContain('/verify-')
+})
+
+step('status names what a student has stopped or deleted, and up repairs it', async () => {
+  expect(causesIn(await lab.succeed('status')), 'causes in a healthy lab').toEqual([])
+  await lab.kubectl('delete namespace probe')
+  await lab.kubectl('scale deployment server-deployment --replicas 0')
+  await lab.on('nfs', 'systemctl stop docker-registry-pull; date -s "-10 min"')
+  const status = await lab.run('status')
+  expect(status.exit, 'exit status').toBe(70)
+  expect(causesIn(status).map(({ text }) => text)).toEqual([
+    'docker-registry-pull on nfs is stopped',
+    expect.stringMatching(/^The clock of nfs is 6\d\d s behind$/),
+    'Namespace probe does not exist',
+    'Deployment default/server-deployment is scaled to 0',
+  ])
+  await followNext(lab, status)
+  expect(await files.findLost(), 'lost files').toEqual([])
 })
 
 step('up restarts a worker that died', async () => {

@@ -1,0 +1,205 @@
+/**
+ * A day with the default lab: the file manager's client and two PostgreSQL databases write all the time, while backups are
+ * made, things are deleted, and the laptop sleeps and loses power. Arguments: `--backups N`, `--faults N`, `--seed N`.
+ */
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { afterAll, expect } from 'vitest'
+import { labLayout } from '../../engine/state/layout.ts'
+import { recordedProcess } from '../../providers/local/host-process.ts'
+import { DatabaseUser, onNfs, onNode, readIdsInBackup, writeDatabases } from '../support/day/database.ts'
+import { addressOf, causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
+import { firstUp, useNewLab } from '../support/lab-fixture.ts'
+import { say } from '../support/log.ts'
+import { randomFrom } from '../support/random.ts'
+import { minutes, step } from '../support/step.ts'
+
+const number = (fallback: number) => ({ type: 'string', default: String(fallback) }) as const
+const { values } = parseArgs({ options: { backups: number(3), faults: number(4), seed: number(1) } })
+const lab = useNewLab({ name: 'day', from: 'local' })
+const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
+const places = [onNode, onNfs]
+const files = new FileUser(lab)
+let databases: readonly DatabaseUser[] = []
+let uploading: Promise<void> | undefined
+let isDayOver = false
+
+async function stopUsers(): Promise<void> {
+  isDayOver = true
+  await Promise.all([uploading, ...databases.map(database => database.stop())])
+}
+afterAll(stopUsers)
+
+async function keepUploading(): Promise<void> {
+  // A failed upload was not acknowledged, which is all that counts.
+  while (!isDayOver)
+    await files.upload().then(
+      () => sleep(5000),
+      () => sleep(5000),
+    )
+}
+
+const countWrites = (): readonly number[] => [files, ...databases].map(({ acknowledged }) => acknowledged.length)
+
+/** The users' verdict: each can write again, and reads back all that was acknowledged. */
+async function expectWorkingLab(): Promise<void> {
+  const before = countWrites()
+  const haveWritten = () => countWrites().map((count, index) => count > (before[index] ?? 0))
+  await expect.poll(haveWritten, { timeout: minutes(3) }).not.toContain(false)
+  expect(await files.findLost(), 'lost files').toEqual([])
+  for (const database of databases) {
+    const acknowledged = [...database.acknowledged]
+    const ids = await database.readIds()
+    expect(
+      acknowledged.filter(id => !ids.has(id)),
+      'lost rows',
+    ).toEqual([])
+  }
+  say(`acknowledged so far: ${countWrites().join(', ')}`)
+}
+
+step(
+  'the lab is built, and its users write',
+  async () => {
+    await lab.succeed('up', '--yes')
+    for (const { host, folder } of places) await lab.on(host, `install -d -o 10001 -g 10001 ${folder}`)
+    await writeDatabases(join(lab.folder, 'notes'), await addressOf(lab, 'nfs'))
+    await lab.extend({ apps: { notes: './notes' } })
+    await lab.succeed('up', '--yes')
+    const node = await addressOf(lab, 'worker3')
+    databases = places.map(place => new DatabaseUser(node, place))
+    uploading = keepUploading()
+    await expectWorkingLab()
+  },
+  firstUp,
+)
+
+step('the everyday commands work while they write', async () => {
+  expect(causesIn(await lab.succeed('status')), 'causes in a healthy lab').toEqual([])
+  await lab.succeed('up', '--check')
+  await lab.succeed('verify')
+  expect(await lab.on('nfs', 'ls /mnt/nfs-share'), 'the export after verify').not.toContain('verify-')
+  await expectWorkingLab()
+})
+
+const key = join(lab.env.XDG_CONFIG_HOME, 'andamio/backup.key')
+const countRestarts = () => lab.kubectl(`get pods -A -o jsonpath='{..containerStatuses[*].restartCount}'`)
+
+async function backUp(name: string) {
+  const file = join(lab.folder, name)
+  await rm(file, { force: true })
+  return {
+    file,
+    rows: databases.map(({ acknowledged }) => [...acknowledged]),
+    names: [...files.acknowledged],
+    result: await lab.succeed('backup', '--out', file),
+  }
+}
+
+step('every backup has databases that start, with all rows that were acknowledged before it', async () => {
+  const restarts = await countRestarts()
+  const pauses: number[] = []
+  for (let count = 0; count < Number(values.backups); count++) {
+    const { file, rows, result } = await backUp('daily.tar.age')
+    expect(
+      warningsIn(result).filter(text => !text.startsWith('Created the key')),
+      'warnings',
+    ).toEqual([])
+    pauses.push(...result.events.flatMap(event => (event.type === 'notice' && Number(event.data?.pauseSeconds)) || []))
+    for (const [index, place] of places.entries()) {
+      const ids = await readIdsInBackup(file, key, place)
+      expect(
+        rows[index]?.filter(id => !ids.has(id)),
+        `rows that the copy of ${place.name} lacks`,
+      ).toEqual([])
+    }
+  }
+  say(`figure: longest of ${pauses.length} pauses: ${Math.max(...pauses).toFixed(1)} s`)
+  expect(await countRestarts(), 'restarts of containers').toBe(restarts)
+  await expectWorkingLab()
+})
+
+step('pods resume if the backup is killed during their pause', async () => {
+  const file = join(lab.folder, 'killed.tar.age')
+  const backup = lab.start('backup', '--out', file)
+  await lab.on(
+    onNode.host,
+    'until grep -qsrx 1 --include cgroup.freeze /sys/fs/cgroup/kubepods.slice; do sleep 0.1; done',
+    120,
+  )
+  backup.kill('SIGKILL')
+  await backup.done
+  await expectWorkingLab()
+})
+
+type Fault = readonly [title: string, cause: () => Promise<unknown>]
+
+/** From the plan: each unit that runs, and each object. Without volumes, which Kubernetes keeps while they are bound. */
+async function listFaults(): Promise<readonly Fault[]> {
+  const { events } = await lab.succeed('up', '--check')
+  return events.flatMap((event): readonly Fault[] => {
+    if (event.type !== 'resource.end') return []
+    const { host, kind, id } = event
+    if (kind === 'systemd-unit') return [[`stop ${id} on ${host}`, () => lab.on(host, `systemctl stop ${id}`)]]
+    const [, type = '', namespace, name] = /^(\w+) (?:(.+)\/)?(.+)$/.exec(id) ?? []
+    if (kind !== 'manifest' || type.startsWith('PersistentVolume')) return []
+    return [
+      [`delete ${id}`, () => lab.kubectl(`delete ${type} ${name} ${namespace ? `-n ${namespace}` : ''}`)] as const,
+    ]
+  })
+}
+
+step(
+  'status notices what is stopped or deleted, and its advice repairs it',
+  async () => {
+    const faults = (await listFaults()).toSorted(([one], [other]) => one.localeCompare(other))
+    const random = randomFrom(Number(values.seed))
+    say(`${faults.length} faults in the plan`)
+    for (let count = 0; count < Number(values.faults) && faults.length > 0; count++)
+      for (const [title, cause] of faults.splice(Math.floor(random() * faults.length), 1)) {
+        say(`--- ${title}`)
+        await cause()
+        const status = await lab.run('status')
+        expect(status.exit, `exit status of status after: ${title}`).not.toBe(0)
+        await followNext(lab, status)
+        await expectWorkingLab()
+      }
+  },
+  minutes(29),
+)
+
+step('after the laptop has slept, status names the clocks and up sets them', async () => {
+  const groups = await Promise.all(hosts.map(host => recordedProcess(labLayout(lab.stateFolder).host(host))))
+  const signal = (name: string) => groups.map(group => group && process.kill(-group.pid, name))
+  // A suspend also stops the hosts' monotonic clock; a signal cannot, so the time of day is set back afterwards.
+  signal('SIGSTOP')
+  await sleep(45_000).finally(() => signal('SIGCONT'))
+  await Promise.all(hosts.map(host => lab.on(host, 'date -s "-10 min"')))
+  expect(causesIn(await lab.run('status')).map(({ part }) => part)).toContain('The clock of nfs')
+  await lab.succeed('up')
+  await expect.poll(async () => causesIn(await lab.run('status')), { timeout: minutes(3) }).toEqual([])
+  await expectWorkingLab()
+})
+
+step('a power cut loses nothing that was acknowledged', async () => {
+  await Promise.all(hosts.map(host => lab.killHost(host)))
+  expect((await lab.run('status')).exit, 'exit status of status').toBe(69)
+  await lab.succeed('up')
+  await expectWorkingLab()
+})
+
+step('a backup under writes is restored', async () => {
+  const { file, rows, names } = await backUp('last.tar.age')
+  await stopUsers()
+  await lab.succeed('restore', file, '--yes')
+  expect(await files.findLost(names), 'lost files').toEqual([])
+  for (const [index, database] of databases.entries()) {
+    const ids = await database.readIds()
+    expect(
+      rows[index]?.filter(id => !ids.has(id)),
+      'lost rows',
+    ).toEqual([])
+  }
+})
