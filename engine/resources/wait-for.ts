@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../errors.ts'
+import { again, poll } from '../process/poll.ts'
 import { present, type Ref, type Resource } from '../resource/resource.ts'
 import { compare } from './content.ts'
 
@@ -34,16 +34,14 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
     ...(after && { after }),
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(read(output)) },
     diff: is => compare({ met: true }, { met: is.is === 'present' && is.state.met }),
-    apply: async on => {
-      const ends = performance.now() + limitSeconds * 1000
-      for (;;) {
+    apply: on =>
+      poll({ limitSeconds, everySeconds, signal: on.signal }, async isLate => {
         const { met, detail } = read(await on.run(`set +e\n${script}`, { what: `look for ${id}`, timeoutSeconds: 60 }))
         if (met) return
-        if (performance.now() > ends) throw gaveUp(on.host, options, detail)
+        if (isLate()) throw gaveUp(on.host, options, detail)
         on.waiting(id, limitSeconds, detail)
-        await sleep(everySeconds * 1000, undefined, { signal: on.signal })
-      }
-    },
+        return again
+      }),
   }
 }
 

@@ -1,7 +1,7 @@
-import { setTimeout } from 'node:timers/promises'
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { failureOf } from '../../engine/play/stop.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
@@ -18,8 +18,7 @@ export const nodesAndPods: Check = {
   async look(run: Run): Promise<string> {
     const boots = await bootsOf(run)
     const reader = await clusterOf(run)
-    const end = performance.now() + settleSeconds * 1000
-    for (;;) {
+    return poll({ limitSeconds: settleSeconds, everySeconds: 2, signal: run.signal }, async isLate => {
       const [nodes, pods] = await Promise.all([
         reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
         reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
@@ -27,10 +26,10 @@ export const nodesAndPods: Check = {
       const missing = unsettled(run.lab.groups.get('cluster') ?? [], nodes, pods, boots)
       if (missing === undefined)
         return `${nodes.length} nodes Ready (${nodes.map(shown).join(', ')}), ${pods.length} pods run`
-      expect(performance.now() < end && !run.signal.aborted, missing)
+      expect(!isLate() && !run.signal.aborted, missing)
       run.reach().waiting('cluster', 'nodes and pods', settleSeconds, missing)
-      await setTimeout(2000, undefined, { signal: run.signal })
-    }
+      return again
+    })
   },
 }
 

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { parse, parseDocument } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
@@ -37,8 +38,7 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   const { host, manifests } = restart
   const on = await nodes.shell(host)
   if (manifests.size === 0) return replaceManifests(on, restart)
-  const end = performance.now() + quorumLimitSeconds * 1000
-  for (;;) {
+  const result = await poll({ limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal }, async isLate => {
     // Health is judged in the turn, because another host's restart disturbs it.
     const outcome = await nodes.inTurn(host, async () => {
       if (!(await isServing(on))) return 'down'
@@ -49,12 +49,12 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
       await replaceManifests(on, restart)
       return 'done'
     })
-    if (outcome === 'done') return
-    if (outcome === 'down') break
-    if (performance.now() > end) throw quorumAtRisk(host, outcome.obstacle)
+    if (outcome === 'done' || outcome === 'down') return outcome
+    if (isLate()) throw quorumAtRisk(host, outcome.obstacle)
     on.waiting('the other members of etcd', quorumLimitSeconds, outcome.obstacle)
-    await sleep(2000, undefined, { signal: on.signal })
-  }
+    return again
+  })
+  if (result === 'done') return
   if (manifests.has('etcd')) await copyEtcdData(on)
   await replaceManifests(on, restart, { isDown: true })
 }
@@ -158,121 +158,25 @@ function probeOf(manifest: string): readonly string[] {
   return [`${scheme.toLowerCase()}://${isIPv6(host) ? `[${host}]` : host}:${port}`, path]
 }
 
-/**
- * Defines the shell function `probe SERVER PATH`, which asks without a login, as the kubelet and HAProxy do. kubectl would
- * prompt for a password; Kubernetes ignores it.
- */
-const probeScript = `probe() {
-  NO_PROXY='*' kubectl --kubeconfig /dev/null --server "$1" --username none --password none \\
-    --insecure-skip-tls-verify --request-timeout 10s get --raw "$2"
-}`
-
-/** A kubelet that has not reached the API since its start removes no pod, and so starts none in its place. */
-const forgetOldPods = `replaced=$(for name in $group; do ls "$work/$name.pid" 2>/dev/null || :; done)
-if [ -n "$replaced" ]; then
-  systemctl stop kubelet
-  for file in $replaced; do pidof "$(basename "$file" .pid)" | xargs -r kill -9 || :; done
-  systemctl start kubelet
-fi`
-
-/**
- * Defines the shell function `end_old_api_server`, for one whose manifest was replaced. It closes its port, and then waits
- * for its watches, which never end, until the kubelet kills it after 30 s. Other requests get 3 s here.
- *
- * Once its etcd has ended, it can complete no request. The kubelet would wait 34 s for one before it starts the new etcd.
- */
-const endOldApiServerScript = `is_old() { [ -s "$work/$1.pid" ] && [ "$(pidof -s "$1")" = "$(cat "$work/$1.pid")" ]; }
-end_old_api_server() {
-  is_old kube-apiserver || return 0
-  if [ ! -s "$work/etcd.pid" ] || is_old etcd; then
-    if grep -qsE ':${apiPort.toString(16).toUpperCase()} 0+:0000 0A' /proc/net/tcp6 /proc/net/tcp; then return; fi
-    sleep 3
-  fi
-  if is_old kube-apiserver; then kill -9 "$(cat "$work/kube-apiserver.pid")" || :; fi
-}`
-
-/**
- * etcd and the API server go first, because the others exit without them. They go together, unless the host is down: its
- * etcd may then wait for a quorum for longer than an API server does. Each manifest is replaced by a rename, from
- * outside the folder that the kubelet reads. The script goes on if the operator's machine disconnects.
- */
+/** The script goes on if the operator's machine disconnects. */
 function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
+  const settings = sh`trap '' PIPE HUP
+manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio components=${components.join(' ')}
+is_down=${String(isDown)} start_seconds=${startLimitSeconds} api_port_hex=${apiPort.toString(16).toUpperCase()}
+rolled_back=${rolledBack}`
   const staged = [...manifests].map(
     ([name, manifest]) => sh`printf %s ${annotate(manifest)} >"$work"/new/${name}.yaml
 printf %s ${probeOf(manifest).join(' ')} >"$work"/new/${name}.probe`,
   )
-  return sh`trap '' PIPE HUP
-manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio
-${raw(getScript)}
-${raw(probeScript)}
-${raw(reclaimScript)}
-${raw(endOldApiServerScript)}
-say() { echo "$*" >&2 || :; }
-# The logs of a component, without those of the pods that it had before the change.
-logs() { ls /var/log/pods/kube-system_"$1"-*/"$1"/$2 2>/dev/null | grep -vFf "$work/$1.pods"; }
-restarts() { { echo 0; logs "$1" '*.log' | sed 's,.*/,,; s,.log,,'; } | sort -n | tail -n 1; }
-# A new manifest must also pass its own probe. Counts the refusals, which waiting does not end.
-ready() {
-  healthy "$1" || return 1
-  [ -s "$work/$2/$1.probe" ] || return 0
-  answer=$(probe $(cat "$work/$2/$1.probe") 2>&1) && return
-  case $answer in (*'logged in'* | *Forbidden* | *refused*) refusals=$((refusals + 1)) ;; esac
-  return 1
-}
-# Waits for a process other than the one before the change. A third restart means that it keeps crashing.
-await() {
-  runs_here "$1" || return 0
-  say "[control-plane] waiting for $1"
-  refusals=0 old=$(cat "$work/$1.pid" 2>/dev/null || :) end=$(($(date +%s) + ${startLimitSeconds}))
-  # An API server has exited for as long as its etcd was away.
-  most=3; if [ "$1" = kube-apiserver ]; then most=$(($(restarts "$1") + 3)); fi
-  until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && ready "$1" "$2"; do
-    if [ "$refusals" -ge 3 ]; then refused="It runs, but refuses the kubelet's anonymous probe: $answer"; return 1; fi
-    if [ -e "$work/$1.pid" ] && [ "$(restarts "$1")" -ge "$most" ]; then return 1; fi
-    [ "$(date +%s)" -lt "$end" ] || return 1
-    end_old_api_server
-    sleep 2
-  done
-}
-# Installs the manifests of one folder, and sets $failed to a component that does not become healthy.
-roll() {
-  failed=
-  for group in ${isDown ? ['etcd', 'kube-apiserver'] : 'etcd kube-apiserver'} 'kube-controller-manager kube-scheduler'; do
-    for name in $group; do
-      rm -f "$work/$name.pid"; : >"$work/$name.pods"
-      if [ -e "$work/$1/$name.yaml" ] && ! cmp -s "$work/$1/$name.yaml" "$manifests/$name.yaml"; then
-        pidof -s "$name" >"$work/$name.pid" || :
-        ls -d /var/log/pods/kube-system_"$name"-* >"$work/$name.pods" 2>/dev/null || :
-        sync "$work/$1/$name.yaml"; mv -f "$work/$1/$name.yaml" "$manifests/"
-      fi
-    done
-    ${raw(isDown ? forgetOldPods : '')}
-    for name in $group; do
-      await "$name" "$1" || { failed=$name; return; }
-      # An API server that cannot write may not start.
-      if [ "$name" = etcd ] && runs_here etcd && ! get http://127.0.0.1:2381 /health; then reclaim >/dev/null 2>&1 || :; fi
-    done
-  done
-}
-rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"
-${raw(prepare)}
-umask 077
-${raw(staged.join('\n'))}
-for name in ${components}; do
-  if [ -e "$work/new/$name.yaml" ] && pidof -q "$name"; then cp "$manifests/$name.yaml" "$work/old/" || :; fi
-done
-refused=
-roll new
-if [ -z "$failed" ]; then rm -rf "$work"; exit 0; fi
-broken=$failed
-log=$(logs "$broken" '*.log' | xargs -r grep -hE ' F ([Ee]rror|[EF][0-9]{4}|flag provided|."level":"(error|fatal)")' | cut -d' ' -f4- | uniq | tail -n 6)
-# An etcd that has started in a new version may have converted its data.
-image() { grep -so ' image: .*' "$1/etcd.yaml" || :; }
-if [ "$broken" != etcd ] && [ "$(image "$work/old")" != "$(image "$manifests")" ]; then rm -f "$work/old/etcd.yaml"; fi
-if [ -e "$work/old/$broken.yaml" ]; then
-  roll old
-  if [ -z "$failed" ]; then say ${rolledBack}; else broken=$failed; fi
-fi
-say "\${refused:-$log}"; say "$broken does not start"
-exit 1`
+  return [
+    settings,
+    getScript,
+    reclaimScript,
+    readFileSync(new URL('./restart.sh', import.meta.url), 'utf8'),
+    'rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"',
+    prepare,
+    'umask 077',
+    ...staged,
+    'replace_manifests',
+  ].join('\n')
 }

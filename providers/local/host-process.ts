@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
-import { setTimeout as pause } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { hardwareAddress, hostLinks, labNames } from './names.ts'
@@ -105,15 +105,14 @@ export async function endHost(
   const recorded = await recordedProcess(layout)
   if (recorded) {
     if (await isAlive(recorded)) process.kill(-recorded.pid, 'SIGKILL')
-    const deadline = performance.now() + 10_000
     const { namespace } = labNames(lab)
-    while (true) {
+    await poll({ limitSeconds: 10, everySeconds: 0.02 }, async isLate => {
       const left = await membersOf(recorded, namespace)
-      if (left.length === 0) break
-      if (performance.now() > deadline) throw wouldNotEnd(host, left)
+      if (left.length === 0) return
+      if (isLate()) throw wouldNotEnd(host, left)
       for (const pid of left) killIfThere(pid)
-      await pause(20)
-    }
+      return again
+    })
   }
   await clear()
   await rm(layout.process, { force: true })
