@@ -147,7 +147,7 @@ export function readHint(file: string): string {
   }
 }
 
-function readDocuments(file: string): readonly unknown[] {
+export function readDocuments(file: string): readonly unknown[] {
   try {
     return parseAllDocuments(readHint(file), { merge: true, logLevel: 'silent' }).map(each => each.toJS())
   } catch {

@@ -1,11 +1,14 @@
 /** Reads a Compose project through `docker compose config`, which merges, validates and normalizes its files. */
 import { existsSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { askTool } from '../../../kube/images/tool.ts'
 import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
+import { readDocuments, readHint } from '../declared-builds.ts'
 import { readEnvFile } from '../env-file.ts'
 import { listProject } from '../project.ts'
 
@@ -32,6 +35,7 @@ export interface Amounts {
   readonly memory?: string | undefined
 }
 
+type EnvFile = { readonly path: string; readonly required?: boolean }
 type FileUse = { readonly source: string; readonly target?: string }
 
 /** The fields of the Compose Specification that are converted, in their long forms. A literal `$` is `$$`. */
@@ -46,7 +50,7 @@ export interface Service {
   readonly entrypoint?: readonly string[] | null
   readonly command?: readonly string[] | null
   readonly environment?: ByName<string | null>
-  readonly env_file?: readonly (string | { readonly path: string; readonly required?: boolean })[]
+  readonly env_file?: readonly EnvFile[]
   readonly ports?: readonly Port[]
   readonly expose?: readonly string[]
   readonly container_name?: string
@@ -75,6 +79,7 @@ export interface Service {
   readonly mem_limit?: string
   readonly mem_reservation?: string
   readonly restart?: string
+  readonly profiles?: readonly string[]
   readonly stop_grace_period?: string
   readonly working_dir?: string
   readonly user?: string
@@ -132,50 +137,75 @@ const deferredField = /^services\/[^/]+\/(environment|command|entrypoint|healthc
 /** These also steer Compose itself. */
 const ownVariable = /^(PATH|HOME|PWD|DOCKER_(HOST|CONFIG|CONTEXT)|COMPOSE_\w+)$/
 
+interface Model extends Pick<ComposeProject, 'services'> {
+  /** From `detachEnvFiles`. */
+  readonly 'x-env-files'?: ByName<readonly EnvFile[]>
+}
+
 export async function readCompose(files: readonly string[]): Promise<ComposeProject> {
   const [file = ''] = files
   const cwd = dirname(file)
   const envFile = join(cwd, '.env')
   const [program = '', ...command] = await findCompose(file)
-  const config = async (flags: readonly string[], env: ByName<string> = {}) => {
-    const args = [
-      ...command,
-      ...files.map(path => `--file=${path}`),
-      'config',
-      '--format=json',
-      '--no-env-resolution',
-      ...flags,
-    ]
-    const { code, stdout, stderr } = await askTool(program, args, {
+  const config = (paths: readonly string[], flags: readonly string[], env: ByName<string> = {}) =>
+    askTool(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
       timeoutSeconds: 60,
       cwd,
       env: { ...env, PWD: cwd },
     })
-    return { stderr, model: code === 0 ? (JSON.parse(stdout) as Pick<ComposeProject, 'services'>) : undefined }
-  }
+  const first = await config(files, ['--no-interpolate', '--no-path-resolution', '--no-env-resolution'])
+  if (first.code !== 0) throw refused(file, first.stderr)
+  const written: Model = JSON.parse(first.stdout)
   const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
-  const written = await config(['--no-interpolate'])
-  if (!written.model) throw refused(file, written.stderr)
-  const { deferred, needed, defaulted } = sortVariables(written.model, values)
-  const { model, stderr } = await config([], Object.fromEntries(deferred.map(name => [name, placeholderOf(name)])))
-  const unset = needed.filter(name =>
+  const { standIns, needed, defaulted, withheld } = sortVariables(written, listPassedOn(written, files), values)
+  const { code, stdout, stderr } = await detachEnvFiles(written, last => config([...files, last], [], standIns))
+  const unset = [...needed].filter(([name]) =>
     new RegExp(`"${name}\\\\?" variable is not set|variable ${name} is missing`).test(stderr),
   )
-  if (unset.length > 0)
+  if (unset[0])
     throw usageError({
       code: 'compose-invalid',
-      message: `The Compose file needs ${unset.join(', ')} for ports, images or paths, and nothing sets ${unset.length > 1 ? 'them' : 'it'}`,
+      message: `The Compose file needs ${unset.map(([name, field]) => `${name} for ${field}`).join(', ')}, and nothing sets ${unset.length > 1 ? 'them' : 'it'}`,
       place: showPath(file),
-      next: `Add ${unset[0]}=VALUE to ${showPath(envFile)}${mentionExample(envFile)}, and run the command again.`,
+      next: `Add ${unset[0][0]}=VALUE to ${showPath(envFile)}${mentionExample(envFile)}, and run the command again.`,
     })
-  if (!model || Object.keys(model.services ?? {}).length === 0)
-    throw refused(file, model ? 'no service selected' : stderr)
+  if (code !== 0) throw refused(file, stderr)
+  const model: Model = JSON.parse(stdout, (key, value) => (value === '' && withheld.has(key) ? null : value))
+  const services = Object.entries(model.services ?? {}).map(([key, service]) => {
+    const env_file = (model['x-env-files']?.[key] ?? []).map(({ path, ...options }) => ({
+      ...options,
+      path: resolve(cwd, path.replace(/^~(?=\/)/, homedir())),
+    }))
+    return [key, { ...service, env_file }]
+  })
+  if (services.length === 0) throw noService(file, written)
   return {
     ...model,
+    services: Object.fromEntries(services),
     file,
     envFile,
     defaulted,
-    inactive: Object.keys(written.model.services).filter(name => !model.services[name]),
+    inactive: Object.keys(written.services).filter(name => !model.services[name]),
+  }
+}
+
+/**
+ * Calls `use` with an override file that moves every `env_file` into an extension, where Compose expands the variables
+ * in the paths and reads no file. Compose 2 would put the values into `environment`, even with `--no-env-resolution`.
+ */
+async function detachEnvFiles<T>({ services = {} }: Model, use: (override: string) => Promise<T>): Promise<T> {
+  const lists = Object.entries(services).flatMap(([key, { env_file }]) => (env_file ? [[key, env_file] as const] : []))
+  const resets = lists.map(([key]) => `${JSON.stringify(key)}: { env_file: !reset [] }`)
+  const folder = await mkdtemp(join(tmpdir(), 'andamio-compose-'))
+  const override = join(folder, 'override.yaml')
+  try {
+    await writeFile(
+      override,
+      `x-env-files: ${JSON.stringify(Object.fromEntries(lists))}\nservices: { ${resets.join(', ')} }\n`,
+    )
+    return await use(override)
+  } finally {
+    await rm(folder, { recursive: true })
   }
 }
 
@@ -188,31 +218,61 @@ export function mentionExample(envFile: string): string {
 /** Labels and logging are not converted. */
 const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(labels|logging|x-)/
 
-/** Variables are `deferred` to the cluster if only containers read them, unless a default takes their place. */
-function sortVariables(
-  model: object,
-  values: ByName<string | undefined>,
-): Record<'deferred' | 'needed' | 'defaulted', string[]> {
-  const [deferred, needed, defaulted] = [new Set<string>(), new Set<string>(), new Set<string>()]
+/**
+ * A name without a value passes that variable on. Compose's output has lost such names under `args` and in included
+ * files, so the project's files are searched too.
+ */
+function listPassedOn(written: Model, files: readonly string[]): readonly string[] {
+  const others = listProject(dirname(files[0] ?? '')).filter(
+    file => /\.ya?ml$/.test(file) && /^services:/m.test(readHint(file)),
+  )
+  const names: string[] = []
+  visitLeaves([written, ...[...files, ...others].flatMap(readDocuments)], (leaf, path) => {
+    const name = String(typeof path.at(-1) === 'number' ? leaf : leaf === null ? path.at(-1) : '')
+    if (/^(environment|args)$/.test(String(path.at(-2))) && /^\w+$/.test(name)) names.push(name)
+  })
+  return names
+}
+
+interface Variables {
+  /** The values that Compose gets in place of the real ones. */
+  readonly standIns: ByName<string>
+  /** Those whose values Compose must know, each with a field that uses it. */
+  readonly needed: ReadonlyMap<string, string>
+  readonly defaulted: readonly string[]
+  /** Unset ones that a container is to inherit. */
+  readonly withheld: ReadonlySet<string>
+}
+
+/** A variable is deferred to the cluster if only containers read it, unless a default takes its place. */
+function sortVariables(model: object, passedOn: readonly string[], values: ByName<string | undefined>): Variables {
+  const deferred = new Set(passedOn.filter(name => values[name]))
+  const withheld = new Set(passedOn.filter(name => values[name] === undefined))
+  const [needed, defaulted] = [new Map<string, string>(), new Map<string, string>()]
   visitLeaves(model, (leaf, path) => {
     const field = path.join('/')
     if (unusedField.test(field)) return
-    for (const [, name, hasDefault] of String(leaf).matchAll(/\$\$|\$\{?([a-z_]\w*)(?:(?<=\{\w+)(:?[-+]))?/gi)) {
+    for (const [, name, operator] of String(leaf).matchAll(/\$\$|\$\{?([a-z_]\w*)(?:(?<=\{\w+)(:?[-+]))?/gi)) {
       if (!name) continue
-      if (!deferredField.test(field)) needed.add(name)
-      else if (values[name] || !hasDefault) deferred.add(name)
-      else defaulted.add(name)
+      // Shells do not export UID, and a container can do without its `user`.
+      if (/^services\/[^/]+\/user$/.test(field) && !values[name] && !operator) deferred.add(name)
+      else if (!deferredField.test(field)) needed.set(name, path.slice(0, 3).join('.'))
+      else if (values[name] || !operator) deferred.add(name)
+      else defaulted.set(name, operator)
     }
-    // A name without a value passes that variable on.
-    const passedOn = String(typeof path.at(-1) === 'number' ? leaf : leaf === null && path.at(-1))
-    if (/\/(environment|args)\/[^/]+$/.test(field) && values[passedOn]) deferred.add(passedOn)
   })
+  // Compose would find values for these in further files, such as the `.env` of an included project.
+  const emptied = [...withheld, ...defaulted.keys()].filter(name => defaulted.get(name)?.startsWith(':') ?? true)
+  const standIns = [...emptied.map(name => [name, '']), ...[...deferred].map(name => [name, placeholderOf(name)])]
   return {
-    needed: [...needed],
-    defaulted: [...defaulted].filter(name => !deferred.has(name)),
-    deferred: [...deferred].filter(name => !needed.has(name) && !ownVariable.test(name)),
+    standIns: Object.fromEntries(standIns.filter(([name = '']) => !needed.has(name) && !ownVariable.test(name))),
+    needed,
+    defaulted: [...defaulted.keys()].filter(name => !deferred.has(name)),
+    withheld,
   }
 }
+
+const installGuide = 'https://docs.docker.com/compose/install/'
 
 /** `config` needs no Docker daemon. */
 async function findCompose(file: string): Promise<readonly string[]> {
@@ -225,15 +285,37 @@ async function findCompose(file: string): Promise<readonly string[]> {
     message: 'Converting the Compose file needs Docker Compose, which is missing or too old',
     place: showPath(file),
     cause: 'Neither `docker compose` nor `docker-compose` has `config --no-env-resolution`.',
-    next: 'Install a current one: https://docs.docker.com/compose/install/. Docker itself need not run.',
+    next: `Install a current one: ${installGuide}. Docker itself need not run.`,
   })
 }
 
-const refused = (file: string, stderr: string): AndamioError =>
-  usageError({
+function refused(file: string, stderr: string): AndamioError {
+  const [, volume] = /invalid spec: (.*\$\{\w+:[-+?].*): too many colons/.exec(stderr) ?? []
+  if (volume)
+    return usageError({
+      code: 'tool-too-old',
+      message: `Converting the volume ${volume} needs Docker Compose 5`,
+      place: showPath(file),
+      cause: 'Compose 2 takes the colon in the variable for a separator.',
+      next: `Write the path without the variable, or install Compose 5: ${installGuide}`,
+    })
+  return usageError({
     code: 'compose-invalid',
     message: 'Docker Compose cannot read the project',
     place: showPath(file),
     stderr: lastLines(stderr.replace(/^.*level=warning.*\n/gm, '')),
     next: 'Correct the file until `docker compose config` accepts it, and run the command again.',
   })
+}
+
+function noService(file: string, { services = {} }: Model): AndamioError {
+  const profiles = [...new Set(Object.values(services).flatMap(({ profiles = [] }) => profiles))]
+  if (!profiles[0]) return refused(file, 'the file has no service')
+  return usageError({
+    code: 'compose-invalid',
+    message: 'Every service of the Compose file has a profile, and none of these is selected',
+    place: showPath(file),
+    cause: `The profiles are ${profiles.join(', ')}.`,
+    next: `Choose one, or several with commas, by running the command with COMPOSE_PROFILES=${quote(profiles[0])} before it.`,
+  })
+}

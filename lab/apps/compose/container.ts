@@ -46,9 +46,7 @@ export function convertContainer(scope: Scope, image: string): Container {
 }
 
 const listEnvFiles = ({ env_file = [] }: Service): readonly string[] =>
-  env_file.flatMap(file =>
-    typeof file === 'string' ? file : file.required === false && !existsSync(file.path) ? [] : file.path,
-  )
+  env_file.filter(({ path, required = true }) => required || existsSync(path)).map(({ path }) => path)
 
 /** Takes each variable that has a placeholder from the Secret of `.env`. `holderOf` is its name in the container. */
 function convertVariables(scope: Scope): { env: readonly EnvVar[]; holderOf(key: string): string } {
@@ -144,7 +142,8 @@ function convertResources({ deploy, cpus, mem_limit, mem_reservation }: Service)
 function convertSecurity({ service, warn }: Scope): SecurityContext {
   const [user, group] = service.user?.split(':').map(id => Number(id === 'root' ? 0 : id)) ?? []
   const isNumeric = ![user, group].some(Number.isNaN)
-  if (!isNumeric) warn(`user ${service.user} is not carried over: set securityContext.runAsUser to its number`)
+  const written = service.user?.replace(placeholders, (_, variable) => `$${variable}`)
+  if (!isNumeric) warn(`user ${written} is not carried over: set securityContext.runAsUser to its number`)
   const [add, drop] = [service.cap_add, service.cap_drop].map(names => names?.map(name => name.replace(/^CAP_/, '')))
   return compact<SecurityContext>({
     ...(isNumeric && { runAsUser: user, runAsGroup: group }),

@@ -85,14 +85,14 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     const { text, images, warnings, secrets, containerOf, root } = await convert(
       {
         web: {
-          build: { context: '.', args: ['PW'] },
+          build: { context: '.', args: ['NPM_TOKEN'] },
           env_file: 'web.env',
           environment,
           healthcheck,
           ports: ['${PORT}'],
         },
       },
-      { '.env': '\ufeffexport PW="hidden-1"\r\nPORT=81\r\n', 'web.env': 'A="hidden-2\nmore"' },
+      { '.env': '\ufeffexport PW="hidden-1"\r\nPORT=81\r\nNPM_TOKEN=hidden-4', 'web.env': 'A="hidden-2\nmore"' },
     )
     expect(JSON.stringify([text, [...images], warnings])).not.toMatch(/hidden|«/)
     expect(secrets).toEqual({ env: { envFile: [join(root, '.env')] }, 'web-env': { envFile: [join(root, 'web.env')] } })
@@ -103,11 +103,49 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     ])
     const probe = readinessProbe?.exec?.command?.slice(1)
     expect(String(execFileSync('/bin/sh', probe, { env: { PASSWORD: 'a  b' } }))).toBe("-pa  b it's $1\n")
-    expect(warnings.join()).toMatch(/defaults of NAME,.*build argument PW.*set FROM_SHELL, UNSET in/)
+    expect(warnings.join()).toMatch(/defaults of NAME,.*build argument NPM_TOKEN.*set FROM_SHELL, UNSET in/)
+  })
+
+  test('neither does a value of an included or an extended project', async () => {
+    const { text, secrets, containerOf, root } = await convert(
+      {
+        web: {
+          extends: { file: 'db/base.yaml', service: 'base' },
+          env_file: ['${STAGE:-dev}.env', { path: 'optional.env', required: false }],
+        },
+      },
+      {
+        'dev.env': 'A=hidden-1',
+        'db/base.yaml': 'services: { base: { image: web, env_file: db.env } }',
+        'db/db.yaml': 'services: { db: { image: db, env_file: db.env, environment: ["B=${PW:-none}", TOKEN] } }',
+        'db/db.env': 'C=hidden-2',
+        'db/.env': 'PW=hidden-3\nTOKEN=hidden-4',
+      },
+      { include: ['db/db.yaml'] },
+    )
+    expect(text).not.toContain('hidden')
+    expect(containerOf('db').env).toEqual([{ name: 'B', value: 'none' }])
+    expect(containerOf('web').envFrom).toHaveLength(2)
+    expect(Object.values(secrets)).toEqual(['db/db.env', 'dev.env'].map(file => ({ envFile: [join(root, file)] })))
+  })
+
+  test('a user from unset variables is left out, and does not become root', async () => {
+    const web = { image: 'web', user: '${WEB_UID}:${WEB_GID}' }
+    const unset = await convert({ web })
+    expect(unset.containerOf('web').securityContext).toBeUndefined()
+    expect(unset.warnings).toEqual([expect.stringContaining('user $WEB_UID:$WEB_GID is not carried over')])
+    const set = await convert({ web }, { '.env': 'WEB_UID=7\nWEB_GID=8' })
+    expect(set.containerOf('web').securityContext).toEqual({ runAsUser: 7, runAsGroup: 8 })
+  })
+
+  test('the profiles are listed if every service has one', async () => {
+    await expect(convert({ web: { image: 'web', profiles: ['app', 'all'] } })).rejects.toMatchObject({
+      failure: { cause: 'The profiles are app, all.', next: expect.stringContaining('COMPOSE_PROFILES=app') },
+    })
   })
 
   test.each([
-    [{ image: 'web:${TAG}' }, /needs TAG/],
+    [{ image: 'web:${TAG}' }, /needs TAG for services.web.image/],
     [{ image: 'web', ports: ['${WEB_PORT}:${WEB_PORT}'] }, /needs WEB_PORT/],
     [{ image: 'web', prots: [] }, /cannot read/],
   ])('%j is refused', async (web, message) => {
