@@ -6,20 +6,19 @@ import { type Document, parseDocument } from 'yaml'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
-import { parseInventory } from '../engine/inventory/parse.ts'
-import { labsFolder } from '../engine/play/folders.ts'
+import { labsFolder, stateFolder } from '../engine/play/folders.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
-import type { AnyObject } from '../kube/api/objects.ts'
+import { counted } from '../engine/report/text.ts'
 import { isFolder } from '../kube/images/context.ts'
 import { showPath } from '../kube/manifest/read/reading.ts'
 import { findDockerfiles } from '../lab/apps/dockerfiles.ts'
 import { section } from '../lab/apps/entry-text.ts'
 import { draftEntries } from '../lab/apps/init/entries.ts'
-import { describeLab, listKeys, listLabs } from '../lab/identity/record.ts'
+import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
-import { findWorkerSize } from '../lab/inventory/lab-requests.ts'
 import { cannotBe } from '../providers/local/preflight.ts'
+import { findCompactLab, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { asProgram } from './program.ts'
 
 const about = {
@@ -47,7 +46,7 @@ export function initProgram(args: readonly string[]): Promise<number> {
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
         .choices(shipped)
-        .default(usual, 'local as root on x86-64 Linux, else docker'),
+        .default(usual, 'as few hosts as the app needs; local as root on x86-64 Linux, else docker'),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
@@ -67,16 +66,20 @@ export function initProgram(args: readonly string[]): Promise<number> {
       forwards = [],
     } = await draftEntries(project, dirname(resolve(out)), compose)
     const inventory = readShipped(from, dirname(resolve(out)))
-    const size = sizeWorkers(inventory, objects)
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
     const kept = earlier.find(({ provider }) => provider === inventory.get('provider'))
+    const mayShrink = !kept && program.getOptionValueSource('from') === 'default'
+    const compact = mayShrink ? findCompactLab(inventory, objects) : findCompactHosts(kept, from)
+    if (compact) makeCompact(inventory, compact)
+    const size = compact ? '' : sizeWorkers(inventory, objects)
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
     const apps = `${section('apps', lines).join('\n')}\n`
     writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
 
     const asked = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
-    console.log(`Wrote ${out}: the lab ${lab}, with the hosts of the inventory ${from} and\n\n${apps}`)
+    const hosts = compact ? counted(compact.length, `${from} host`) : `the hosts of the inventory ${from}`
+    console.log(`Wrote ${out}: the lab ${lab}, with ${hosts} and\n\n${apps}`)
     if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
     if (size) console.log(`The workers get ${size}, so that the app's pods fit.`)
     for (const warning of warnings) console.error(`warning: ${warning}`)
@@ -117,14 +120,11 @@ function readShipped(name: string, folder: string): Document {
   return document
 }
 
-/** Enlarges the workers until the pods fit. Returns the changed fields as text. */
-function sizeWorkers(inventory: Document, objects: readonly AnyObject[]): string {
-  if (inventory.get('provider') === 'static') return ''
-  const lab = parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
-  const fields = Object.entries(findWorkerSize(lab, objects))
-  for (const [host, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts))
-    if (groups.includes('workers')) for (const [field, value] of fields) inventory.setIn(['hosts', host, field], value)
-  return fields.map(field => field.join(': ')).join(', ')
+/** The hosts of a compact lab that exists. With those of `--from local`, its storage and registry would move. */
+function findCompactHosts(lab: StoredLab | undefined, from: string): readonly string[] | undefined {
+  if (!lab || !['local', 'docker'].includes(from)) return undefined
+  const hosts = listHostFolders(stateFolder(lab.key)).map(folder => basename(folder))
+  return isCompact(hosts) ? hosts.toSorted() : undefined
 }
 
 /** A name that no lab of this user has, and that `init` has given to no other inventory, whose lab may not exist yet. */

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { stateFolder } from '../engine/play/folders.ts'
+import { labLayout } from '../engine/state/layout.ts'
 import { needs } from '../engine/testing/needs.ts'
 import { saveImages } from '../kube/images/testing/saved.ts'
 import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
@@ -20,10 +21,11 @@ beforeEach(() => {
   vi.spyOn(process.stderr, 'write').mockReturnValue(true)
 })
 
+/** `from` is empty for a run without `--from`. */
 async function init(project: Files | string, from = 'local', ...flags: readonly string[]) {
   const folder = typeof project === 'string' ? project : writeProject(project)
-  const file = join(folder, `${from}.yaml`)
-  const exit = await initProgram([folder, '--from', from, '--out', file, ...flags])
+  const file = join(folder, `${from || 'andamio'}.yaml`)
+  const exit = await initProgram([folder, ...(from ? ['--from', from] : []), '--out', file, ...flags])
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   const homes = { XDG_STATE_HOME: join(folder, '../state'), XDG_CACHE_HOME: join(folder, '../cache') }
   const plan = () => inProcess('up', ['-i', file, '--check', '-v'], homes)
@@ -105,6 +107,85 @@ it('writes declared targets and arguments, but not those for development', async
     'ana/shop': { context: '.', args: { API: '/api' } },
     'ana/jobs': { context: '.', target: 'migrate' },
     'ana/shop-seed': { context: '.', target: 'seed' },
+  })
+})
+
+it('takes the last stage if the declared builds disagree, and says so', async () => {
+  const { text, warnings } = await init({
+    'pod.yaml': pod('ana/rates:1'),
+    Dockerfile: 'FROM scratch AS migrator\nFROM scratch AS runner',
+    'compose.yaml': 'services: { a: { build: { target: migrator } }, b: { build: { target: runner } } }',
+  })
+  expect(text).toContain('ana/rates: .\n      # or ana/rates: { context: ., target: migrator }\n')
+  expect(warnings).toContain('the build of ana/rates is a guess')
+})
+
+it.each([
+  ['Dockerfile.dev', false],
+  ['docker/Dockerfile', true],
+])('beside %s, the choice of Dockerfile is a guess: %s', async (other, isGuess) => {
+  const { warnings } = await init({
+    'pod.yaml': pod('web'),
+    'web/Dockerfile': emptyImage,
+    [`web/${other}`]: emptyImage,
+  })
+  expect(warnings.includes('several Dockerfiles fit it')).toBe(isGuess)
+})
+
+describe.runIf(needs('kustomize'))('an overlay that lacks a file', () => {
+  const files = {
+    'k8s/base/kustomization.yaml': 'resources: [app.yaml]',
+    'k8s/base/app.yaml': pod('shop-api', 'shop-web'),
+    'k8s/overlays/laptop/kustomization.yaml': 'resources: [../../base, secrets.yaml]',
+    'k8s/debug.yaml': pod('shop-api'),
+    'api/Dockerfile': emptyImage,
+  }
+
+  it('wins over a pod that runs less of the project', async () => {
+    const { inventory, warnings } = await init({ ...files, 'web/Dockerfile': emptyImage })
+    expect(inventory.apps.shop.manifests).toBe('./k8s/overlays/laptop')
+    expect(warnings).toContain('secrets.yaml: no such file')
+  })
+
+  it('is named if its equal is taken', async () => {
+    const { inventory, warnings } = await init(files)
+    expect(inventory.apps.shop.manifests).toBe('./k8s/debug.yaml')
+    expect(warnings).toMatch(/a guess, because manifests: .\/k8s\/overlays\/laptop could not be read.*secrets.yaml/)
+  })
+})
+
+describe('without --from', () => {
+  const five = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
+  const requests = (memory: string) => ({ resources: { requests: { memory } } })
+
+  it.each([
+    ['two small pods', deployment({}, 2), ['cp']],
+    ['many pods without requests', deployment({}, 8), ['cp', 'worker1']],
+    ['many pods with small requests', deployment(requests('64Mi'), 8), ['cp']],
+    ['a large pod', deployment(requests('3Gi')), five],
+    ['a host port', deployment({ ports: [{ containerPort: 80, hostPort: 80 }] }, 2), five],
+    [
+      'a pod for one node',
+      manifest('Pod', 'a', { spec: { nodeName: 'worker2', containers: [] } }),
+      ['cp', 'worker1', 'worker2'],
+    ],
+    ['no known pod', configMap('a'), five],
+  ])('the lab is the smallest for %s', async (_, text, hosts) => {
+    expect(Object.keys((await init({ 'a.yaml': text }, '')).inventory.hosts)).toEqual(hosts)
+  })
+
+  it('the comment adds a worker', async () => {
+    const { text } = await init({ 'a.yaml': deployment({}) }, '')
+    const { hosts } = parse(text.replace('# worker1', 'worker1'))
+    expect(hosts).toMatchObject({ cp: { memory: '4G' }, worker1: { groups: ['workers'] } })
+  })
+
+  it.each([[five], [['cp', 'worker2']]])('a lab that exists keeps its hosts %j', async hosts => {
+    const { file, folder, inventory } = await init({ 'a.yaml': deployment({}) }, '')
+    for (const host of hosts) mkdirSync(join(labLayout(stateFolder('shop')).hosts, host), { recursive: true })
+    writeLabRecord(stateFolder('shop'), { provider: inventory.provider, inventory: file })
+    rmSync(file)
+    expect(Object.keys((await init(folder, '')).inventory.hosts)).toEqual(hosts)
   })
 })
 
@@ -192,6 +273,17 @@ describe.runIf(needs('docker-compose'))('a project with a Compose file', () => {
     appendFileSync(join(folder, 'k8s/web.yaml'), '# edited\n')
     expect((await init(folder, 'docker')).inventory.apps).toEqual(inventory.apps)
     expect(readFileSync(join(folder, 'k8s/web.yaml'), 'utf8')).toContain('# edited')
+  })
+
+  it('builds the image of its waits, unless the kept manifests are from a release without one', async () => {
+    const compose = 'services: { web: { image: nginx, depends_on: [db] }, db: { image: redis } }'
+    const { folder, plan } = await init({ 'compose.yaml': compose })
+    expect(await plan()).toMatchObject({
+      exit: 2,
+      stdout: expect.stringContaining('registry.lab.internal/shop-depends-on'),
+    })
+    rmSync(join(folder, 'k8s/depends-on.Dockerfile'))
+    expect((await init(folder, 'docker')).inventory.apps.shop.images).toBeUndefined()
   })
 
   it('is converted on request if it has other manifests', async () => {

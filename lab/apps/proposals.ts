@@ -13,6 +13,7 @@ export interface Proposal extends ImageEntry {
   readonly dockerfile: string
   /** The file that its target and its arguments come from. */
   readonly declaredIn: string
+  readonly isVariant: boolean
 }
 
 /** The candidates for each image that has any, the likeliest first. */
@@ -45,7 +46,7 @@ export function proposeBuilds(
     uses.flatMap(use => {
       const files = matches.get(use.image)?.toSorted(byLikelihood)
       const isShared = (file: FoundDockerfile) => new Set(imagesOf(file).map(repositoryOf)).size > 1
-      return files ? [[use.image, files.map(file => propose(root, file, use, isShared(file)))] as const] : []
+      return files ? [[use.image, files.flatMap(file => propose(root, file, use, isShared(file)))] as const] : []
     }),
   )
 }
@@ -62,28 +63,58 @@ export const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): numb
 
 const forDevelopment = /(?<![a-z])(dev|develop|development|debug|tests?|override)(?![a-z])/i
 
-function propose(root: string, file: FoundDockerfile, use: Container, isShared: boolean): Proposal {
+/** If the declared builds that fit best disagree, what they have in common comes first, and then each of them. */
+function propose(root: string, file: FoundDockerfile, use: Container, isShared: boolean): readonly Proposal[] {
   const { stages, args: known } = readOutline(file.path)
   const fit = (build: DeclaredBuild) => score({ name: '', declared: [build] }, use)
   // A stage for development expects its sources to be mounted.
-  const [declared] = file.declared
-    .filter(build => !forDevelopment.test(`${basename(build.file)} ${build.target}`) && (!isShared || fit(build) > 0))
-    .sort((one, other) => fit(other) - fit(one))
-  const stage = declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => isCalled(use, name)) : undefined)
-  const args = Object.entries(declared?.args ?? {}).filter(
-    ([name, value]) => known.has(name) && known.get(name) !== value,
+  const usable = file.declared.filter(
+    build => !forDevelopment.test(`${basename(build.file)} ${build.target}`) && (!isShared || fit(build) > 0),
   )
-  const options: BuildOptions = {
-    ...(stage && stages.slice(0, -1).includes(stage) && { target: stage }),
+  const best = usable.filter(build => usable.every(other => fit(other) <= fit(build)))
+  function optionsOf(declared?: DeclaredBuild): BuildOptions {
+    const stage =
+      declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => isCalled(use, name)) : undefined)
+    const args = Object.entries(declared?.args ?? {}).filter(
+      ([name, value]) => known.has(name) && known.get(name) !== value,
+    )
+    return {
+      ...(stage && stages.slice(0, -1).includes(stage) && { target: stage }),
+      ...(args.length > 0 && { args: Object.fromEntries(args) }),
+    }
+  }
+  const all = best.length > 0 ? best.map(optionsOf) : [optionsOf()]
+  return [intersect(all), ...all]
+    .filter((options, index, list) => list.findIndex(other => isDeepStrictEqual(other, options)) === index)
+    .map(options => {
+      const declared = best.find(build => isDeepStrictEqual(optionsOf(build), options)) ?? best[0]
+      const preferred = { ...file, declared: [declared ?? [], file.declared].flat() }
+      return {
+        dockerfile: file.path,
+        ...options,
+        context: guessContext(preferred, root, options),
+        declaredIn: declared?.file ?? file.path,
+        isVariant: file.isVariant,
+      }
+    })
+}
+
+function intersect([first = {}, ...others]: readonly BuildOptions[]): BuildOptions {
+  const args = Object.entries(first.args ?? {}).filter(([name, value]) =>
+    others.every(other => other.args?.[name] === value),
+  )
+  return {
+    ...(first.target && others.every(({ target }) => target === first.target) && { target: first.target }),
     ...(args.length > 0 && { args: Object.fromEntries(args) }),
   }
-  const proposal = { dockerfile: file.path, ...options, declaredIn: declared?.file ?? file.path }
+}
+
+function guessContext(file: FoundDockerfile, root: string, options: BuildOptions): string {
   try {
-    const preferred = { ...file, declared: [declared ?? [], file.declared].flat() }
-    return { ...proposal, context: findContext(preferred, root, options) }
+    return findContext(file, root, options)
   } catch {
     // `checkBuild` says what is wrong with the Dockerfile.
-    return { ...proposal, context: dirname(file.path) }
+    return dirname(file.path)
   }
 }
 

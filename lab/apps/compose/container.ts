@@ -70,8 +70,8 @@ function convertVariables(scope: Scope): { env: readonly EnvVar[]; holderOf(key:
 /** Returns the name of the file's Secret, and warns of values that would not work. `keys` are those in use. */
 function supplyEnvFile(scope: Scope, file: string, keys?: readonly string[]): string {
   const values = existsSync(file) ? readEnvFile(file) : undefined
-  const warnOf = (isWrong: (value: string | undefined, key: string) => boolean, describe: (list: string) => string) => {
-    const wrong = (keys ?? Object.keys(values ?? {})).filter(key => isWrong(values?.[key], key))
+  const warnOf = (isWrong: (value: string | undefined) => boolean, describe: (list: string) => string) => {
+    const wrong = (keys ?? Object.keys(values ?? {})).filter(key => isWrong(values?.[key]))
     if (wrong.length > 0) scope.warn(describe(`${wrong.join(', ')} in ${showPath(file)}`))
   }
   if (!values && !keys) scope.warn(`create ${showPath(file)}${mentionExample(file)}`)
@@ -82,10 +82,6 @@ function supplyEnvFile(scope: Scope, file: string, keys?: readonly string[]): st
   warnOf(
     (value = '') => [...value.matchAll(/\$(\{)?(\w+)/g)].some(([, brace, name = '']) => brace || values?.[name]),
     list => `write out ${list}: variables in an env file are not expanded`,
-  )
-  warnOf(
-    (value = '', key) => renameHosts(value, scope, key) !== value,
-    list => `use the new host name for ${list}`,
   )
   return scope.supply('secrets', file, { envFile: [file] })
 }

@@ -5,9 +5,13 @@ import { join } from 'node:path'
 import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
 import { describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
+import { writeFiles } from '../../../engine/testing/files.ts'
 import { needs } from '../../../engine/testing/needs.ts'
+import { madeImage } from '../../../kube/images/base-images.ts'
+import { readBuild } from '../../../kube/images/context.ts'
 import { parseManifests } from '../../../kube/manifest/read/parse.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
+import { toBuild } from '../builds.ts'
 import { type Files, writeProject } from '../testing/project.ts'
 import { findComposeFiles, readCompose } from './config.ts'
 import { convertCompose } from './convert.ts'
@@ -33,6 +37,17 @@ async function convert(services: object, files: Files = {}, more: object = {}) {
 test('several Compose files without a usual name are a question', () => {
   const root = writeProject({ 'compose.dev.yaml': '', 'compose.prod.yaml': '' })
   expect(() => findComposeFiles(root)).toThrow('several Compose files')
+})
+
+test.each([
+  ['started:db', 'starting without db\n'],
+  ['healthy:db', 'waiting for db\nwaiting for db\n'],
+])('after two minutes, the wait %s prints %j', (dependency, output) => {
+  // The status of getent(1) is 2 for an unknown name. This name appears at the third question.
+  const getent = 'getent() { [ "$2" = db.shop.svc.cluster.local. ] && ((++asked > 2)) || return 2; }'
+  const script = `${getent}; sleep() { :; }; SECONDS=120; . "$0"`
+  const args = ['-c', script, join(import.meta.dirname, 'depends-on.sh'), dependency]
+  expect(execFileSync('bash', args, { env: { ...process.env, NAMESPACE: 'shop' }, encoding: 'utf8' })).toBe(output)
 })
 
 describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
@@ -67,8 +82,8 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
       readinessProbe: { tcpSocket: { port: 3000 } },
       resources: { requests: { memory: '0' }, limits: { memory: '1024Mi' } },
     })
-    expect(podOf('web').initContainers?.[0]?.command?.[2]).toContain('db.$NAMESPACE')
-    expect([forwards, images.size]).toEqual([['5432:default/db-local:5432', '8080:default/web:3000'], 1])
+    expect(podOf('web').initContainers).toMatchObject([{ image: 'depends-on', args: ['started:db'] }])
+    expect([forwards, images.size]).toEqual([['5432:default/db-local:5432', '8080:default/web:3000'], 2])
     expect(warnings).toEqual([expect.stringMatching(/^debug: left out/), expect.stringMatching(/^web: .*Job seed/)])
   })
 
@@ -163,7 +178,52 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
       'pg://my_db:1x@my-db-2:5432/my_db',
     ])
     expect(specs).toHaveProperty(['Service my-db-2'])
-    expect(warnings).toEqual([expect.stringContaining('forbids the host name my_db')])
+    expect(warnings).toEqual([expect.stringMatching(/forbids the host name my_db.*write my-db-2: \S+my-db.yaml$/)])
+  })
+
+  test('a forbidden name is a warning only where a file uses it', async () => {
+    const { warnings } = await convert(
+      { api: { image: 'shop_api', container_name: 'shop_api' }, db: { image: 'postgres', container_name: 'shop_db' } },
+      {
+        'README.md': 'shop_api',
+        Makefile: 'docker logs shop_api',
+        'db.py': 'import shop_api_client\nhost = "shop_db"',
+      },
+    )
+    expect(warnings).toEqual([expect.stringMatching(/host name shop_db.*write db: \S+db.py:2$/)])
+  })
+
+  test('a service that may end is named, and nothing waits for it', async () => {
+    const healthy = { condition: 'service_healthy' }
+    const started = { condition: 'service_started' }
+    const healthcheck = { test: 'true' }
+    const { warnings, podOf } = await convert(
+      {
+        web: { build: 'web', depends_on: { seed: started, cache: started, db: healthy, api: healthy } },
+        api: { build: '.', expose: ['81'], healthcheck },
+        db: { image: 'postgres', healthcheck },
+        cache: { image: 'redis', command: '--appendonly yes' },
+        worker: { build: '.', restart: 'always' },
+        seed: { build: '.' },
+        report: { build: '.' },
+      },
+      { Dockerfile: 'FROM python', 'web/Dockerfile': 'FROM python\nEXPOSE 80' },
+    )
+    expect(podOf('web').initContainers?.[0]?.args).toEqual(['healthy:api:81', 'started:cache', 'healthy:db'])
+    expect(warnings).toEqual([
+      expect.stringMatching(/^report: .*`restart: "no"` and a `command`/),
+      expect.stringMatching(/^seed: .*service_completed_successfully/),
+    ])
+  })
+
+  test('the waits need only an image that the mirror makes', async () => {
+    const { images, files, root } = await convert({
+      web: { image: 'nginx', depends_on: ['db'] },
+      db: { image: 'redis' },
+    })
+    writeFiles(join(root, 'k8s'), Object.fromEntries(files))
+    const { bases } = readBuild(toBuild('waits', images.get('depends-on') ?? { context: root }), 'linux/amd64')
+    expect(bases.map(({ reference }) => madeImage(reference)?.kind)).toEqual(['debian'])
   })
 
   test('mounted code goes into an image that lacks it, and a volume gets the files of a built image', async () => {
@@ -240,7 +300,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
         'site/a.css': 'a',
         'pg/PG_VERSION': '16',
         'login.txt': 'a',
-        'web/Dockerfile': 'FROM node\nCOPY . .',
+        'web/Dockerfile': 'FROM node\nCOPY . .\nEXPOSE 80',
       },
       { secrets: { login: { file: 'login.txt' } } },
     )

@@ -1,20 +1,29 @@
 /** Converts a Compose project into manifests, one file for each service, and into the fields of an entry. */
 import { readFileSync } from 'node:fs'
-import { basename, isAbsolute, relative } from 'node:path'
+import { basename, isAbsolute, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
 import { stringify } from 'yaml'
 import type { DataEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
-import { visitLeaves } from '../../../kube/manifest/read/reading.ts'
+import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { isWellKnown } from '../dockerfiles.ts'
 import { listProject } from '../project.ts'
 import type { ComposeProject, Mount, Service } from './config.ts'
 import { compact, convertContainer, secondsOf } from './container.ts'
+import { convertDependencies, warnOfEnding } from './depends-on.ts'
 import { convertBuild, extendImage } from './image.ts'
 import { convertMounts, seedVolumes } from './mounts.ts'
-import { convertDependencies, convertNetwork, exposeProxiedPorts, isHeadless, isJob, listAliases } from './network.ts'
+import {
+  convertNetwork,
+  exposeProxiedPorts,
+  findHostUses,
+  isHeadless,
+  isJob,
+  listAliases,
+  mentions,
+} from './network.ts'
 import { Names, type Scope } from './scope.ts'
 
 /** Paths are absolute. */
@@ -99,6 +108,7 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
       hosts.of(' volumes'),
       [...claims].map(name => define('v1', 'PersistentVolumeClaim', name, claim)),
     )
+  result.warnings.push(...describeRenamed(renamed, result.objects, root))
   const pulled = containersIn(result.objects).filter(({ image }) => !result.images.has(image) && !isWellKnown(image))
   return { ...result, pull: [...new Set(pulled.map(({ image }) => repositoryOf(image)))] }
 }
@@ -118,12 +128,23 @@ function nameHosts(project: ComposeProject): Pick<Scope, 'hosts' | 'renamed'> {
   return { hosts, renamed: new Map(forbidden.map(({ key, host }) => [host, hosts.of(key.toLowerCase())])) }
 }
 
+/** A warning for each forbidden host name that a file or a container still uses. */
+function describeRenamed(renamed: Scope['renamed'], objects: readonly AnyObject[], root: string): readonly string[] {
+  const inFiles = findHostUses(root, [...renamed.keys()])
+  return [...renamed].flatMap(([host, name]) => {
+    const manifests = objects
+      .filter(object => mentions(JSON.stringify(containersIn(object)).replace(/"image":"[^"]*"/g, ''), host))
+      .map(({ metadata }) => showPath(join(root, 'k8s', `${metadata.name}.yaml`)))
+    const places = [...manifests, ...(inFiles.get(host) ?? [])]
+    if (places.length === 0) return []
+    const more = places.length > 5 ? ` and ${places.length - 5} more` : ''
+    return `Kubernetes forbids the host name ${host}. Where it means the host, write ${name}: ${places.slice(0, 5).join(', ')}${more}`
+  })
+}
+
 function convertService(scope: Scope, result: Conversion): readonly AnyObject[] {
   const { forwards, objects } = result
-  const { project, service, key, name, renamed, warn } = scope
-  const forbidden = [key, ...listAliases(project, key)].filter(host => renamed.has(host))
-  if (forbidden.length > 0)
-    warn(`Kubernetes forbids the host name ${forbidden.join(' and ')}; if code or a file uses it, write ${name} there`)
+  const { project, service, key, name, warn } = scope
   const dropped = listDroppedFields(service)
   if (dropped.length > 0) warn(`not carried over: ${dropped.join(', ')}`)
   const replicas = service.deploy?.replicas ?? service.scale ?? 1
@@ -139,12 +160,13 @@ function convertService(scope: Scope, result: Conversion): readonly AnyObject[] 
     hostname: replicas === 1 && (isHeadless(service) || service.healthcheck) ? name : undefined,
     restartPolicy: isJob(project, key) ? 'OnFailure' : undefined,
     terminationGracePeriodSeconds: secondsOf(service.stop_grace_period ?? '10s'),
-    initContainers: [...seedVolumes(scope, image, volumeMounts), ...convertDependencies(scope)],
+    initContainers: [...seedVolumes(scope, image, volumeMounts), ...convertDependencies(scope, result)],
     containers: [compact<Container>({ ...container, volumeMounts })],
     volumes,
   })
   const template = { metadata: { labels: { app: name } }, spec: pod }
   if (isJob(project, key)) return [define('batch/v1', 'Job', name, { template })]
+  warnOfEnding(scope)
   const network = convertNetwork(scope)
   const localPort = (forward: string) => forward.split(':')[0]
   forwards.push(...network.forwards.filter(forward => !forwards.map(localPort).includes(localPort(forward))))

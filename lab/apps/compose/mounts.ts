@@ -1,5 +1,5 @@
 /** Converts what a Compose service mounts: data into claims, and files into ConfigMaps and Secrets. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, extname, join, relative, resolve } from 'node:path'
 import type { Container, Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
 import { quote } from '../../../engine/shell/quote.ts'
@@ -10,7 +10,7 @@ import { isInside, listProject } from '../project.ts'
 import type { Mount } from './config.ts'
 import { compact, mebibytesOf } from './container.ts'
 import { isSourceMount, readRecipe, sqliteFile } from './image.ts'
-import { isJob, renameHosts } from './network.ts'
+import { isJob } from './network.ts'
 import { Names, type Scope } from './scope.ts'
 
 /** A volume, or why there is none. */
@@ -168,12 +168,6 @@ function mountFiles(
   isSecret = false,
 ): Omit<Volume, 'name'> {
   const present = paths.filter(path => statSync(path, { throwIfNoEntry: false })?.isFile())
-  for (const path of scope.renamed.size > 0 ? present : []) {
-    const line = readFileSync(path, 'utf8')
-      .split('\n')
-      .findIndex(text => renameHosts(text, scope) !== text)
-    if (line >= 0) scope.warn(`use the new host name in ${showPath(path)}:${line + 1}`)
-  }
   const mode = present.some(path => statSync(path).mode & 0o100) && { defaultMode: 0o755 }
   const confidential = /\.(env|key|pem|p12|jks)\b|secret|passw|credential|token|key\.json|service.?account|\bid_[a-z]/i
   return isSecret || paths.some(path => confidential.test(relative(scope.root, path)))

@@ -1,5 +1,6 @@
-/** Converts the names and ports of a Compose service into Services, and `depends_on` into waits for them. */
-import type { Container, ServiceSpec } from 'kubernetes-types/core/v1.js'
+/** Converts the names and ports of a Compose service into Services. */
+import type { ServiceSpec } from 'kubernetes-types/core/v1.js'
+import { showPath } from '../../../kube/manifest/read/reading.ts'
 import { readHint } from '../declared-builds.ts'
 import { listProject } from '../project.ts'
 import type { ComposeProject, Port, Service } from './config.ts'
@@ -16,10 +17,14 @@ export function listAliases({ services }: ComposeProject, key: string): readonly
   return [...new Set(aliases.flatMap(alias => (alias && !services[alias] ? alias : [])))]
 }
 
+/** Under which other services depend on this one. */
+export const listConditions = ({ services }: ComposeProject, key: string): readonly string[] =>
+  Object.values(services).flatMap(({ depends_on }) => depends_on?.[key]?.condition ?? [])
+
 /** A service that is meant to end. */
-export function isJob({ services }: ComposeProject, key: string): boolean {
-  const { restart, ports, expose, healthcheck, command, entrypoint } = services[key] ?? {}
-  const conditions = Object.values(services).flatMap(({ depends_on }) => depends_on?.[key]?.condition ?? [])
+export function isJob(project: ComposeProject, key: string): boolean {
+  const { restart, ports, expose, healthcheck, command, entrypoint } = project.services[key] ?? {}
+  const conditions = listConditions(project, key)
   const runsOnce = restart === 'no' && Boolean(command ?? entrypoint) && !ports && !expose && !healthcheck
   return conditions.includes('service_completed_successfully') || (runsOnce && conditions.length === 0)
 }
@@ -30,7 +35,7 @@ export function isJob({ services }: ComposeProject, key: string): boolean {
  */
 export const isHeadless = (service: Service): boolean => !service.build || listPorts(service).length === 0
 
-function listPorts({ ports = [], expose = [] }: Service): readonly Port[] {
+export function listPorts({ ports = [], expose = [] }: Service): readonly Port[] {
   const exposed = expose.flatMap(text => {
     const [, first = '1', last = first, protocol = 'tcp'] = /(\d+)(?:-(\d+))?(?:\/(\w+))?$/.exec(text) ?? []
     return Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => ({
@@ -107,21 +112,21 @@ export function renameHosts(value: string, { renamed }: Scope, variable = ''): s
   return value.replace(host, name => renamed.get(name) ?? name)
 }
 
-/** An init container that waits for the services in `depends_on`. A Service leads only to pods that are ready. */
-export function convertDependencies({ project, service, hosts, warn }: Scope): readonly Container[] {
-  const waits = Object.entries(service.depends_on ?? {}).flatMap(([key, { condition }]) => {
-    const [other, name] = [project.services[key], hosts.of(key.toLowerCase())]
-    if (!other || (other.deploy?.replicas ?? other.scale) === 0) return []
-    const port = listPorts(other).find(({ protocol }) => protocol === 'tcp')?.target
-    const wait = (test: string) => `until ${test} >/dev/null; do echo waiting for ${name}; sleep 2; done\n`
-    if (isJob(project, key))
-      warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails before`)
-    else if (isHeadless(other)) return wait(`nslookup -type=a ${name}.$NAMESPACE.svc.cluster.local`)
-    else if (condition === 'service_healthy' && port) return wait(`nc -w 2 ${name} ${port} -e true`)
-    return []
-  })
-  const env = [{ name: 'NAMESPACE', valueFrom: { fieldRef: { fieldPath: 'metadata.namespace' } } }]
-  return waits.length === 0
-    ? []
-    : [{ name: 'depends-on', image: 'busybox:1.37', command: ['sh', '-c', waits.join('')], env }]
+/** Whether a text has this host name as a word, and not as a part of a longer name or of a path. */
+export const mentions = (text: string, host: string): boolean =>
+  new RegExp(`(?<![\\w.-]|[^/]/)${host.replace(/[^\w-]/g, '\\$&')}(?![\\w-])`).test(text)
+
+/** The first line of each of the project's files that still has a forbidden host name, by that name. */
+export function findHostUses(root: string, hosts: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const uses = new Map(hosts.map(host => [host, [] as string[]]))
+  for (const file of hosts.length > 0 ? listProject(root) : []) {
+    const text = /\.md$/i.test(file) ? '' : readHint(file)
+    // Compose files and Docker's commands do not run in the cluster.
+    if (/^services:|\0/m.test(text)) continue
+    for (const host of hosts.filter(name => text.includes(name))) {
+      const index = text.split('\n').findIndex(line => mentions(line, host) && !/\bdocker(-compose)? /.test(line))
+      if (index >= 0) uses.get(host)?.push(`${showPath(file)}:${index + 1}`)
+    }
+  }
+  return uses
 }

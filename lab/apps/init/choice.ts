@@ -2,6 +2,8 @@
 import { basename, dirname } from 'node:path'
 import type { Failure } from '../../../engine/report/events.ts'
 import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
+import { isFolder } from '../../../kube/images/context.ts'
+import { findBases, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
 import { containersIn } from '../../../kube/systems/images.ts'
@@ -28,8 +30,15 @@ export interface Project {
   readonly progress: Progress
 }
 
-/** The parts that together run most of the project's own images. Among equals, the order of `choices` decides. */
-export async function chooseParts(project: Project, choices: readonly Deployment[]): Promise<readonly Candidate[]> {
+export interface Choice {
+  /** Together they run most of the project's own images. */
+  readonly parts: readonly Candidate[]
+  /** Alternatives with mistakes, which might have been chosen without them. */
+  readonly unread: readonly Candidate[]
+}
+
+/** Among equals, the order of `choices` decides. */
+export async function chooseParts(project: Project, choices: readonly Deployment[]): Promise<Choice> {
   const subcharts = choices.flatMap(choice => ('chart' in choice ? findSubcharts(choice.chart) : []))
   const ownImages = new Set(project.dockerfiles.map(({ name }) => name)).size
   const candidates: Candidate[] = []
@@ -38,7 +47,8 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     if (chart && subcharts.includes(chart)) continue
     const candidate = await read(project, choice, chart ? project.nameApp(basename(chart)) : project.name)
     // Nothing can be better, and the others may need downloads.
-    if (!chart && isSound(candidate) && candidate.builds.length === ownImages && hasPods(candidate)) return [candidate]
+    if (!chart && isSound(candidate) && candidate.builds.length === ownImages && hasPods(candidate))
+      return { parts: [candidate], unread: listUnread(candidates, [candidate]) }
     candidates.push(candidate)
   }
   const [best = []] = candidates.map(first => addParts(first, candidates)).sort((one, other) => rate(other) - rate(one))
@@ -48,26 +58,42 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     const name = best.length === 1 ? project.name : isTaken ? `${part.name}-${parts.length + 1}` : part.name
     parts.push(name === part.name ? part : await read(project, part.deployment, name))
   }
-  return parts
+  return { parts, unread: listUnread(candidates, best) }
+}
+
+function listUnread(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
+  // A chart that is not rendered shows none of its images.
+  const mayWin = (other: Candidate) => 'chart' in other.deployment || countBuilds([other]) >= countBuilds(chosen)
+  return candidates.filter(other => !isSound(other) && !chosen.includes(other) && mayWin(other))
 }
 
 async function read({ dockerfiles, progress }: Project, deployment: Deployment, name: string): Promise<Candidate> {
   const reading = await readObjects(name, deployment, progress)
   const objects = reading.objects.map(({ object }) => object)
-  const containers = containersIn(objects)
+  const isRendered = objects.length > 0 || reading.mistakes.length === 0
+  const containers = containersIn(isRendered ? objects : readUnrendered(deployment))
   const matches = matchDockerfiles(containers, dockerfiles)
   const files = containers.flatMap(each => matches.get(each.image)?.find(file => score(file, each) > 0) ?? [])
   return { deployment, name, objects, mistakes: reading.mistakes, builds: [...new Set(files.map(file => file.name))] }
 }
 
+/** The objects in the files of a kustomization and of its bases. */
+function readUnrendered(deployment: Deployment): readonly AnyObject[] {
+  const folders = 'manifests' in deployment ? deployment.manifests.filter(isFolder) : []
+  return [...folders, ...folders.flatMap(findBases)]
+    .flatMap(manifestFilesIn)
+    .flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
+}
+
+const countBuilds = (parts: readonly Candidate[]): number => parts.flatMap(({ builds }) => builds).length
 const isSound = ({ mistakes }: Candidate): boolean => mistakes.length === 0
 const hasPods = ({ objects }: Candidate): boolean => containersIn(objects).length > 0
 const needsDownload = ({ mistakes }: Candidate): boolean => mistakes.some(isDownloadFailure)
 
-/** Own images count most, then any pods, then files that may have pods, then files without mistakes. */
+/** Own images count most, then files that have or may have pods, then files without mistakes. */
 function rate(parts: readonly Candidate[]): number {
-  const content = parts.some(hasPods) ? 2 : parts.every(isSound) ? 0 : 1
-  return parts.flatMap(({ builds }) => builds).length * 100 + content * 10 + Number(parts.every(isSound))
+  const areSound = parts.every(isSound)
+  return countBuilds(parts) * 4 + Number(parts.some(hasPods) || !areSound) * 2 + Number(areSound)
 }
 
 /** Adds what has nothing in common with the parts so far: charts beside a chosen one, and whatever runs own images. */

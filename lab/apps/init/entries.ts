@@ -1,7 +1,9 @@
 /** Drafts the entries of `apps` for a project. It writes no file. */
-import { join } from 'node:path'
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { failedReading, showPath } from '../../../kube/manifest/read/reading.ts'
@@ -14,7 +16,7 @@ import { convertCompose, isConverted } from '../compose/convert.ts'
 import { section, writeData, writeDeployment, writeImage, writePath, writeScalar } from '../entry-text.ts'
 import { wantsNginx } from '../platform.ts'
 import { findDeployments, listProject } from '../project.ts'
-import { groupByKey, proposeBuilds } from '../proposals.ts'
+import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
 import { type Candidate, chooseParts, type Project } from './choice.ts'
 import { findSupplies } from './env-files.ts'
 
@@ -41,7 +43,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       message: `${showPath(root)} has no Compose file`,
       next: 'Leave out --compose, or name the file in COMPOSE_FILE.',
     })
-  const parts = await chooseParts(project, choices)
+  const { parts, unread } = await chooseParts(project, choices)
   if (parts.length === 0) throw noManifests(root)
   const objectsOfParts = parts.map(part => part.objects)
   const objects = objectsOfParts.flat()
@@ -53,6 +55,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   if (proposals.size === 0 && unused.some(({ declared }) => declared.some(({ service }) => service)))
     warnings.push(
       "these manifests run none of the project's images. For its Compose file, delete the inventory and run init --compose",
+    )
+  for (const { deployment, mistakes } of unread)
+    warnings.push(
+      `the manifests are a guess, because ${writeDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
   const alternatives = [
     ...choices
@@ -89,7 +95,15 @@ function describeMistakes({ deployment, mistakes }: Candidate, base: string): re
     return [
       `${what} could not be read, because a download failed (${download.message}). With a network, delete the inventory and run init again`,
     ]
-  return mistakes.length > 0 ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists`] : []
+  return mistakes.length > 0
+    ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists${describeFirst(mistakes)}`]
+    : []
+}
+
+/** ` (k8s/web.yaml:3: what is wrong)`. A renderer's own words end with the cause. */
+function describeFirst([first]: readonly Failure[]): string {
+  const cause = first?.stderr?.at(-1)?.split(': ').slice(-2).join(': ') ?? first?.message
+  return first ? ` (${first.place}: ${cause})` : ''
 }
 
 const writeSupplies = (supplies: ReturnType<typeof findSupplies>, base: string): readonly string[] =>
@@ -102,7 +116,7 @@ const writeSupplies = (supplies: ReturnType<typeof findSupplies>, base: string):
 
 /** A build that cannot succeed yet stays in the entry: with a pulled image, the user's edits would never run. */
 function writeImages(
-  images: ReadonlyMap<string, readonly ImageEntry[]>,
+  images: ReadonlyMap<string, readonly Proposal[]>,
   base: string,
   warnings: string[],
 ): readonly string[] {
@@ -110,7 +124,17 @@ function writeImages(
     const checked = candidates
       .map(image => ({ image, obstacles: findObstacles(key, image) }))
       .sort((one, other) => one.obstacles.length - other.obstacles.length)
-    warnings.push(...(checked[0]?.obstacles ?? []))
+    const [first, second] = checked
+    warnings.push(...(first?.obstacles ?? []))
+    if (
+      first &&
+      second?.obstacles.length === first.obstacles.length &&
+      second.image.isVariant === first.image.isVariant
+    ) {
+      const isSameFile = first.image.dockerfile === second.image.dockerfile
+      const reason = isSameFile ? 'its declared builds differ in target or args' : 'several Dockerfiles fit it'
+      warnings.push(`the build of ${key} is a guess, because ${reason}. If a line with "# or" is right, use that one`)
+    }
     return checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${writeImage(key, image, base)}`)
   })
   return section('images', lines)
@@ -143,7 +167,11 @@ async function draftFromCompose(
       next: 'Rename it, and run the command again. Nothing was written.',
     })
   const conversion = convertCompose(await readCompose(composeFiles), root)
-  const { objects, images, pull, forwards } = conversion
+  const { objects, pull, forwards } = conversion
+  // Kept manifests do not use a Dockerfile that only this conversion would write.
+  const images = [...conversion.images].filter(
+    ([, { dockerfile = '' }]) => !isKept || dirname(dockerfile) !== folder || existsSync(dockerfile),
+  )
   const warnings = isKept
     ? [`${showPath(folder)} is kept as it is; to convert the Compose file again, delete it and the inventory`]
     : [...conversion.warnings]
@@ -155,9 +183,9 @@ async function draftFromCompose(
     ...writeSupplies(conversion, base),
     ...section(
       'images',
-      [...images].map(([key, image]) => writeImage(key, image, base)),
+      images.map(([key, image]) => writeImage(key, image, base)),
     ),
-    ...(pull.length > 0 || images.size === 0 ? [`pull: [${pull.map(writeScalar).join(', ')}]`] : []),
+    ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(writeScalar).join(', ')}]`] : []),
   ])
   return { lines, objects, warnings, files, forwards }
 }

@@ -1,0 +1,71 @@
+/** Converts `depends_on` into an init container, and finds the services that may end instead of becoming ready. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Container } from 'kubernetes-types/core/v1.js'
+import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { readRecipe } from './image.ts'
+import { isHeadless, isJob, listAliases, listConditions, listPorts, mentions } from './network.ts'
+import type { Scope } from './scope.ts'
+
+/**
+ * Compose leaves a service alone when it ends, and a Deployment restarts it. Whether it ends is only in its code, so
+ * this is true of every own program that shows no sign of a server.
+ */
+function mayEnd(scope: Scope, key: string): boolean {
+  const { project } = scope
+  const service = project.services[key] ?? {}
+  const { restart = 'no', healthcheck, command, entrypoint } = service
+  if (/^(always|unless-stopped)$/.test(restart) || healthcheck || listPorts(service).length > 0) return false
+  const others = Object.values(project.services).filter(other => other !== service)
+  const settings = JSON.stringify(others.map(other => [other.environment, other.command]))
+  if ([key, ...listAliases(project, key)].some(host => mentions(settings, host))) return false
+  const recipe = readRecipe({ ...scope, service })
+  if (recipe) return !/^\s*EXPOSE\b/im.test(recipe.text)
+  // Servers such as Redis get their settings as a command.
+  return Boolean(command ?? entrypoint) && listConditions(project, key).length === 0
+}
+
+/** For a service that becomes a Deployment. */
+export function warnOfEnding(scope: Scope): void {
+  const { project, service, key, warn } = scope
+  if (!mayEnd(scope, key)) return
+  const asJob =
+    listConditions(project, key).length > 0
+      ? 'depend on it with `condition: service_completed_successfully`'
+      : `give it \`restart: "no"\`${(service.command ?? service.entrypoint) ? '' : ' and a `command`'}`
+  warn(
+    `it has no port, health check or \`restart: always\`, and became a Deployment, which fails if its program ends. If it is a one-time job, ${asJob}; then delete k8s and the inventory, and run init again`,
+  )
+}
+
+/** The arguments of depends-on.sh. */
+function listWaits(scope: Scope): readonly string[] {
+  const { project, service, hosts, warn } = scope
+  return Object.entries(service.depends_on ?? {}).flatMap(([key, { condition }]) => {
+    const [other, name] = [project.services[key], hosts.of(key.toLowerCase())]
+    if (!other || (other.deploy?.replicas ?? other.scale) === 0) return []
+    const port = listPorts(other).find(({ protocol }) => protocol === 'tcp')?.target
+    if (isJob(project, key))
+      warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails before`)
+    else if (condition !== 'service_healthy') return isHeadless(other) && !mayEnd(scope, key) ? `started:${name}` : []
+    else if (isHeadless(other)) return `healthy:${name}`
+    else if (port) return `healthy:${name}:${port}`
+    return []
+  })
+}
+
+/** The lab builds the image of the waits, from a base that the mirror makes, so that it needs no registry. */
+export function convertDependencies(
+  scope: Scope,
+  { files, images }: { files: Map<string, string>; images: Map<string, ImageEntry> },
+): readonly Container[] {
+  const args = listWaits(scope)
+  if (args.length === 0) return []
+  const image = scope.hosts.of(' depends-on')
+  const [context, dockerfile] = [join(scope.root, 'k8s'), `${image}.Dockerfile`]
+  files.set('depends-on.sh', readFileSync(new URL('./depends-on.sh', import.meta.url), 'utf8'))
+  files.set(dockerfile, 'FROM debian:13-slim\nCOPY depends-on.sh /\nENTRYPOINT ["bash", "/depends-on.sh"]\n')
+  images.set(image, { context, dockerfile: join(context, dockerfile) })
+  const env = [{ name: 'NAMESPACE', valueFrom: { fieldRef: { fieldPath: 'metadata.namespace' } } }]
+  return [{ name: image, image, args: [...args], env }]
+}
