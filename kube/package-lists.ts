@@ -1,7 +1,5 @@
 import { promisify } from 'node:util'
 import { gunzip } from 'node:zlib'
-import pRetry, { AbortError } from 'p-retry'
-import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { compareVersions } from '../engine/resources/dpkg-probe.ts'
 import { minorOf } from './versions.ts'
@@ -40,17 +38,12 @@ export async function fetchPackages(folder: string, signal: AbortSignal): Promis
 const unzip = promisify<Buffer, Buffer>(gunzip)
 
 /** Undefined if the server does not have it. */
-const fetchFile = (url: string, signal: AbortSignal): Promise<Buffer | undefined> =>
-  pRetry(
-    async () => {
-      const answer = await httpGet(url, withTimeout(signal, 30_000))
-      if (answer.status === 404) return undefined
-      if (answer.status >= 500) throw new Error(`${url} answered ${answer.status}`)
-      if (!answer.ok) throw new AbortError(`${url} answered ${answer.status}`)
-      return answer.body
-    },
-    { retries: 3, minTimeout: 200, signal },
-  )
+async function fetchFile(url: string, signal: AbortSignal): Promise<Buffer | undefined> {
+  const { ok, status, body } = await httpGet(url, signal)
+  if (status === 404) return undefined
+  if (!ok) throw new Error(`${url} answered ${status}`)
+  return body
+}
 
 /** `2.3.6-1~debian.12~bookworm` -> `2.3.6`. */
 export const upstreamVersion = (version: string): string => version.replace(/^\d+:/, '').replace(/-[^-]*$/, '')

@@ -4,7 +4,8 @@ import { type Answer, present, unknown } from '../engine/resource/resource.ts'
 import { dpkgProbe, type PackagesState } from '../engine/resources/dpkg-probe.ts'
 import { heading, section } from '../engine/resources/path-state.ts'
 import type { Source } from './source.ts'
-import { isPinned, type Origins, type Vendor, vendors } from './upstream.ts'
+import { type Origins, type Vendor, vendors } from './upstream.ts'
+import { isPinned } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
 export interface Installed {

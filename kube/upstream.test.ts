@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -6,9 +5,6 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { listen } from '../engine/connection/testing/http.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { absent, present, unknown } from '../engine/resource/resource.ts'
-import { fingerprints } from '../engine/resources/openpgp.ts'
-import { suiteNeeds } from '../engine/testing/needs.ts'
-import { writeFolder } from '../engine/testing/scratch.ts'
 import { parsePackages } from './package-lists.ts'
 import {
   type Offer,
@@ -19,8 +15,6 @@ import {
   upstreamVars,
   versionsFrom,
 } from './upstream.ts'
-
-suiteNeeds('gpg')
 
 const key = '-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nbody\n-----END PGP PUBLIC KEY BLOCK-----\n'
 const never = new AbortController().signal
@@ -130,36 +124,6 @@ test('an inventory may name a copy of upstream, or only the key that signs it', 
   const { kubernetes, docker } = originsFrom({ kubernetesFingerprint: 'A', dockerUrl: 'https://copy.internal/docker' })
   expect(kubernetes).toEqual({ ...upstreamOrigins.kubernetes, fingerprint: 'A' })
   expect(docker).toEqual({ ...upstreamOrigins.docker, url: 'https://copy.internal/docker' })
-})
-
-test('replaces an expired key by the same key from the folder of a later minor', async () => {
-  const home = writeFolder()
-  const gpg = (...args: string[]): string =>
-    execFileSync('gpg', ['--homedir', home, '--batch', '--passphrase', '', ...args], {
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'ignore'],
-    })
-  try {
-    const made = ['--faked-system-time', '20200101T000000', '--quick-gen-key', 'k@example.org', 'ed25519', 'sign', '1d']
-    gpg(...made)
-    const expired = gpg('--export', '--armor')
-    const [fingerprint = ''] = fingerprints(expired)
-    gpg('--quick-gen-key', 'other@example.org', 'ed25519', 'sign', '1d')
-    const foreign = gpg('--export', '--armor', 'other@example.org')
-    gpg('--quick-set-expire', fingerprint, '1y')
-    const prolonged = gpg('--export', '--armor', fingerprint)
-    const file = (minor: number) => `/core:/stable:/v1.${minor}/deb/Release.key`
-    const { kubernetes, docker } = origins()
-    const keyed = { docker, kubernetes: { ...kubernetes, fingerprint, keyUrl: `${kubernetes.url}${file(36)}` } }
-    const keyWith = async (found: Record<string, string>) => {
-      files = { '/docker.key': key, [file(36)]: expired, ...found }
-      return (await upstreamSource(never, keyed, ways)).kubernetes.key
-    }
-    expect(await keyWith({ [file(37)]: foreign, [file(38)]: prolonged })).toBe(prolonged)
-    expect(await keyWith({ [file(37)]: expired })).toBe(expired)
-  } finally {
-    execFileSync('gpgconf', ['--homedir', home, '--kill', 'all'])
-  }
 })
 
 const list = readFileSync(new URL('./fixtures/Packages', import.meta.url), 'utf8')

@@ -1,16 +1,12 @@
-import pRetry, { AbortError } from 'p-retry'
-import { withTimeout } from '../engine/connection/failures.ts'
-import { httpGet } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { defineFact } from '../engine/play/fact.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import type { Answer } from '../engine/resource/resource.ts'
-import { checkedKey } from '../engine/resources/apt-repository.ts'
-import { lastExpiry } from '../engine/resources/openpgp.ts'
 import { fetchPackages, newestPatch, type OfferedPackage, type PackageQuery, upstreamVersion } from './package-lists.ts'
 import type { AptOrigin, PackageVersions, Source } from './source.ts'
+import { type KeyUnreadable, readKey } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
 /** A repository's server whose key must still be read. */
@@ -77,86 +73,36 @@ export async function upstreamSource(signal: AbortSignal, origins: Origins, ways
     return { kubernetes: kubernetes.value, docker: docker.value, mirrors: {} }
   const failed = vendors.flatMap((name, i) => {
     const answer = [kubernetes, docker][i]
-    return answer?.status === 'rejected' ? [{ name, ...origins[name], ...explainRequestError(answer.reason) }] : []
+    return answer?.status === 'rejected' ? [{ name, url: origins[name].url, error: answer.reason }] : []
   })
   throw unreadable(failed, ways)
 }
 
-const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortSignal): Promise<AptOrigin> => {
-  const key = await pRetry(() => read(keyUrl, signal), { retries: 3, minTimeout: 200, signal })
-  return {
-    url,
-    fingerprint,
-    key: expiresWithin(key, 0) ? ((await prolonged(keyUrl, fingerprint, signal)) ?? key) : key,
-  }
-}
+const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortSignal): Promise<AptOrigin> => ({
+  url,
+  fingerprint,
+  key: await readKey(keyUrl, fingerprint, signal),
+})
 
-/** Publishers extend a key in place. In its last days, runs look for the extended one. */
-export const renewalDays = 30
-
-/** False for a text that is not a key: the repository's own check reports that. */
-export function expiresWithin(key: string, days: number): boolean {
-  try {
-    const end = lastExpiry(key)
-    return end !== undefined && end.getTime() < Date.now() + days * 86_400_000
-  } catch {
-    return false
-  }
-}
-
-const laterMinors = 3
-
-/**
- * Finds the same key in the folder of a later minor. One key signs all minors of Kubernetes, and its expiry is extended
- * in place, but not in the folders of minors that get no more packages (kubernetes/release#3818).
- */
-async function prolonged(keyUrl: string, pinned: string, signal: AbortSignal): Promise<string | undefined> {
-  const [, before, number, after] = /^(.*\/v1\.)(\d+)(\/.*)$/.exec(keyUrl) ?? []
-  if (number === undefined) return undefined
-  for (let later = 1; later <= laterMinors; later++) {
-    const key = await read(`${before}${Number(number) + later}${after}`, signal).catch(() => undefined)
-    if (key !== undefined && !expiresWithin(key, 0) && isPinned(key, pinned)) return key
-  }
-  return undefined
-}
-
-interface Unread extends KeyedOrigin {
+interface Unread {
   readonly name: Vendor
-  readonly cause: string
-  readonly next: string
+  readonly url: string
+  readonly error: KeyUnreadable
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
 function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
-  const look = [...new Set(failed.map(({ next }) => next))].join(' ')
+  const look = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({
     code: 'upstream-key-unreadable',
     message: `The ${failed.length > 1 ? 'keys' : 'key'} of ${failed.map(({ url }) => url).join(' and ')} cannot be read.`,
-    place: failed.map(({ keyUrl }) => keyUrl).join('\n'),
-    cause: [...new Set(failed.map(({ cause }) => cause))].join('; '),
+    place: failed.map(({ error }) => error.url).join('\n'),
+    cause: [...new Set(failed.map(({ error }) => error.message))].join('; '),
     next: mirror
       ? `${look} Or use an inventory with \`source: mirror\`, which needs no internet.`
       : `${look} If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
   })
-}
-
-async function read(url: string, signal: AbortSignal): Promise<string> {
-  const answer = await httpGet(url, withTimeout(signal, 15_000))
-  const text = answer.body.toString()
-  if (answer.status >= 500) throw new Error(`it answered ${answer.status}`)
-  if (!answer.ok) throw new AbortError(`it answered ${answer.status}`)
-  if (/^\s*</.test(text)) throw new AbortError('the response is a web page, perhaps the login page of this network')
-  if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new AbortError('the answer is not an OpenPGP key')
-  return text
-}
-
-export function isPinned(key: string, pinned: string): boolean {
-  try {
-    return checkedKey('kubernetes', key, pinned) === key
-  } catch {
-    return false
-  }
 }
 
 /** Repositories have separate packages for each of these. */
@@ -192,7 +138,8 @@ export async function upstreamOffer(
       try {
         return await fetchPackages(`${base}/${folder}`, signal)
       } catch (error) {
-        signal.throwIfAborted()
+        // A list that is too slow counts as unread.
+        if (signal.reason?.name !== 'TimeoutError') signal.throwIfAborted()
         causes.push(explainRequestError(error).cause)
       }
     }

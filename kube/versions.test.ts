@@ -8,14 +8,25 @@ it.each(Object.entries(versions))('%s has a version and an end of support', (_, 
   expect(product.dateFrom).not.toBe('')
 })
 
-it('warns from sixty days before the end of support', () => {
-  const product = { thing: { version: '1.0.0', supportEnds: '2027-03-31', dateFrom: 'its makers' } }
-  expect(endOfLifeWarnings(new Date('2027-01-15'), product)).toEqual([])
-  expect(endOfLifeWarnings(new Date('2027-03-01'), product)).toEqual([
-    expect.stringContaining('ends on 2027-03-31, in 31 days'),
-  ])
-  expect(endOfLifeWarnings(new Date('2027-03-31T12:00:00Z'), product)).toEqual([expect.stringContaining('in 1 days')])
-  expect(endOfLifeWarnings(new Date('2027-04-02'), product)).toEqual([expect.stringContaining('ended on 2027-03-31')])
+const onEc2 = { provider: 'ec2', source: 'upstream', kubernetes: versions.kubernetes.version } as const
+const afterAll = new Date('2040-01-01')
+
+it('warns from sixty days before the end of support, with the way to upgrade', () => {
+  const end = Date.parse(versions.kubernetes.supportEnds)
+  const at = (days: number) =>
+    endOfLifeWarnings(new Date(end + days * 86_400_000), onEc2).filter(text => text.includes('Kubernetes'))
+  expect(at(-60)).toEqual([])
+  expect(at(-59)).toEqual([expect.stringMatching(/ ends on .*kubernetes: \{ version: 1\.37\.\d+ \}/)])
+  expect(at(0.5)).toEqual([expect.stringContaining(' ends on ')])
+  expect(at(1)).toEqual([expect.stringContaining(' ended on ')])
+})
+
+it('names only what the lab runs, in at most two lines', () => {
+  const local = endOfLifeWarnings(afterAll, { ...onEc2, provider: 'local', source: 'mirror' })
+  expect(local).toEqual([expect.stringContaining('Kubernetes'), expect.stringMatching(/runc.*linux.*update andamio/)])
+  expect(endOfLifeWarnings(afterAll, onEc2).join()).not.toMatch(/linux|debian|runc|versions\.ts/)
+  expect(endOfLifeWarnings(afterAll, { ...onEc2, kubernetes: '1.37.3' }).join()).not.toContain('Kubernetes')
+  expect(endOfLifeWarnings(afterAll, { ...onEc2, kubernetes: undefined })).toEqual([])
 })
 
 it('uses only combinations that upstream tests', () => {

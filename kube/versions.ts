@@ -106,15 +106,40 @@ export const officialImages: Readonly<Record<string, string>> = {
 const day = 24 * 60 * 60 * 1000
 const nearDays = 60
 
-/** One line for every version whose support has ended at `now`, or ends within 60 days. */
-export function endOfLifeWarnings(
-  now: Date,
-  products: Readonly<Record<string, Product>> = versions,
-): readonly string[] {
-  return Object.entries(products).flatMap(([name, { version, supportEnds, dateFrom }]) => {
-    const days = Math.ceil((Date.parse(supportEnds) + day - now.getTime()) / day)
-    if (days > nearDays) return []
-    const when = days <= 0 ? `ended on ${supportEnds}` : `ends on ${supportEnds}, in ${days} days`
-    return [`Support for ${name} ${version} ${when} (${dateFrom}). Move on: kube/versions.ts.`]
-  })
+/** What decides the products that a lab runs. */
+export interface LabProducts {
+  readonly provider: string
+  readonly source: 'mirror' | 'upstream'
+  /** Undefined for an inventory without a cluster. */
+  readonly kubernetes: string | undefined
 }
+
+/** etcd, CoreDNS and pause come with Kubernetes, and upstream's runc with containerd. */
+const otherProducts = ({ provider, source, kubernetes }: LabProducts): readonly (keyof typeof versions)[] => [
+  ...(kubernetes ? (['containerd', 'cniPlugins', 'flannel'] as const) : []),
+  ...(kubernetes && source === 'mirror' ? (['runc', 'node'] as const) : []),
+  ...(provider === 'local' ? (['linux'] as const) : []),
+  ...(provider === 'local' || provider === 'docker' ? (['debian'] as const) : []),
+]
+
+/** For what the lab runs, from 60 days before the end of its support: one line for Kubernetes, one for all else. */
+export function endOfLifeWarnings(now: Date, lab: LabProducts): readonly string[] {
+  const daysLeft = ({ supportEnds }: Product): number => (Date.parse(supportEnds) + day - now.getTime()) / day
+  const isNear = (product: Product): boolean => daysLeft(product) <= nearDays
+  const describeEnd = (product: Product): string =>
+    `${daysLeft(product) <= 0 ? 'ended' : 'ends'} on ${product.supportEnds}`
+  const warnings: string[] = []
+  const minor = minorOf(versions.kubernetes.version)
+  if (lab.kubernetes && minorOf(lab.kubernetes) === minor && isNear(versions.kubernetes)) {
+    const later = mirroredPatches.find(patch => minorOf(patch) !== minor)
+    const next = later ? `To upgrade it, set vars: { kubernetes: { version: ${later} } } and run up.` : update
+    warnings.push(`Support for Kubernetes ${minor} ${describeEnd(versions.kubernetes)}. The lab keeps working. ${next}`)
+  }
+  const others = otherProducts(lab)
+    .filter(name => isNear(versions[name]))
+    .map(name => `for ${name} ${versions[name].version} ${describeEnd(versions[name])}`)
+  if (others.length > 0) warnings.push(`Support ${others.join(', ')}. The lab keeps working. ${update}`)
+  return warnings
+}
+
+const update = 'For newer versions, update andamio.'

@@ -1,6 +1,8 @@
-import { createServer } from 'node:http'
-import { afterAll, expect, test } from 'vitest'
-import { httpGet } from './http-get.ts'
+import { promises as dns } from 'node:dns'
+import { createServer, type RequestListener } from 'node:http'
+import { afterAll, expect, test, vi } from 'vitest'
+import { httpGet, httpStream } from './http-get.ts'
+import { serve } from './testing/http.ts'
 import { bindPort } from './testing/port.ts'
 
 const server = createServer(({ url }, response) => {
@@ -31,4 +33,61 @@ test('returns the status of a missing file', async () => {
 
 test('gives up on a body that never ends', async () => {
   await expect(get('/endless', AbortSignal.timeout(100))).rejects.toThrow('aborted')
+})
+
+const never = new AbortController().signal
+const status =
+  (code: number): RequestListener =>
+  (_, response) =>
+    response.writeHead(code).end('text')
+
+/** A server that gives these answers in turn. `left` are those that nobody has asked for. */
+async function answering(...left: RequestListener[]) {
+  return { left, url: await serve((request, response) => left.shift()?.(request, response)) }
+}
+
+test('tries again after a server error, a reset and a body that is cut short', async () => {
+  const { url } = await answering(
+    status(503),
+    ({ socket }) => socket.destroy(),
+    ({ socket }, response) => response.writeHead(200, { 'content-length': 9 }).write('te', () => socket.destroy()),
+    status(200),
+  )
+  expect(await httpGet(url, never)).toMatchObject({ status: 200, body: Buffer.from('text') })
+  const streamed = await answering(status(502), status(200))
+  expect((await httpStream(streamed.url, never)).resume().statusCode).toBe(200)
+})
+
+test.each([
+  [403, 1],
+  [429, 1],
+  [503, 5],
+])('returns %d after %d requests', async (code, requests) => {
+  const { url, left } = await answering(...Array(9).fill(status(code)))
+  expect(await httpGet(url, never)).toMatchObject({ status: code, ok: false })
+  expect(9 - left.length).toBe(requests)
+})
+
+test('tries a silent server twice, and says so', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  const { url, left } = await answering(...Array(9).fill(() => vi.advanceTimersByTime(20_000)))
+  await expect(httpGet(url, never)).rejects.toThrow('no response for 20 s')
+  expect(9 - left.length).toBe(2)
+})
+
+test('waits for a slow server as long as something arrives', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  const slowRedirect: RequestListener = (_, response) => {
+    vi.advanceTimersByTime(15_000)
+    response.writeHead(302, { location: '/' }).end()
+  }
+  const { url } = await answering(slowRedirect, slowRedirect, slowRedirect, status(200), status(404))
+  expect(await httpGet(url, never)).toMatchObject({ status: 200 })
+})
+
+test('requests to one server share the lookup of its name', async () => {
+  const lookup = vi.spyOn(dns, 'lookup')
+  const all = await Promise.all([1, 2, 3].map(() => httpGet(`http://localhost:${port}/key`, never)))
+  expect(all.map(({ status }) => status)).toEqual([200, 200, 200])
+  expect(lookup).toHaveBeenCalledTimes(1)
 })

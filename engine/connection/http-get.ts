@@ -1,11 +1,21 @@
+// Requests of this machine to servers outside the lab. All have the same retries and time limits.
+import { promises as dns, type LookupAddress } from 'node:dns'
 import { readFile } from 'node:fs/promises'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { buffer } from 'node:stream/consumers'
+import type { LookupFunction } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
 import { unlessAborted } from './failures.ts'
 import { createProxyAgent, findProxy, ProxyRefused } from './proxy.ts'
 
 const maxRedirects = 10
+/** An attempt ends when nothing has arrived for this long, so a slow line gets the time that it needs. */
+const silenceSeconds = 20
+/** For a server that never stops sending. */
+const attemptSeconds = 600
+const retries = 4
+/** No retry starts later, so a silent server gets two attempts. */
+const retrySeconds = 30
 
 export interface HttpOptions {
   readonly method?: 'GET' | 'HEAD'
@@ -25,21 +35,86 @@ export interface HttpResponse {
   readonly body: Buffer
 }
 
-/** Downloads a small file. */
-export async function httpGet(url: string, signal: AbortSignal, options?: HttpOptions): Promise<HttpResponse> {
-  const response = await httpStream(url, signal, options)
-  const { statusCode: status = 0, headers } = response
-  return { status, ok: status < 300, headers, body: await buffer(response) }
+/** Downloads a small file. If a server error outlasts the retries, it is returned like any other status. */
+export const httpGet = (url: string, signal: AbortSignal, options: HttpOptions = {}): Promise<HttpResponse> =>
+  request(url, signal, options, async (response, heard) => {
+    const chunks: Buffer[] = []
+    for await (const chunk of response) {
+      heard()
+      chunks.push(chunk)
+    }
+    const { statusCode: status = 0, headers } = response
+    return { status, ok: status < 300, headers, body: Buffer.concat(chunks) }
+  })
+
+/** Like `httpGet`, up to the headers. The body is the caller's to read, and ends only with `signal`. */
+export const httpStream = (url: string, signal: AbortSignal, options: HttpOptions = {}): Promise<IncomingMessage> =>
+  request(url, signal, options, async response => response)
+
+type Read<T> = (response: IncomingMessage, heard: () => void) => Promise<T>
+
+async function request<T>(url: string, signal: AbortSignal, options: HttpOptions, read: Read<T>): Promise<T> {
+  const ends = performance.now() + retrySeconds * 1000
+  for (let retry = 0; ; retry++) {
+    const mayRetry = (): boolean => retry < retries && performance.now() < ends && !signal.aborted
+    const { stalled, heard, stop } = watchProgress()
+    try {
+      const response = await send(url, anyOf(signal, stalled), options, heard)
+      if (!isBusy(response.statusCode) || !mayRetry()) return await read(response, heard)
+      response.destroy()
+    } catch (error) {
+      if (stalled.aborted && !mayRetry()) throw stalled.reason
+      if (!stalled.aborted && !(isTransient(error) && mayRetry())) throw error
+    } finally {
+      stop()
+    }
+    await sleep(200 * 2 ** retry, undefined, { signal })
+  }
+}
+
+const isBusy = (status = 0): boolean => status === 408 || status >= 500
+
+/** A wrong certificate, name or login stays wrong. */
+const isTransient = (error: unknown): boolean =>
+  error instanceof ProxyRefused
+    ? isBusy(error.status)
+    : /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)UNREACH)$/.test((error as NodeJS.ErrnoException).code ?? '')
+
+function watchProgress(): { readonly stalled: AbortSignal; heard(): void; stop(): void } {
+  const stalled = new AbortController()
+  const after = (seconds: number, why: string) =>
+    setTimeout(() => stalled.abort(new Error(`${why} ${seconds} s`)), seconds * 1000)
+  const [silence, limit] = [after(silenceSeconds, 'no response for'), after(attemptSeconds, 'timed out after')]
+  return { stalled: stalled.signal, heard: () => silence.refresh(), stop: () => [silence, limit].forEach(clearTimeout) }
+}
+
+/** Keeps its sources alive: `AbortSignal.any` refers to them weakly, and Node 20 would collect a caller's timeout. */
+function anyOf(signal: AbortSignal, other: AbortSignal): AbortSignal {
+  return Object.assign(AbortSignal.any([signal, other]), { sources: [signal, other] })
+}
+
+const lookups = new Map<string, Promise<LookupAddress[]>>()
+
+/** Node resolves two names at a time, so requests to one server share their lookup. */
+const lookup: LookupFunction = (hostname, options, done) => {
+  const found =
+    lookups.get(hostname) ?? dns.lookup(hostname, { ...options, all: true }).finally(() => lookups.delete(hostname))
+  lookups.set(hostname, found)
+  found.then(
+    all => (options.all ? done(null, all) : done(null, all[0]?.address ?? '', all[0]?.family)),
+    error => done(error, []),
+  )
 }
 
 /**
  * Sends a request through this machine's proxy, and follows redirects. Node 20's `fetch` knows no proxy, and compiling
  * its WebAssembly parser raises the peak memory of a run by about 40 MB.
  */
-export async function httpStream(
+async function send(
   url: string,
   signal: AbortSignal,
-  options: HttpOptions = {},
+  options: HttpOptions,
+  heard: () => void,
 ): Promise<IncomingMessage> {
   const { method = 'GET', accept = '*/*', authorization, direct } = options
   const agent = direct ? undefined : await createProxyAgent()
@@ -51,10 +126,11 @@ export async function httpStream(
     const login = authorization && target.origin === origin ? { authorization } : {}
     const headers = { 'user-agent': 'andamio', accept, ...login }
     const sending = new Promise<IncomingMessage>((resolve, reject) => {
-      get(target, { method, signal, headers, agent, ...tls }, resolve).on('error', reject)
+      get(target, { method, signal, headers, agent, lookup, ...tls }, resolve).on('error', reject)
     })
     // A request that still waits for its tunnel does not react to the signal.
     const response = await unlessAborted(signal, sending, late => late.destroy())
+    heard()
     const { statusCode: status = 0 } = response
     const proxy = status === 407 && (await findProxy(target))
     const location = status >= 300 && status < 400 ? response.headers.location : undefined

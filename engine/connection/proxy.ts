@@ -2,14 +2,17 @@
 import { once } from 'node:events'
 import type { Agent, ClientRequest } from 'node:http'
 import type { AgentOptions } from 'node:https'
-import { connect, isIPv6, type Socket } from 'node:net'
+import { connect, isIPv6, type Socket, setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { unescape as decode } from 'node:querystring'
 import type { AgentConnectOpts } from 'agent-base'
 import { getProxyForUrl } from 'proxy-from-env'
 import { Secret } from '../shell/secret.ts'
 import { withTimeout } from './failures.ts'
 
-const connectMs = 3000
+// Node gives up each address of a server but the last after 250 ms, which is less than a round trip on a slow line.
+setDefaultAutoSelectFamilyAttemptTimeout(2000)
+
+const connectMs = 5000
 const tunnelMs = 10_000
 
 let warn = (text: string): unknown => process.stderr.write(`${text}\n`)
@@ -110,12 +113,14 @@ async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConne
 
 export class ProxyRefused extends Error {
   readonly code = 'ERR_PROXY_TUNNEL'
+  readonly status: number
 
   constructor(proxy: URL, host: string, status: number) {
     // tinyproxy answers a wrong password with 401.
     const isLogin = status === 407 || status === 401
     const login = proxy.username ? 'refuses the user or password' : 'requires a login'
     super(`the proxy ${proxy.host} ${isLogin ? login : `does not connect to ${host}`} (HTTP ${status})`)
+    this.status = status
   }
 }
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { HostShell } from '../resource/host-shell.ts'
-import { sh } from '../shell/sh.ts'
+import { raw, sh } from '../shell/sh.ts'
 
 /** Unattended upgrades hold the lock for minutes on a first boot. */
 const limitSeconds = 600
@@ -29,15 +29,40 @@ export interface AptResult {
 
 /** Runs `apt-get` and waits for apt's locks, reporting their holder. Returns status and output. */
 export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
-  const attempt = (retries: number) =>
-    withRetries(on, sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`, what)
+  const command = (retries: number) => sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`
   // apt retries silently, for minutes, so the cause is reported first.
-  const result = await attempt(0)
-  const [, url = '', cause] = (result.code !== 0 && fetchFailed.exec(result.output)) || []
-  if (cause === undefined || /^404 /.test(cause)) return result
-  on.waiting('the package servers', 1800, cause)
-  if (url.endsWith('.deb') && /^(Hash Sum mismatch|File has unexpected size)/.test(cause)) await replaceLists(on, url)
-  return attempt(5)
+  const result = await withRetries(on, limitOnEc2(command(0), args[0] === 'update'), what)
+  if (result.code === 0) return result
+  const [, url = '', cause] = fetchFailed.exec(result.output) ?? []
+  if (result.code === timedOut || regionalFailure.test(result.output)) await leaveRegionalMirror(on)
+  else if (cause === undefined || /^404 /.test(cause)) return result
+  else on.waiting('the package servers', 1800, cause)
+  if (url.endsWith('.deb') && /^(Hash Sum mismatch|File has unexpected size)/.test(cause ?? ''))
+    await replaceLists(on, url)
+  return withRetries(on, command(5), what)
+}
+
+/** Ubuntu's images for EC2 use a mirror of their region, which at times stalls or answers 503 for hours. */
+const regionalMirror = '//[a-z0-9-]+\\.ec2\\.((archive|ports)\\.ubuntu\\.com)'
+const regionalFailure = new RegExp(`^E: Failed to fetch https?:${regionalMirror}\\S* +(?! |404 )`, 'm')
+const regionalSources = sh`grep -lsE ${`^[^#]*${regionalMirror}`} /etc/apt/sources.list /etc/apt/sources.list.d/*.sources`
+/** The status of timeout(1). */
+const timedOut = 124
+
+/** With such a mirror, the downloads come first and have a time limit. dpkg is never interrupted. */
+const limitOnEc2 = (command: string, onlyDownloads: boolean): string => `{
+if [ -z "$(${regionalSources})" ]; then ${command}
+else timeout 180 ${command.replace('apt-get', 'apt-get -o APT::Get::Download-Only=true')}${onlyDownloads ? '' : ` && ${command}`}
+fi; }`
+
+/** Moves the host to Ubuntu's main archive, if that answers. Each source file keeps a copy, `*.andamio.orig`. */
+async function leaveRegionalMirror(on: HostShell): Promise<void> {
+  on.waiting("Ubuntu's main archive", 1800, 'the mirror of this region fails')
+  const script = sh`{ files=$(${raw(regionalSources)})
+[ -n "$files" ] && sed -E -i.andamio.orig ${`s,${regionalMirror},//\\1,g`} $files &&
+  apt-get ${settings} -o APT::Update::Error-Mode=any -o APT::Get::List-Cleanup=0 update ||
+  { for file in $files; do mv "$file.andamio.orig" "$file"; done; false; }; }`
+  await withRetries(on, script, "switch to Ubuntu's main archive")
 }
 
 /** apt keeps its lists if those of the server are older, as the mirror's are after the rollback of an upgrade. */

@@ -30,6 +30,8 @@ const index = z.object({
   ca: z.string(),
   /** Path of the API server's EncryptionConfiguration. Earlier releases did not record it. */
   encryptionFile: z.string().optional(),
+  /** Earlier releases did not record it, and had the default. */
+  serviceSubnet: z.cidrv4().optional(),
   /** Address of the NFS server, which volumes name. Its export is the last of `volumes`. */
   storageAddress: z.string().optional(),
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),

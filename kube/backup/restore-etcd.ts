@@ -5,6 +5,7 @@ import type { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdCaFiles, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
+import { pullScript } from '../kubeadm/images-pulled.ts'
 import { clearNodeScript } from '../kubeadm/wipe.ts'
 import { companionsOf, etcdImage } from '../versions.ts'
 import { type Backup, controlPlaneSection, readSection } from './archive.ts'
@@ -16,8 +17,7 @@ const stage = `${ours}/restore`
 
 /** Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image. */
 const inImageScript = (image: string): string => sh`
-ctr --namespace k8s.io images list --quiet | grep -qxF ${image} ||
-  ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${image} >/dev/null
+ctr --namespace k8s.io images list --quiet | grep -qxF ${image} || ${raw(pullScript(image))}
 exec_in_image() {
   program=$1; shift
   exec ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stage},dst=${stage},options=rbind:rw`} \

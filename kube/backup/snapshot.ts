@@ -4,6 +4,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../control-plane/etcd.ts'
 import { encryptionFileScript, saveEncryptionScript, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
+import { parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.ts'
 import { type Contents, controlPlaneSection } from './archive.ts'
 import { copyOutput, packFolder } from './folders.ts'
 
@@ -30,15 +31,21 @@ alarms=$(etcdctl alarm list) || exit
 member=$(etcdctl endpoint status --write-out fields | sed -n 's/^"MemberID" : //p')
 echo "$alarms" | sed -n "s/^memberID:$member alarm://p"`
 
-/** Reads only. Prints a line with the version of Kubernetes, one with the path of the Secrets' key, then the CA. */
+const apiServerManifest = `${nodePaths().manifests}/kube-apiserver.yaml`
+
+/** Reads only. Prints a line each for the version of Kubernetes, the path of the Secrets' key and the Service range, then the CA. */
 export const identityScript = sh`
-sed -n 's/^ *image: .*kube-apiserver:v//p' ${nodePaths().manifests}/kube-apiserver.yaml || exit
+sed -n 's/^ *image: .*kube-apiserver:v//p' ${apiServerManifest} || exit
 echo "$(${raw(encryptionFileScript)})"
+echo "$(grep -m 1 -E ${serviceSubnetLine} ${apiServerManifest})"
 cat ${nodePaths().ca}`
 
-export function parseIdentity(output: string): Pick<Contents, 'kubernetesVersion' | 'encryptionFile' | 'ca'> {
-  const [kubernetesVersion = '', encryptionFile, ...ca] = output.split('\n')
-  return { kubernetesVersion, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
+type Identity = Pick<Contents, 'kubernetesVersion' | 'encryptionFile' | 'serviceSubnet' | 'ca'>
+
+export function parseIdentity(output: string): Identity {
+  const [kubernetesVersion = '', encryptionFile, flag = '', ...ca] = output.split('\n')
+  const serviceSubnet = parseServiceSubnet(flag)
+  return { kubernetesVersion, serviceSubnet, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
 }
 
 const work = `${nodePaths().ours}/backup`

@@ -4,7 +4,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
 import type { Difference } from '../kubeadm/compare.ts'
 import { type Component, endpointOf, initConfig, type NodePaths, type NodeSettings } from '../kubeadm/config.ts'
-import { apiServiceAddress } from '../nodes/pod-network.ts'
+import { apiServiceAddress, defaultServiceSubnet } from '../nodes/service-subnet.ts'
 import { type Files, filesScript } from '../nodes/target.ts'
 
 /** A certificate that kubeadm issues on a control plane: a pair of files in pki/, or a part of a kubeconfig. */
@@ -125,10 +125,10 @@ export function compareCredential(
 }
 
 /** As `GetAPIServerAltNames` in kubeadm. */
-const servingNames = ({ host, address, certSANs = [] }: NodeSettings): readonly string[] =>
+const servingNames = ({ host, address, serviceSubnet, certSANs = [] }: NodeSettings): readonly string[] =>
   sortNames([
     ...['kubernetes', 'kubernetes.default', 'kubernetes.default.svc', 'kubernetes.default.svc.cluster.local'],
-    ...[host, address, apiServiceAddress, ...certSANs],
+    ...[host, address, apiServiceAddress(serviceSubnet ?? defaultServiceSubnet), ...certSANs],
   ])
 
 const compareNames = (file: string, actual: readonly string[], desired: readonly string[]): readonly Difference[] =>

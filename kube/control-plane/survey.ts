@@ -7,6 +7,7 @@ import { controlPlaneGroup, proxyPort } from '../api/cluster.ts'
 import { componentsMark, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
 import { recordOf } from '../kubeadm/render.ts'
+import { defaultServiceSubnet, parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.ts'
 import { filesScript, parseFiles } from '../nodes/target.ts'
 import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
 import { type EtcdData, etcdDataScript, parseEtcdData } from './etcd-data.ts'
@@ -34,6 +35,8 @@ export interface Evidence extends EtcdData {
   readonly encrypts: boolean
   readonly keys: readonly string[]
   readonly sharedFiles: readonly string[]
+  /** By the configuration that we gave kubeadm, or else by the API server's manifest, which users may edit. */
+  readonly serviceSubnet?: string | undefined
 }
 
 export const evidenceScript = (paths: NodePaths = nodePaths()): string => sh`
@@ -41,7 +44,7 @@ for file in ${[...flagFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then
 ${raw(etcdDataScript(paths))}
 ${raw(filesScript([paths.ca]))}
 ${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
-${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsMark}|${paths.encryption}`))}
+${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsMark}|${paths.encryption}|${serviceSubnetLine}`))}
 ${raw(filesScript([paths.encryption], keyNameLine))}
 dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
 
@@ -55,6 +58,7 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
   const text = (path: string): string => files.get(path) ?? ''
   const exists = (path: string): boolean => text('exists').split('\n').includes(path)
   const [admin, config] = [text(paths.adminConf), text(paths.initConfig)]
+  const apiServer = text(`${paths.manifests}/kube-apiserver.yaml`)
   return {
     cluster: (/^ {2}name: "?([^"\s]+)/m.exec(admin) ?? /^clusterName: "?([^"\s]+)/m.exec(config))?.[1],
     ...parseEtcdData(files, paths),
@@ -67,9 +71,10 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
     isAdopted: exists(recordOf('kubelet', paths)),
     hasProxy: exists(paths.apiProxy),
     usesProxy: admin.includes(`:${proxyPort}\n`),
-    encrypts: (config + text(`${paths.manifests}/kube-apiserver.yaml`)).includes(paths.encryption),
+    encrypts: (config + apiServer).includes(paths.encryption),
     keys: parseKeyNames(text(paths.encryption)),
     sharedFiles: sharedFiles.filter(exists),
+    serviceSubnet: config ? (parseServiceSubnet(config) ?? defaultServiceSubnet) : parseServiceSubnet(apiServer),
   }
 }
 

@@ -5,6 +5,7 @@ import type { Failure, Json } from '../../engine/report/events.ts'
 import { type Eventual, known, Late } from '../../engine/resource/late.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort, proxyPort } from '../api/cluster.ts'
+import { defaultServiceSubnet } from '../nodes/service-subnet.ts'
 import { companionsOf } from '../versions.ts'
 
 /** Command line flags without their dashes. */
@@ -17,6 +18,8 @@ export interface NodeSettings {
   /** Address at which the other nodes reach this one. */
   readonly address: string
   readonly podSubnet: string
+  /** Default: kubeadm's. */
+  readonly serviceSubnet?: string
   /** Version of the kubeadm that reads this: `1.36.3`. */
   readonly kubernetesVersion: string
   /** Default: the one that belongs to that version. */
@@ -153,6 +156,7 @@ function clusterConfiguration(settings: NodeSettings): object {
   const controller = isHighlyAvailable || settings.etcdServers ? noProfiling : { ...noProfiling, 'leader-elect': false }
   const readiness = isHighlyAvailable ? patientReadiness : {}
   const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
+  const { serviceSubnet = defaultServiceSubnet } = settings
   const { coredns } = companionsOf(kubernetesVersion)
   const mounts = [...(encryption ? [dirname(nodePaths().encryption)] : []), ...(settings.apiServerMounts ?? [])]
   return {
@@ -161,7 +165,7 @@ function clusterConfiguration(settings: NodeSettings): object {
     clusterName: lab,
     kubernetesVersion: `v${kubernetesVersion}`,
     ...(isHighlyAvailable && { controlPlaneEndpoint: endpointOf(settings) }),
-    networking: { podSubnet },
+    networking: { podSubnet, ...(serviceSubnet !== defaultServiceSubnet && { serviceSubnet }) },
     apiServer: {
       extraArgs: extraArgs({ ...noProfiling, ...readiness, ...encrypting, ...flags.apiServer }),
       extraVolumes: mounts.map(path => ({

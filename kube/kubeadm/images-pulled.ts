@@ -1,7 +1,8 @@
+import { AndamioError } from '../../engine/errors.ts'
 import { type Eventual, known, Late } from '../../engine/resource/late.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import { type Absent, absent, type Present, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { raw, sh } from '../../engine/shell/sh.ts'
+import { sh } from '../../engine/shell/sh.ts'
 
 /** Names of the images on the host. */
 type Pulled = readonly string[]
@@ -47,7 +48,7 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
       const wanted = missing(is)
       for (const [index, name] of wanted.entries()) {
         on.waiting(`image ${name}`, pullLimitSeconds, `${index + 1} of ${wanted.length}`)
-        await on.run(sh`${raw(pull)} ${name} >/dev/null`, { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds })
+        await on.run(pullScript(name), { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds }).catch(explainPull)
       }
       // As containerd does for the kubelet: see its configuration.
       await on.run('sync -f /var/lib/containerd', { what: 'bring the images to the disk', timeoutSeconds: 300 })
@@ -55,5 +56,22 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
   }
 }
 
-const pullLimitSeconds = 600
-const pull = 'ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d'
+const pullLimitSeconds = 1800
+
+/** containerd's words for a registry that has answered, and will answer the same again. */
+const refusal = ': not found|40[13] (Unauthorized|Forbidden)|429 Too Many|pull access denied'
+
+/** Tries five times, as the kubelet would go on trying. containerd keeps the layers that it has, also partial ones. */
+export const pullScript = (image: string): string => sh`for pause in 1 2 4 8 last; do
+  error=$(timeout 600 ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${image} 2>&1 >/dev/null) && break
+  if [ $pause = last ] || echo "$error" | tail -n 1 | grep -qE ${refusal}; then echo "$error" >&2; exit 1; fi
+  sleep $pause
+done`
+
+function explainPull(error: unknown): never {
+  if (!(error instanceof AndamioError) || error.failure.code !== 'command-failed') throw error
+  const next = new RegExp(refusal).test(error.failure.stderr?.at(-1) ?? '')
+    ? 'The registry lacks the image, or refuses this host. Give it a mirror or a login in upstream.registries (docs/guides/network.md).'
+    : "Check the host's connection and free disk space, then run again. Behind a proxy, set upstream.proxy (docs/guides/network.md)."
+  throw new AndamioError({ ...error.failure, next }, error.exit, { cause: error })
+}

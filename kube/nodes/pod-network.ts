@@ -2,10 +2,6 @@
 export const podSubnet = '10.244.0.0/16'
 /** Size of each node's part: /24, the default of kube-controller-manager (`--node-cidr-mask-size-ipv4`). */
 export const mostNodes = 256
-/** Addresses of services: kubeadm's default. */
-export const serviceSubnet = '10.96.0.0/12'
-/** The first of them, which the Service `kubernetes` has. */
-export const apiServiceAddress = '10.96.0.1'
 
 /**
  * Shell commands that remove what Flannel and the plugins leave on a former node, because `kubeadm reset` does not. A

@@ -88,8 +88,13 @@ async function authorize(
   return `Bearer ${parseToken(textOf(response, url.origin), url).text}`
 }
 
+/** A registry denies a private image in JSON, and registry.k8s.io has none. */
+export class AddressRefused extends Error {}
+
 function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {
+  const isPage = headers['content-type']?.includes('html')
+  if (status === 403 && (isPage || server === registryUrl('registry.k8s.io'))) throw new AddressRefused(server)
   if (!ok) throw new RegistryError(server, { status, headers, body: '' })
-  if (headers['content-type']?.includes('html')) throw new Error('the response is a web page')
+  if (isPage) throw new Error('the response is a web page')
   return body.toString()
 }

@@ -6,8 +6,8 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import type { SizeOf } from '../../engine/inventory/provider-fields.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { ec2Needs } from '../../providers/ec2/needs.ts'
-import { networkNeeds } from './lab-needs.ts'
 import { portNeeds } from './lab-ports.ts'
+import { networkNeeds } from './network-needs.ts'
 import * as roles from './roles.ts'
 
 const roleVars = Object.fromEntries(Object.values(roles).map(role => [role.name, role.vars]))

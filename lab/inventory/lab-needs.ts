@@ -1,15 +1,16 @@
-import { isIPv4, isIPv6 } from 'node:net'
+import { isIPv6 } from 'node:net'
 import { AndamioError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import { givenVars, inventoryView, type Role, resolveVars } from '../../engine/play/role.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { counted } from '../../engine/report/text.ts'
-import { overlaps } from '../../engine/state/subnet.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
-import { mostNodes, podSubnet, serviceSubnet } from '../../kube/nodes/pod-network.ts'
+import { mostNodes, podSubnet } from '../../kube/nodes/pod-network.ts'
+import { desiredVersion } from '../../kube/source.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
+import { endOfLifeWarnings } from '../../kube/versions.ts'
 import { ec2Needs } from '../../providers/ec2/needs.ts'
 import { configOf, loginOf, refuseMissingKeys, refuseUnplaced } from '../../providers/static/static.ts'
 import { refuseOddMachines } from '../../providers/vagrant/needs.ts'
@@ -17,6 +18,7 @@ import { controlPlaneNeeds, versionNeeds } from './control-plane-needs.ts'
 import { appNeeds } from './lab-apps.ts'
 import { portNeeds } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
+import { networkNeeds } from './network-needs.ts'
 import * as roles from './roles.ts'
 
 /**
@@ -172,6 +174,13 @@ function storageNeeds(lab: LabHosts, refuse: RefuseHost, users: readonly UsedSys
   )
 }
 
+/** Warnings about the ends of support of what this lab runs. */
+export function supportWarnings(lab: LabHosts): readonly string[] {
+  const hasCluster = (lab.groups.get(controlPlaneGroup) ?? []).length > 0
+  const kubernetes = hasCluster ? desiredVersion(inventoryView(lab, '')) : undefined
+  return endOfLifeWarnings(new Date(), { provider: lab.provider, source: lab.source, kubernetes })
+}
+
 /** All checks of an inventory beyond its schema. */
 export const inventoryNeeds =
   (steps: readonly Step[], systems?: readonly AnySystem[]) =>
@@ -185,29 +194,3 @@ export const inventoryNeeds =
     refuseUnplaced(lab, refuse)
     labNeeds(steps, systems)(lab, refuse)
   }
-
-const inUse = { pods: podSubnet, services: serviceSubnet } as const
-
-/** Refuses hosts and networks that overlap with the pod or service network: they would not be reachable. */
-export function networkNeeds({ provider, settings, hosts }: LabHosts, refuse: RefuseHost): void {
-  // With these providers, the network only selects one of a host's addresses.
-  const chooses = provider === 'multipass' || 'folder' in settings
-  for (const [who, taken] of Object.entries(inUse)) {
-    for (const field of ['network', 'subnet'] as const) {
-      const network = settings[field]
-      if (!chooses && typeof network === 'string' && /^[\d.]+\/\d+$/.test(network) && overlaps(network, taken))
-        refuse(undefined, `${network} overlaps with the network of the ${who}, ${taken}`, 'such as 10.60.0.0/24', field)
-    }
-    for (const { name, size } of hosts)
-      for (const field of ['address', 'internal'] as const) {
-        const address = size[field]
-        if (typeof address === 'string' && isIPv4(address) && overlaps(address, taken))
-          refuse(
-            name,
-            `${address} is in the network of the ${who}, ${taken}`,
-            'give the host an address outside it',
-            field,
-          )
-      }
-  }
-}

@@ -28,11 +28,11 @@ const size: Readonly<Record<ProviderName, object>> = {
 }
 
 /** Returns the paths of all reported problems of a lab that is valid except for these values. */
-function problemPaths(provider: ProviderName, own: object, host: object): string[] {
+function problemPaths(provider: ProviderName, own: object, host: object, vars = {}): string[] {
   const cp = { groups: ['control-plane', 'cluster'], ...size[provider], ...host }
   const given = provider in own ? own : { [provider]: { ...settings[provider], ...own } }
   const problems = catchProblems(() =>
-    parseInventory('lab.yaml', stringify({ lab: 'odd', provider, ...given, hosts: { cp } }), { roleVars, needs }),
+    parseInventory('lab.yaml', stringify({ lab: 'odd', provider, ...given, hosts: { cp }, vars }), { roleVars, needs }),
   )
   return problems.map(({ path }) => path)
 }
@@ -60,11 +60,30 @@ it.each(providerNames)('reports each invalid value of provider %s at its field, 
 
 it('refuses hosts in the networks of pods and services, with any provider', () => {
   expect(problemPaths('local', { subnet: '10.244.7.0/24' }, {})).toEqual(['local.subnet'])
-  expect(problemPaths('vagrant', { network: '10.96.0.0/16' }, {})).toEqual(['vagrant.network'])
+  const pinned = { 'service-network': { subnet: '10.96.0.0/12' } }
+  expect(problemPaths('vagrant', { network: '10.96.0.0/16' }, {}, pinned)).toEqual(['vagrant.network'])
   // Only selects one of several addresses.
   expect(problemPaths('multipass', { network: '10.0.0.0/8' }, {})).toEqual([])
   expect(problemPaths('static', {}, { address: '10.244.0.5' })).toEqual(['hosts.cp.address'])
-  expect(problemPaths('static', {}, { internal: '10.96.0.1' })).toEqual(['hosts.cp.internal'])
+  expect(problemPaths('static', {}, { internal: '10.96.0.1' }, pinned)).toEqual(['hosts.cp.internal'])
+  // The lab then gets another range.
+  expect(problemPaths('static', {}, { internal: '10.96.0.1' })).toEqual([])
+})
+
+it('refuses a Service range that cannot work', () => {
+  const problems = (subnet: unknown) => problemPaths('local', {}, {}, { 'service-network': { subnet } })
+  for (const subnet of ['10.245.0.0/16', '172.16.0.0/12', '192.168.7.0/24']) expect(problems(subnet)).toEqual([])
+  for (const subnet of [
+    '10.245.0.0',
+    '10.0.0.0/8',
+    '10.1.0.0/28',
+    '10.1.0.1/16',
+    '8.8.0.0/16',
+    '10.240.0.0/12',
+    'fd00::/108',
+    7,
+  ])
+    expect([subnet, ...new Set(problems(subnet))]).toEqual([subnet, 'vars.service-network.subnet'])
 })
 
 it('refuses Vagrant networks that are too small, and reserved addresses in them', () => {

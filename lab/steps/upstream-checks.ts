@@ -19,7 +19,7 @@ import { buildContext } from '../../kube/images/context.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
 import { upstreamVersion } from '../../kube/package-lists.ts'
 import { RegistryError } from '../../kube/registry/client.ts'
-import { inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
+import { AddressRefused, inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
 import { desiredVersion, pinnedVersion, type Source } from '../../kube/source.ts'
 import { containersIn, keyFor, systemImages } from '../../kube/systems/images.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
@@ -29,7 +29,6 @@ import {
   type Offer,
   originsFrom,
   type Platform,
-  renewalDays,
   upstreamOffer,
   upstreamOrigins,
   type Vendor,
@@ -37,6 +36,7 @@ import {
   versionsFrom,
 } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
+import { laterKeyUrls, renewalDays } from '../../kube/upstream-keys.ts'
 import { companionsOf, corednsImage, etcdImage, images, kubernetesImages, officialImages } from '../../kube/versions.ts'
 import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../roles/images/role.ts'
@@ -51,12 +51,12 @@ export interface UpstreamCheck {
   look(): Promise<string>
 }
 
-/** `signal` ends their requests. */
-export function listUpstreamChecks(
+/** Reads the package lists first, because they decide the version of the images. `limit` starts the time limit of a check. */
+export async function listUpstreamChecks(
   run: Run,
-  readKeys: () => Promise<Source>,
-  signal: AbortSignal,
-): readonly UpstreamCheck[] {
+  keys: Promise<Source>,
+  limit: () => AbortSignal,
+): Promise<readonly UpstreamCheck[]> {
   const { lab } = run
   const view = run.view(sharedTarget)
   const origins = originsFrom(lab.vars.upstream)
@@ -70,31 +70,29 @@ export function listUpstreamChecks(
   const nodes = lab.hosts.filter(({ groups }) => groups.includes('cluster'))
   const platforms = nodes.flatMap(host => plannedOs(lab, host) ?? []).map(os => ({ os, arch }))
   const { registries } = readAccess(run.view(nodes[0]?.name ?? sharedTarget))
-  const pulled = [...listImages(view)].filter(([name]) => !isClosed || registryOf(name) in registries)
+  const offer = await upstreamOffer(origins, platforms, limit(), desiredVersion(view))
+  const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
+  const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
+  const pulled = [...listImages(view, version)].filter(([name]) => !isClosed || registryOf(name) in registries)
   const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isClosed || lab.settings.boxSha256)
   return [
     ...vendors.map(vendor => ({
       id: `upstream-key-${vendor}`,
       title: `Signing key of ${origins[vendor].url}`,
       isNeeded: createsNode,
-      look: async () => checkKey(vendor, await readKeys(), new Date()),
+      look: async () => checkKey(vendor, await keys, new Date(), origins[vendor].keyUrl),
     })),
     {
       id: 'upstream-packages',
       title: `Packages for ${architecture}`,
       isNeeded: createsNode,
-      look: async () =>
-        checkPackages(
-          await upstreamOffer(origins, platforms, signal, desiredVersion(view)),
-          platforms,
-          pinnedVersion(view),
-        ),
+      look: async () => checkPackages(offer, platforms, pinnedVersion(view)),
     },
     ...pulled.map(([name, isCertain]) => ({
       id: `upstream-image-${name}`,
       title: name,
       isNeeded: isNew && isCertain,
-      look: () => checkImage(name, architecture, registries[registryOf(name)] ?? {}, signal),
+      look: () => checkImage(name, architecture, registries[registryOf(name)] ?? {}, limit()),
     })),
     {
       id: 'upstream-builds',
@@ -102,7 +100,7 @@ export function listUpstreamChecks(
       isNeeded: isNew,
       look: () => checkBuilds(run, architecture),
     },
-    ...(hasBox ? [boxCheck(lab, creates('all'), signal)] : []),
+    ...(hasBox ? [boxCheck(lab, creates('all'), limit())] : []),
   ]
 }
 
@@ -139,15 +137,19 @@ function plannedOs(lab: LabHosts, host: InventoryHost): Platform['os'] | undefin
   return releases.find(({ pattern }) => pattern.test(String(names[lab.provider])))
 }
 
-export function checkKey(vendor: Vendor, source: Pick<Source, Vendor>, now: Date): string {
+export function checkKey(vendor: Vendor, source: Pick<Source, Vendor>, now: Date, keyUrl: string): string {
   const { url, key, fingerprint } = source[vendor]
   const end = lastExpiry(checkedKey(vendor, key, fingerprint))
   if (end === undefined) return `${fingerprint}, does not expire`
   const date = end.toISOString().slice(0, 10)
   const days = Math.ceil((end.getTime() - now.getTime()) / 86_400_000)
-  const next = `If its publisher offers the extended key at another URL, set vars: { upstream: { ${vendor}KeyUrl: URL } }.`
   if (days <= 0)
-    throw new AndamioError({ code: 'apt-key-expired', message: `The signing key of ${url} expired on ${date}`, next })
+    throw new AndamioError({
+      code: 'apt-key-expired',
+      message: `The signing key of ${url} expired on ${date}`,
+      cause: `no extended key is at ${[keyUrl, ...laterKeyUrls(keyUrl)].join(', ')}`,
+      next: `Run again when its publisher has extended it. If the extended key is at another URL, set vars: { upstream: { ${vendor}KeyUrl: URL } }.`,
+    })
   const warning = `The signing key of ${url} expires on ${date}, in ${counted(days, 'day')}`
   expect(
     days > renewalDays,
@@ -183,8 +185,7 @@ function findPinned({ kubernetes: list }: Offer, pinned: string, architecture: s
  * The images that the lab pulls, and whether it fails for certain without each. An app's pod may have a pull secret or
  * never start, and a build on this machine may have its base image already.
  */
-function listImages(view: RoleView): ReadonlyMap<string, boolean> {
-  const version = desiredVersion(view)
+function listImages(view: RoleView, version: string): ReadonlyMap<string, boolean> {
   const { etcd, coredns } = companionsOf(version)
   const cluster = { ...images, ...kubernetesImages(version), etcd: etcdImage(etcd), coredns: corednsImage(coredns) }
   const systems = systemsOf(view)
@@ -231,6 +232,11 @@ export async function checkImage(
       status !== 401 || !settings.login,
       `${server} refuses the login`,
       'Check user and passwordFile, and the names of its images.',
+    )
+    expect(
+      !(error instanceof AddressRefused),
+      `${server}, or a filter of this network, refuses this machine's address (HTTP 403)`,
+      `If the hosts share it, their pulls will fail: use another network, or a mirror in upstream.registries (docs/guides/network.md).`,
     )
     expect(status !== 401 && status !== 403, `The image ${name} is private, or does not exist`, 'Check its name.')
     const { cause, next } = explainRequestError(error)

@@ -4,7 +4,7 @@ import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
-import { proxyPassword, proxyVariables, startProxy, useProxy } from '../../engine/connection/testing/http.ts'
+import { proxyPassword, proxyVariables, serve, startProxy, useProxy } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { strictProvider } from '../../engine/play/testing/lab.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
@@ -192,6 +192,22 @@ test('what only this machine cannot reach is a warning, one for each server', as
   expect(exit).toBe(0)
 })
 
+test('the images are checked in the patch that the lab will get', async () => {
+  const list = listOf('1.36.8', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni')
+  const { text } = await run('doctor', { faults: { '.gz': 404, 'deb/Packages': list } })
+  expect(text).toContain('ok registry.k8s.io/kube-apiserver:v1.36.8')
+  expect(text).not.toContain(images.apiServer)
+})
+
+test('a page that forbids this address is not taken for a private image', async () => {
+  // As in kubernetes/registry.k8s.io#138.
+  const mirror = await serve((_, response) => response.writeHead(403, { 'content-type': 'text/html' }).end('<html>'))
+  await expect(checkImage(images.pause, 'amd64', { mirror }, new AbortController().signal)).rejects.toMatchObject({
+    message: `${mirror}, or a filter of this network, refuses this machine's address (HTTP 403)`,
+    next: expect.stringContaining('upstream.registries'),
+  })
+})
+
 test('a built lab is not checked', async () => {
   const { exit, proxy } = await run('up', { faults: everyFault(), isBuilt: true })
   expect(proxy.log()).not.toContain('.test')
@@ -232,11 +248,21 @@ test("every command masks the password of the hosts' proxy", async () => {
 
 test('warns in the last 30 days of a key', () => {
   const origin = { url: 'https://k8s.test', key: keys.expired, fingerprint: fingerprints(keys.expired).join() }
-  const checkAt = (time: string) => () => checkKey('kubernetes', { kubernetes: origin, docker: origin }, new Date(time))
+  const checkAt = (time: string) => () =>
+    checkKey(
+      'kubernetes',
+      { kubernetes: origin, docker: origin },
+      new Date(time),
+      `${origin.url}/v1.36/deb/Release.key`,
+    )
   expect(checkAt('2020-03-01T11:00Z')()).toContain('valid until 2020-03-31')
   expect(checkAt('2020-03-01T13:00Z')).toThrow('in 30 days')
   expect(checkAt('2020-03-31T11:00Z')).toThrow('in 1 day')
-  expect(checkAt('2020-03-31T13:00Z')).toThrow('expired on')
+  expect(checkAt('2020-03-31T13:00Z')).toThrow(
+    expect.objectContaining({
+      failure: expect.objectContaining({ code: 'apt-key-expired', cause: expect.stringContaining('/v1.39/deb/') }),
+    }),
+  )
 })
 
 test('the AWS SDK and the client that pushes images use the proxy too', async () => {

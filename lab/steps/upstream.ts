@@ -1,5 +1,4 @@
 // Checks upstream before a host is created, and reports all findings together.
-import { setMaxListeners } from 'node:events'
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { explainRequestError } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
@@ -11,13 +10,14 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Source } from '../../kube/source.ts'
-import { expiresWithin, originsFrom, renewalDays, upstreamSource, vendors } from '../../kube/upstream.ts'
+import { originsFrom, upstreamSource, vendors } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
+import { expiresWithin, renewalDays } from '../../kube/upstream-keys.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
 import { listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
 
-/** For all requests, which run at once. */
-const limitSeconds = 12
+/** For requests without which a run can go on. Those for the keys of a new lab have only the limits of `httpGet`. */
+const limitSeconds = 25
 
 interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
   readonly saw?: string
@@ -79,10 +79,10 @@ export async function renewKeys(run: Run, installed: Source): Promise<Source> {
 }
 
 async function runChecks(run: Run): Promise<readonly Result[]> {
-  run.reach().waiting(sharedTarget, "upstream's keys, packages and images", limitSeconds)
-  const signal = withTimeout(run.signal, limitSeconds * 1000)
-  setMaxListeners(0, signal)
-  const checks = listUpstreamChecks(run, () => readUpstream(run, signal), signal)
+  run.reach().waiting(sharedTarget, "upstream's keys, packages and images", 3 * limitSeconds)
+  const keys = readUpstream(run)
+  keys.catch(() => undefined) // the checks report it
+  const checks = await listUpstreamChecks(run, keys, () => withTimeout(run.signal, limitSeconds * 1000))
   const results = await Promise.all(checks.map(check => runCheck(run, check)))
   run.signal.throwIfAborted()
   return results

@@ -282,7 +282,7 @@ function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsDat
 
 /** Amazon's service that returns the address a request comes from. */
 const where = 'https://checkip.amazonaws.com/'
-const limitMilliseconds = 10_000
+const limitMilliseconds = 45_000
 
 /** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
 async function operatorNetwork(signal?: AbortSignal): Promise<string> {

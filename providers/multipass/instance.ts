@@ -8,6 +8,7 @@ import type { Patience } from '../shared/call-tool.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { MultipassClient } from './client.ts'
 import { describe, drawName, recordedName, recordName, type Status, statusOf } from './instances.ts'
+import { noAddress } from './tool.ts'
 
 /** Multipass's own state names: `running`, `suspended` ... */
 type InstanceState = { readonly state: string }
@@ -166,7 +167,7 @@ const didNotRun = (host: string, name: string, status: Waiting, limit: number): 
     message: `The instance of ${host} did not run with an address within ${limit} s`,
     place: `instance ${name}`,
     cause: describe(status),
-    next: `See \`multipass info ${name}\`. Without an address: a VPN or firewall of this machine may block it, or \`multipass restart ${name}\` helps.`,
+    next: `See \`multipass info ${name}\`. If it has no address after \`multipass restart ${name}\`, ${noAddress}`,
   })
 
 interface CloudSpec {

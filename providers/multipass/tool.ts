@@ -4,6 +4,11 @@ const daemon =
   'Check that its service runs and that you may use it: on Linux `snap services multipass` and the group that owns ' +
   '/var/snap/multipass/common/multipass_socket; on macOS and Windows start Multipass itself.'
 
+/** Instances get their addresses from a DHCP server on this machine (canonical/multipass#2387). */
+export const noAddress =
+  'a firewall or VPN of this machine may block DHCP. On macOS, allow /usr/libexec/bootpd in System Settings > Network > ' +
+  'Firewall > Options, and turn off "Block all incoming connections".'
+
 export const multipass: Tool = {
   name: 'multipass',
   elsewhere: ['/snap/bin', '/var/lib/snapd/snap/bin', '/usr/local/bin', '/opt/homebrew/bin'],
@@ -37,7 +42,7 @@ export const multipass: Tool = {
     },
     {
       when: /timed out/i,
-      next: 'The instance may still come up: run again, the next run continues with it. `multipass info`, and /var/log/cloud-init-output.log in the instance, show its progress.',
+      next: `Run again: the next run continues with the instance. If \`multipass info\` shows no address for it, ${noAddress}`,
     },
   ],
 }

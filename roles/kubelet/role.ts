@@ -7,6 +7,7 @@ import { surveyOf } from '../../kube/control-plane/survey.ts'
 import type { WantedSettings } from '../../kube/kubeadm/config.ts'
 import { controlPlaneTaint, nodeMarks, parseMarks } from '../../kube/nodes/labels.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { pinnedVersion, versionOf } from '../../kube/source.ts'
 import { installedVersion } from '../../kube/upgrade/plan.ts'
 
@@ -54,6 +55,7 @@ export const nodeSettingsOf = (view: RoleView, version: string | undefined): Wan
   host: view.host,
   address: view.lab.addressOf(view.host),
   podSubnet,
+  serviceSubnet: serviceSubnetOf(view),
   kubernetesVersion: version ?? pinnedVersion(view) ?? surveyOf(view).version ?? versionOf(view, 'kubernetes'),
   kubelet: view.varsOf(kubelet).config,
 })

@@ -16,6 +16,8 @@ fi
 subnet=$2
 shift 2
 
+# Networks in the range to which this node is connected directly.
+neighbours() { ip -4 route show root "$subnet" scope link | awk '{ print $1 }'; }
 # A campus network may have its name servers and proxies in the same range.
 name_servers() { grep -hs '^nameserver' /etc/resolv.conf /run/systemd/resolve/resolv.conf | awk '$2 !~ /:/ { print $2 }'; }
 proxies() {
@@ -28,7 +30,7 @@ proxies() {
 {
   printf '%s\n' '*mangle' ":$chain - [0:0]" "-A $chain ! -d $subnet -j RETURN" "-A $chain -o lo -j RETURN"
   echo "-A $chain -m conntrack --ctstate ESTABLISHED,RELATED -j RETURN"
-  for address in $(name_servers) $(proxies) "$@"; do echo "-A $chain -d $address -j RETURN"; done
+  for address in $(neighbours) $(name_servers) $(proxies) "$@"; do echo "-A $chain -d $address -j RETURN"; done
   printf '%s\n' "-A $chain -j DROP" COMMIT
 } | "$iptables-restore" -w --noflush
 mangle -C POSTROUTING -j $chain 2>/dev/null || mangle -A POSTROUTING -j $chain

@@ -4,30 +4,35 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
-import { serviceSubnet } from '../../kube/nodes/pod-network.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { overlaps } from '../../engine/state/subnet.ts'
+import { serviceNetworkVars, serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 
-const name = 'service-network'
+const { name } = serviceNetworkVars
 const path = `/usr/local/sbin/${name}`
 
 export const serviceNetwork = defineRole({
-  name,
+  ...serviceNetworkVars,
   summary: 'Keeps packets to Service addresses from leaving a node.',
-  vars: {
-    /** Addresses or networks in the Service range that belong to machines outside the lab. */
-    except: [] as readonly string[],
-  },
-  resources({ except }) {
+  resources({ except }, view) {
     const invalid = except.find(network => !isIPv4(network.replace(/\/([12]?\d|3[0-2])$/, '')))
     if (invalid !== undefined) throw new TypeError(`except has ${invalid}, which is not an IPv4 address or network`)
+    const subnet = serviceSubnetOf(view)
+    // A cluster from an earlier release or from a backup may have hosts in its range.
+    const hosts = view.lab
+      .hostsOf('all')
+      .flatMap(host => view.lab.addressOf(host).value ?? [])
+      .filter(address => isIPv4(address) && overlaps(address, subnet))
     const script = file({ path, mode: '0755', content: template(new URL('filter.sh', import.meta.url), {}) })
-    return [
-      script,
-      systemdUnit({ name, unitFile: unitFile(except), enabled: true, running: true, freshAfter: [script] }),
-    ]
+    const unitFile = renderUnit(subnet, [...except, ...hosts])
+    return [script, systemdUnit({ name, unitFile, enabled: true, running: true, freshAfter: [script] })]
   },
 })
 
-const unitFile = (except: readonly string[]): string => `[Unit]
+/** Prints the range that a node filters, or nothing. */
+export const filteredSubnetScript = sh`awk '/^ExecStart=/ { print $3 }' /etc/systemd/system/${name}.service 2>/dev/null || :`
+
+const renderUnit = (subnet: string, except: readonly string[]): string => `[Unit]
 Description=Keep packets to Service addresses on this node
 After=network-online.target nftables.service
 Before=kubelet.service
@@ -35,7 +40,7 @@ Before=kubelet.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=${[path, 'start', serviceSubnet, ...except].join(' ')}
+ExecStart=${[path, 'start', subnet, ...except].join(' ')}
 ExecStop=${path} stop
 
 [Install]

@@ -11,10 +11,10 @@ import { isUnreachable } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
-import { endOfLifeWarnings } from '../../../kube/versions.ts'
 import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
 import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
+import { supportWarnings } from '../../inventory/lab-needs.ts'
 import { seeImageBuilder } from '../../steps/image-builder.ts'
 import { mirrorStepsFor } from '../../steps/mirror.ts'
 
@@ -123,12 +123,8 @@ export const machineChecks: readonly Check[] = [
   {
     id: 'versions',
     title: 'The versions are supported',
-    async look() {
-      const ending = endOfLifeWarnings(new Date())
-      const over = ending.filter(text => / ended on /.test(text))
-      // The end of support does not stop `up`, but is reported.
-      return [...over, ...ending.filter(text => !over.includes(text))].join(' ') || 'for at least 60 more days'
-    },
+    // The end of support does not stop `up`, but is reported.
+    look: async ({ lab }) => supportWarnings(lab).join(' ') || 'for at least 60 more days',
   },
 ]
 

@@ -139,9 +139,9 @@ test("a kubelet is compared with the defaults, and with the inventory's values i
     authorization: { mode: 'Webhook' },
     containerRuntimeEndpoint: 'unix:///run/containerd/containerd.sock',
   }
-  expect(compareKubelet(config, {})).toEqual([])
-  expect(compareKubelet(config, { maxPods: 50 })).toEqual(['maxPods is 110, not 50'])
-  expect(compareKubelet({ ...config, authentication: { anonymous: { enabled: true } } }, {})).toEqual([
+  expect(compareKubelet(config, {}, '10.96.0.10')).toEqual([])
+  expect(compareKubelet(config, { maxPods: 50 }, '10.96.0.10')).toEqual(['maxPods is 110, not 50'])
+  expect(compareKubelet({ ...config, authentication: { anonymous: { enabled: true } } }, {}, '10.96.0.10')).toEqual([
     'authentication.anonymous.enabled is true, not false',
     'authentication.webhook.enabled is not set, not true',
   ])

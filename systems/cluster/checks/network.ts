@@ -3,9 +3,11 @@ import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { counted } from '../../../engine/report/text.ts'
-import { type Node, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { type Node, type Pod, refOf, type Service } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podReadiness, readiness } from '../../../kube/api/readiness.ts'
-import { apiServiceAddress, flannelPods } from '../../../kube/nodes/pod-network.ts'
+import { flannelPods } from '../../../kube/nodes/pod-network.ts'
+import { dnsServiceAddress } from '../../../kube/nodes/service-subnet.ts'
 import { addons } from '../../../roles/addons/role.ts'
 import { untilRules } from '../../ingress/load-balancer-checks.ts'
 import { kinds, type Lesson, nodesOf, shortly } from '../../lessons/checks/lesson.ts'
@@ -13,8 +15,13 @@ import { inTrial, type Trial } from '../../trial.ts'
 import { seeStatus } from './etcd.ts'
 import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
 
-/** kubeadm gives the Service `kube-dns` the tenth address of the Services' subnet. */
-export const dnsAddress = '10.96.0.10'
+/** The Service `kubernetes` has the first address of the lab's range, which is at least a /24. */
+export async function readServiceAddresses(reader: Pick<ClusterReader, 'get'>): Promise<{ api: string; dns: string }> {
+  const service = await reader.get<Service>({ ...kinds.service, namespace: 'default', name: 'kubernetes' })
+  const api = service?.spec.clusterIP
+  expect(api !== undefined, 'the Service kubernetes is missing', seeStatus)
+  return { api, dns: dnsServiceAddress(`${api}/24`) }
+}
 
 export const serviceSpreads: Lesson = {
   id: 'S4-15',
@@ -97,7 +104,7 @@ async function lookUp(trial: Trial, wanted: Readonly<Record<string, string>>): P
 }
 
 /** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
-const apiName = { 'kubernetes.default.svc.cluster.local.': apiServiceAddress }
+const apiName = 'kubernetes.default.svc.cluster.local.'
 
 export const dns: Lesson = {
   id: 'S4-20',
@@ -105,15 +112,18 @@ export const dns: Lesson = {
   async look(trial) {
     const { length } = await twoDnsPods(trial)
     const { clusterIP } = await web(trial)
+    const { api, dns } = await readServiceAddresses(trial.writer)
     const domain = `${trial.namespace}.svc.cluster.local.`
     const names = ['web', `web.${trial.namespace}`, `web.${trial.namespace}.svc`, `web.${domain}`]
     // Only then the short forms, which a resolver passes on if they are not found.
     await trial.until('the full name', () => lookUp(trial, { [`web.${domain}`]: clusterIP }))
     const forms = Object.fromEntries(names.map(name => [name, clusterIP]))
-    await trial.until('all names', () => lookUp(trial, { ...forms, ...apiName, [`missing.${domain}`]: 'no such host' }))
+    await trial.until('all names', () =>
+      lookUp(trial, { ...forms, [apiName]: api, [`missing.${domain}`]: 'no such host' }),
+    )
     const resolver = await readInPod(trial, 'client', 'read', '/etc/resolv.conf')
-    expect(resolver.includes(`nameserver ${dnsAddress}`), `the pod's resolv.conf: ${resolver}`)
-    return `${length} replicas at ${dnsAddress}: ${names.join(', ')} are ${clusterIP}; kubernetes is ${apiServiceAddress}; an unknown name is not found`
+    expect(resolver.includes(`nameserver ${dns}`), `the pod's resolv.conf: ${resolver}`)
+    return `${length} replicas at ${dns}: ${names.join(', ')} are ${clusterIP}; kubernetes is ${api}; an unknown name is not found`
   },
 }
 
@@ -123,12 +133,13 @@ export const lostDnsReplica: Check = {
   look: run =>
     inTrial(run, 'dns', async trial => {
       const pods = await twoDnsPods(trial)
-      await trial.until('a first answer', () => lookUp(trial, apiName))
+      const wanted = { [apiName]: (await readServiceAddresses(trial.writer)).api }
+      await trial.until('a first answer', () => lookUp(trial, wanted))
       await trial.writer.delete(refOf(pods[0]))
       let lookups = 0
       const seconds = await trial.until('its successor', async () => {
         const isGone = !(await trial.writer.get(refOf(pods[0])))
-        const failure = await lookUp(trial, apiName)
+        const failure = await lookUp(trial, wanted)
         expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
         return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
       })

@@ -8,7 +8,7 @@ import { criSocket, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { kubelet } from '../../../roles/kubelet/role.ts'
 import { kinds, type Lesson, shared } from '../../lessons/checks/lesson.ts'
-import { dnsAddress } from './network.ts'
+import { readServiceAddresses } from './network.ts'
 import { port, readInPod, startPod } from './web.ts'
 
 const kubeletPort = 10250
@@ -20,14 +20,13 @@ const kubeletDefaults = {
   'authentication.webhook.enabled': true,
   'authorization.mode': 'Webhook',
   cgroupDriver: 'systemd',
-  clusterDNS: dnsAddress,
   maxPods: 110,
   containerRuntimeEndpoint: criSocket,
 }
 
 /** The fields in which a kubelet's configuration differs from the inventory's, or else from the defaults. */
-export const compareKubelet = (config: unknown, inventory: unknown): readonly string[] =>
-  Object.entries(kubeletDefaults).flatMap(([path, fallback]) => {
+export const compareKubelet = (config: unknown, inventory: unknown, clusterDNS: string): readonly string[] =>
+  Object.entries({ ...kubeletDefaults, clusterDNS }).flatMap(([path, fallback]) => {
     const [actual, given] = [valuesAt(config, path), valuesAt(inventory, path)]
     const desired = given.length > 0 ? given : [fallback]
     return isDeepStrictEqual(actual, desired) ? [] : `${path} is ${actual.join() || 'not set'}, not ${desired.join()}`
@@ -39,9 +38,10 @@ export const kubelets: Check = {
   async look(run) {
     const reader = await clusterOf(run)
     const nodes = run.lab.groups.get('cluster') ?? []
+    const { dns } = await readServiceAddresses(reader)
     const checked = nodes.map(async node => {
       // The API server reads it at the same port, with its certificate.
-      const differences = compareKubelet(await reader.kubeletConfig(node), run.view(node).varsOf(kubelet).config)
+      const differences = compareKubelet(await reader.kubeletConfig(node), run.view(node).varsOf(kubelet).config, dns)
       expect(differences.length === 0, `${node}: ${differences.join('; ')}`, 'Run up.')
       // A kubelet signs its own certificate, unless it asks the cluster for one.
       const own = await outputOf(run, node, sh`cat ${nodePaths().kubelet}/pki/kubelet.crt 2>/dev/null || :`)
@@ -50,7 +50,7 @@ export const kubelets: Check = {
       expect(status === 401, `${node} answers a request without credentials with ${status}`)
     })
     await Promise.all(checked)
-    const fields = Object.keys(kubeletDefaults).length
+    const fields = [...Object.keys(kubeletDefaults), 'clusterDNS'].length
     return `${nodes.join(', ')}: ${fields} fields of /configz are as desired; 401 without credentials at port ${kubeletPort}`
   },
 }

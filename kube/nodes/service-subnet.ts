@@ -1,0 +1,49 @@
+// The range of a cluster's Service addresses. It is chosen when the cluster is founded, and cannot change.
+import { defineFact } from '../../engine/play/fact.ts'
+import type { RoleView } from '../../engine/play/role.ts'
+import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
+import { controlPlaneGroup } from '../api/cluster.ts'
+
+/** kubeadm's default. */
+export const defaultServiceSubnet: Cidr = '10.96.0.0/12'
+
+/** Name and variables of the role that keeps packets to Services on their node. */
+export const serviceNetworkVars = {
+  name: 'service-network',
+  vars: {
+    /** Addresses of Services, such as `10.245.0.0/16`. By default, a new lab gets a range without hosts, and keeps it. */
+    subnet: '',
+    /** Addresses or networks in the Service range that belong to machines outside the lab. */
+    except: [] as readonly string[],
+  },
+}
+
+export const serviceSubnetFact = defineFact<Cidr>('service subnet')
+
+/** The range that the inventory names, if any. */
+export function pinnedServiceSubnet({ lab }: Pick<RoleView, 'lab'>): Cidr | undefined {
+  const [host] = lab.hostsOf(controlPlaneGroup)
+  return (host && String(lab.varsOf(host, serviceNetworkVars).subnet)) || undefined
+}
+
+/** Without the step `surveyControlPlane`, only the inventory can name another range than the default. */
+export const serviceSubnetOf = (view: Pick<RoleView, 'lab'>): Cidr =>
+  view.lab.fact(serviceSubnetFact).value ?? pinnedServiceSubnet(view) ?? defaultServiceSubnet
+
+const candidates: readonly Cidr[] = [defaultServiceSubnet, '10.245.0.0/16', '172.28.0.0/16', '192.168.128.0/18']
+
+/** The first range that overlaps none of these addresses and networks. If all do, the default. */
+export const chooseServiceSubnet = (taken: readonly Cidr[]): Cidr =>
+  candidates.find(candidate => !taken.some(network => overlaps(network, candidate))) ?? defaultServiceSubnet
+
+/** Of the Service `kubernetes`. */
+export const apiServiceAddress = (subnet: Cidr): string => addressIn(subnet, 1)
+
+/** Of the Service `kube-dns`, as kubeadm assigns it. */
+export const dnsServiceAddress = (subnet: Cidr): string => addressIn(subnet, 10)
+
+/** For `grep -E`: the lines that name the range in kubeadm's configuration and in the API server's manifest. */
+export const serviceSubnetLine = '^ *(serviceSubnet: |- --service-cluster-ip-range=)'
+
+export const parseServiceSubnet = (text: string): Cidr | undefined =>
+  new RegExp(`${serviceSubnetLine}([\\d.]+/\\d+)`, 'm').exec(text)?.[2]

@@ -1,0 +1,140 @@
+// Reads the signing keys of upstream, and finds the extension of an expired one.
+import { httpGet } from '../engine/connection/http-get.ts'
+import { explainRequestError } from '../engine/connection/proxy.ts'
+import { checkedKey } from '../engine/resources/apt-repository.ts'
+import { dearmour, header, lastExpiry } from '../engine/resources/openpgp.ts'
+
+export class KeyUnreadable extends Error {
+  readonly url: string
+  readonly next: string
+
+  /** `context` precedes the cause. */
+  constructor(url: string, error: unknown, context = '') {
+    const { cause, next } = explainRequestError(error)
+    super(context + cause)
+    this.url = url
+    this.next = next
+  }
+}
+
+/** Returns the key, extended if it has expired and an extension is published. Throws `KeyUnreadable`. */
+export async function readKey(url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
+  const key = await download(url, signal).catch(error => {
+    throw new KeyUnreadable(url, error)
+  })
+  return expiresWithin(key, 0) ? extend(key, url, fingerprint, signal) : key
+}
+
+/** pkgs.k8s.io answers 403 for a folder that does not exist. */
+class Missing extends Error {}
+
+async function download(url: string, signal: AbortSignal): Promise<string> {
+  const { ok, status, body } = await httpGet(url, signal)
+  if (!ok) throw new (status === 403 || status === 404 ? Missing : Error)(`it answered ${status}`)
+  const text = body.toString()
+  if (/^\s*</.test(text)) throw new Error('the response is a web page, perhaps the login page of this network')
+  if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new Error('the answer is not an OpenPGP key')
+  return text
+}
+
+/** Publishers extend a key in place. In its last days, runs look for the extended one. */
+export const renewalDays = 30
+
+/** False for a text that is not a key: the repository's own check reports that. */
+export function expiresWithin(key: string, days: number): boolean {
+  try {
+    const end = lastExpiry(key)
+    return end !== undefined && end.getTime() < Date.now() + days * 86_400_000
+  } catch {
+    return false
+  }
+}
+
+export function isPinned(key: string, pinned: string): boolean {
+  try {
+    return checkedKey('kubernetes', key, pinned) === key
+  } catch {
+    return false
+  }
+}
+
+/**
+ * The key's URLs in the folders of the next minors. One key signs all minors of Kubernetes, but a folder gets its
+ * extension only with its next packages (kubernetes/release#3818).
+ */
+export function laterKeyUrls(url: string): readonly string[] {
+  const [, before, minor, after] = /^(.*\/v1\.)(\d+)(\/.*)$/.exec(url) ?? []
+  return minor === undefined ? [] : [1, 2, 3].map(later => `${before}${Number(minor) + later}${after}`)
+}
+
+/** Returns the expired key itself only if every later folder has answered. */
+async function extend(expired: string, url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
+  const found = new AbortController()
+  const lookIn = async (later: string): Promise<string | KeyUnreadable | undefined> => {
+    try {
+      const key = await download(later, AbortSignal.any([signal, found.signal]))
+      if (expiresWithin(key, 0) || !isPinned(key, fingerprint)) return undefined
+      found.abort()
+      return key
+    } catch (error) {
+      const context = `the key has expired, and its extension may be at ${later}: `
+      return error instanceof Missing ? undefined : new KeyUnreadable(later, error, context)
+    }
+  }
+  const answers = await Promise.all(laterKeyUrls(url).map(lookIn))
+  const extended = answers.find(answer => typeof answer === 'string')
+  if (extended) return mergeKeys(expired, extended)
+  const unread = answers.find(answer => answer instanceof KeyUnreadable)
+  if (unread) throw unread
+  return expired
+}
+
+const signatureTag = 2
+
+/**
+ * One key with the self-signatures of both, as `gpg --import` would keep them. An extension replaces the self-signature.
+ * gpgv needs the new one; sqv, which apt uses in Debian 13, needs the one from the time when a list was signed.
+ */
+function mergeKeys(earlier: string, later: string): string {
+  const old = splitKey(earlier)
+  const packets = splitKey(later).flatMap(({ subject, signatures }) => [
+    subject,
+    ...(old.find(part => part.subject.equals(subject))?.signatures ?? []),
+    ...signatures,
+  ])
+  return armour(Buffer.concat(packets))
+}
+
+/** A key, subkey or user id, with the signatures that follow it. */
+interface KeyPart {
+  readonly subject: Buffer
+  readonly signatures: Buffer[]
+}
+
+function splitKey(key: string): readonly KeyPart[] {
+  const bytes = Buffer.from(dearmour(key))
+  const parts: KeyPart[] = []
+  for (let at = 0; at < bytes.length; ) {
+    const { tag, end } = header(bytes, at)
+    if (tag === signatureTag) parts.at(-1)?.signatures.push(bytes.subarray(at, end))
+    else parts.push({ subject: bytes.subarray(at, end), signatures: [] })
+    at = end
+  }
+  return parts
+}
+
+/** RFC 9580, 6.2. */
+function armour(packets: Buffer): string {
+  const lines = packets.toString('base64').replace(/.{1,64}/g, '$&\n')
+  return `-----BEGIN PGP PUBLIC KEY BLOCK-----\n\n${lines}=${crc24(packets)}\n-----END PGP PUBLIC KEY BLOCK-----\n`
+}
+
+/** In base64. The RFC calls it optional, but GnuPG 2.2 needs it. */
+function crc24(bytes: Buffer): string {
+  let crc = 0xb704ce
+  for (const byte of bytes) {
+    crc ^= byte << 16
+    for (let bit = 0; bit < 8; bit++) crc = crc & 0x800000 ? (crc << 1) ^ 0x1864cfb : crc << 1
+  }
+  return Buffer.from([crc >> 16, crc >> 8, crc]).toString('base64')
+}

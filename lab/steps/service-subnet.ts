@@ -1,0 +1,121 @@
+// Decides the lab's Service range once the hosts' addresses are known, and before a node is prepared.
+import { isIPv4 } from 'node:net'
+import { AndamioError } from '../../engine/errors.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { shortened } from '../../engine/report/text.ts'
+import { type Cidr, overlaps } from '../../engine/state/subnet.ts'
+import type { Backup } from '../../kube/backup/archive.ts'
+import type { Observed } from '../../kube/control-plane/decision.ts'
+import { answeredIn, type Survey } from '../../kube/control-plane/survey.ts'
+import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import {
+  chooseServiceSubnet,
+  defaultServiceSubnet,
+  pinnedServiceSubnet,
+  serviceSubnetFact,
+} from '../../kube/nodes/service-subnet.ts'
+import { ownAddressesOf } from '../../kube/source.ts'
+import { addons } from '../../roles/addons/role.ts'
+import { filteredSubnetScript } from '../../roles/service-network/role.ts'
+import { providerNetworks } from '../inventory/network-needs.ts'
+
+/** A cluster keeps its range; a new one gets the inventory's, or a free one. Throws `service-subnet-differs` or `network-overlap`. */
+export async function publishServiceSubnet(
+  run: Run,
+  observed: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
+  survey: Pick<Survey, 'members'>,
+): Promise<void> {
+  const view = run.view(sharedTarget)
+  const pinned = pinnedServiceSubnet(view)
+  const existing = view.lab.fact(serviceSubnetFact).value ?? (await readExisting(run, observed, survey))
+  if (existing && pinned && existing !== pinned) throw new AndamioError(subnetDiffers(existing, pinned))
+  const subnet = existing ?? pinned ?? chooseServiceSubnet(listTaken(run))
+  for (const { failure, isFatal } of findOverlaps(run, subnet, existing !== undefined)) {
+    if (isFatal) throw new AndamioError(failure)
+    run.emit({ type: 'notice', level: 'warning', text: `${failure.message}. ${failure.cause} ${failure.next}` })
+  }
+  if (!existing && !pinned && subnet !== defaultServiceSubnet) {
+    const text = `The hosts' network overlaps ${defaultServiceSubnet}, so Services get addresses in ${subnet}.`
+    run.emit({ type: 'notice', level: 'info', text })
+  }
+  run.setFact(serviceSubnetFact, subnet)
+}
+
+/** The Services in a backup have their addresses. Throws `service-subnet-differs` or `network-overlap`. */
+export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'serviceSubnet'>): void {
+  const { file, serviceSubnet = defaultServiceSubnet } = backup
+  const pinned = pinnedServiceSubnet(run.view(sharedTarget))
+  if (pinned && pinned !== serviceSubnet) throw new AndamioError(subnetDiffers(serviceSubnet, pinned, file))
+  const blocker = findOverlaps(run, serviceSubnet, true).find(({ isFatal }) => isFatal)
+  if (blocker) throw new AndamioError(blocker.failure)
+  run.setFact(serviceSubnetFact, serviceSubnet)
+}
+
+async function readExisting(
+  run: Run,
+  { controlPlanes, etcdHosts }: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
+  { members }: Pick<Survey, 'members'>,
+): Promise<Cidr | undefined> {
+  const ours = [controlPlanes, etcdHosts].flatMap(answeredIn).filter(({ cluster }) => cluster === run.lab.name)
+  const recorded = ours.find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
+  if (recorded || members.length === 0) return recorded
+  // The control plane does not answer, or has lost its configuration.
+  for (const host of run.hostsIn('cluster').filter(host => controlPlanes.get(host)?.is !== 'unknown')) {
+    const answer = await run
+      .reach()
+      .readOn(host, filteredSubnetScript)
+      .catch(() => undefined)
+    if (answer?.is === 'present' && answer.state !== '') return answer.state
+  }
+  return undefined
+}
+
+/** With the hosts' other network cards, and the addresses of hosts that do not exist yet as far as they are known. */
+const listTaken = (run: Run): readonly Cidr[] => [
+  ...providerNetworks(run.lab).values(),
+  ...run.lab.hosts.flatMap(({ name }) => [...addressOf(run, name), ...(ownAddressesOf(run.view(name)).value ?? [])]),
+]
+
+function addressOf(run: Run, host: string): readonly string[] {
+  const address = run.view(host).lab.addressOf(host).value
+  return address !== undefined && isIPv4(address) ? [address] : []
+}
+
+interface Overlap {
+  readonly failure: Failure
+  readonly isFatal: boolean
+}
+
+/** A cluster that exists cannot move, so it goes on if it can work. */
+function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Overlap[] {
+  const view = run.view(sharedTarget)
+  const report = (whose: string, range: Cidr, isFatal: boolean, cause: string, next: string): readonly Overlap[] => {
+    const inside = run.lab.hosts.flatMap(({ name }) =>
+      addressOf(run, name).flatMap(address => (overlaps(address, range) ? `${name} (${address})` : [])),
+    )
+    const message = `The ${whose} range ${range} contains ${shortened(inside, 3).join(', ')}`
+    return inside.length > 0 ? [{ failure: { code: 'network-overlap', message, cause, next }, isFatal }] : []
+  }
+  const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)
+  const inPods = report('pod', podSubnet, !exists, 'Pods may not reach a host in it.', moveHosts)
+  if (!exists) return [...inPods, ...inServices(true, 'A Service could get the address of a host.', chooseAnother)]
+  if (view.varsOf(addons).proxyMode === 'nftables')
+    return [...inPods, ...inServices(true, 'In the mode nftables, kube-proxy drops packets to them.', useIptables)]
+  return [...inPods, ...inServices(false, 'The lab works unless a Service gets the address of a host.', nextLab)]
+}
+
+const moveHosts = 'Give the hosts addresses in another network.'
+const chooseAnother =
+  'Set a range without hosts in vars: { service-network: { subnet } }, or remove it to get a free one.'
+const useIptables = 'Remove addons.proxyMode from the inventory.'
+const nextLab = 'A cluster and its backups keep their range; only a new lab gets a free one.'
+
+const subnetDiffers = (existing: Cidr, pinned: Cidr, backup?: string): Failure => ({
+  code: 'service-subnet-differs',
+  message: `The Service range of ${backup ?? 'the lab'} is ${existing}, and the inventory wants ${pinned}`,
+  place: 'vars: { service-network: { subnet } }',
+  cause: 'Services keep their addresses, so the range of a cluster cannot change.',
+  next: `Remove service-network.subnet from the inventory, or set it to ${existing}. Only a new lab can have another range.`,
+})
