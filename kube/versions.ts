@@ -107,7 +107,7 @@ const day = 24 * 60 * 60 * 1000
 const nearDays = 60
 
 /** What decides the products that a lab runs. */
-export interface LabProducts {
+interface LabProducts {
   readonly provider: string
   readonly source: 'mirror' | 'upstream'
   /** Undefined for an inventory without a cluster. */

@@ -50,10 +50,11 @@ const regionalSources = sh`grep -lsE ${`^[^#]*${regionalMirror}`} /etc/apt/sourc
 const timedOut = 124
 
 /** With such a mirror, the downloads come first and have a time limit. dpkg is never interrupted. */
-const limitOnEc2 = (command: string, onlyDownloads: boolean): string => `{
-if [ -z "$(${regionalSources})" ]; then ${command}
-else timeout 180 ${command.replace('apt-get', 'apt-get -o APT::Get::Download-Only=true')}${onlyDownloads ? '' : ` && ${command}`}
-fi; }`
+function limitOnEc2(command: string, isUpdate: boolean): string {
+  const download = `timeout 180 ${command.replace('apt-get', 'apt-get -o APT::Get::Download-Only=true')}`
+  const limited = isUpdate ? download : `${download} && ${command}`
+  return `if [ -z "$(${regionalSources})" ]; then ${command}; else ${limited}; fi`
+}
 
 /** Moves the host to Ubuntu's main archive, if that answers. Each source file keeps a copy, `*.andamio.orig`. */
 async function leaveRegionalMirror(on: HostShell): Promise<void> {

@@ -7,6 +7,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder, useSharedFolder } from '../../engine/testing/scratch.ts'
+import { identityScript, parseIdentity } from '../backup/snapshot.ts'
 import { components, configScript, type NodeSettings, nodePaths, runsHereScript } from '../kubeadm/config.ts'
 import { Rendering } from '../kubeadm/render.ts'
 import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
@@ -84,6 +85,20 @@ test("a dry run gives what kubeadm has written, and the survey finds the lab's m
     encrypts: false,
     sharedFiles: sharedFiles.slice(0, -1),
   })
+})
+
+test('kubeadm takes another Service range, and the survey and a backup find it', async () => {
+  const serviceSubnet = '10.245.0.0/16'
+  const moved = { ...settings, serviceSubnet }
+  const phases = ['certs apiserver', 'control-plane all'].map(
+    phase => `kubeadm init phase ${phase} --config ${paths.initConfig}`,
+  )
+  onNode(['set -e', `rm ${paths.kubernetes}/pki/apiserver.*`, configScript(paths, moved), ...phases].join('\n'))
+  expect(plan(moved, await new Rendering('static-pods', moved).files(nodes())).changes).toEqual([])
+  expect(named(plan())).toContain('pki/apiserver.crt SAN 10.245.0.1')
+  expect((await new Rendering('kubelet', moved).files(nodes())).get('config.yaml')).toContain('- 10.245.0.10')
+  expect(parseEvidence(onNode(evidenceScript())).serviceSubnet).toBe(serviceSubnet)
+  expect(parseIdentity(onNode(identityScript))).toMatchObject({ serviceSubnet, ca: expect.stringMatching(/^-----/) })
 })
 
 const otherFolder = (): string | undefined => parseEvidence(onNode(evidenceScript())).otherFolder

@@ -64,7 +64,7 @@ const malformed: Readonly<Record<string, fc.Arbitrary<string>>> = {
     number(0, 15).map(prefix => `0.0.0.0/${prefix}`),
     number(29, 32).map(prefix => `10.60.0.0/${prefix}`),
     number(16, 28).map(prefix => `10.244.0.0/${prefix}`),
-    fc.constantFrom('10.96.0.0/16', 'vpc-0123456789abcdef0', '[]'),
+    fc.constantFrom('vpc-0123456789abcdef0', '[]'),
     word,
   ),
   // The first one is valid, but needs a subnet, which is missing.

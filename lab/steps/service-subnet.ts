@@ -62,7 +62,8 @@ async function readExisting(
   const recorded = ours.find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.
-  for (const host of run.hostsIn('cluster').filter(host => controlPlanes.get(host)?.is !== 'unknown')) {
+  const nodes = run.lab.groups.get('cluster') ?? []
+  for (const host of nodes.filter(host => controlPlanes.get(host)?.is !== 'unknown')) {
     const answer = await run
       .reach()
       .readOn(host, filteredSubnetScript)
