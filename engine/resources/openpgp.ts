@@ -78,7 +78,7 @@ function lifetimeIn(body: Buffer): { signed: number; lives: number | undefined }
 const signature = 2
 const publicKey = 6
 
-function dearmour(text: string): Uint8Array {
+export function dearmour(text: string): Uint8Array {
   const blocks = [...text.matchAll(/-----BEGIN PGP PUBLIC KEY BLOCK-----(.*?)-----END PGP PUBLIC KEY BLOCK-----/gs)]
   if (blocks.length === 0) throw new TypeError('no ASCII-armoured public key block')
   const parts = blocks.map(([, block = '']) => {
@@ -96,7 +96,7 @@ interface Header {
   readonly end: number
 }
 
-function header(data: Uint8Array, at: number): Header {
+export function header(data: Uint8Array, at: number): Header {
   const view = new DataView(data.buffer, data.byteOffset, data.byteLength)
   const byte = (index: number): number => {
     if (index >= data.length) throw new TypeError('the keyring is truncated')

@@ -5,7 +5,12 @@ import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { capacityOf, satisfies } from '../../kube/manifest/lint/volumes.ts'
 import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
 import { containersIn } from '../../kube/systems/images.ts'
-import { isNginxAnnotation, isSupportedAnnotation, nginxClass } from '../../systems/ingress/nginx.ts'
+import {
+  isNginxAnnotation,
+  isSupportedAnnotation,
+  nginxClass,
+  warnOfMissingAuthSecret,
+} from '../../systems/ingress/nginx.ts'
 import type { Findings } from './project.ts'
 
 export interface Surroundings {
@@ -156,6 +161,7 @@ function fitIngress(ingress: AnyObject, lab: Surroundings, { notes, warnings }: 
   )
   // With a snippet, the provider would reject the whole Ingress.
   if (isForNginx) for (const key of ignored) Reflect.deleteProperty(annotations, key)
+  if (isForNginx) warnings.push(...warnOfMissingAuthSecret(ingress, lab.objects))
   const isUndecided = lab.ingress === undefined && name !== 'traefik'
   const next = isUndecided
     ? "Add `ingress: nginx` to the app's entry"

@@ -14,6 +14,7 @@ import type { Catalog } from '../../kube/manifest/catalog.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { lint } from '../../kube/manifest/lint/lint.ts'
 import { failedReading, type Note, refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/system.ts'
@@ -115,7 +116,13 @@ function lintOwnObjects(catalog: Catalog, { lab, known, app }: Files): readonly 
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
-  return lint(catalog, own, { kubernetesVersion, nodes: planNodes(lab.hosts), apps: Object.keys(lab.apps ?? {}) })
+  const serviceSubnet = serviceSubnetOf(inventoryView(lab, ''))
+  return lint(catalog, own, {
+    kubernetesVersion,
+    serviceSubnet,
+    nodes: planNodes(lab.hosts),
+    apps: Object.keys(lab.apps ?? {}),
+  })
 }
 
 function checkSystems({ lab, known, app }: Files): {

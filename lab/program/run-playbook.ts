@@ -26,13 +26,14 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
+import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
 import { registryFact } from '../../kube/registry/identity.ts'
 import { sourceFact } from '../../kube/source.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
-import { endOfLifeWarnings, versions } from '../../kube/versions.ts'
+import { versions } from '../../kube/versions.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { builderFact } from '../../roles/images/builder.ts'
@@ -43,7 +44,7 @@ import { backupsOf } from '../commands/backup/offer.ts'
 import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
-import { inventoryNeeds } from '../inventory/lab-needs.ts'
+import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { loadOwnRoles } from '../inventory/own-roles.ts'
 import { providerFor, providers } from '../inventory/providers.ts'
@@ -69,6 +70,7 @@ const labFacts = [
   leavingNodesFact,
   buildEnvironmentFact,
   surveyFact,
+  serviceSubnetFact,
   upgradeFact,
   fillsExportFact,
   healthOnlyFact,
@@ -189,7 +191,7 @@ export async function runPlaybook(
         lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
         options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
         reporters: more.reporters ?? reporters,
-        warnings: more.warnings ?? [...new Set(doubts), ...endOfLifeWarnings(new Date())],
+        warnings: more.warnings ?? [...new Set(doubts), ...supportWarnings(lab)],
         locate: search => locateLab(search, { ...purpose, yes: options.yes, ignored, recover }),
         command,
         ...(about.quiet ? {} : { unread }),

@@ -34,6 +34,7 @@ import { findForeignMember, staysStacked } from '../../kube/control-plane/topolo
 import { readerOf } from '../../kube/nodes/target.ts'
 import { findMissingPin } from '../../kube/upgrade/plan.ts'
 import { agreesToRepair } from './manual-changes.ts'
+import { publishServiceSubnet } from './service-subnet.ts'
 
 const title = 'Survey the control plane'
 
@@ -64,6 +65,7 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
   if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
   if (survey.members.length === 0) throwIf(await controlPlaneLeft(run))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
+  await publishServiceSubnet(run, observed, survey)
   run.setFact(surveyFact, survey)
   const isEarlier =
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1

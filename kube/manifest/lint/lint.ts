@@ -1,6 +1,7 @@
 /** Judges the objects of a lab before it has a cluster. */
 import type { Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../api/kinds.ts'
+import { defaultServiceSubnet } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
 import { valuesAt } from '../references.ts'
@@ -15,6 +16,7 @@ import { findVolumeProblems } from './volumes.ts'
 
 interface Lab {
   readonly kubernetesVersion: string
+  readonly serviceSubnet?: string
   readonly nodes: readonly PlannedNode[]
   /** Bundles with an entry under `apps`, which advice can refer to. */
   readonly apps: readonly string[]
@@ -24,7 +26,7 @@ interface Lab {
 export function lint(
   catalog: Catalog,
   objects: readonly Declared[],
-  { kubernetesVersion, nodes, apps }: Lab,
+  { kubernetesVersion, nodes, apps, serviceSubnet = defaultServiceSubnet }: Lab,
 ): readonly Finding[] {
   if (objects.length === 0) return []
   const definitions = loadDefinitions(kubernetesVersion)
@@ -36,7 +38,8 @@ export function lint(
     for (const declared of ofKind)
       if (!schema) unknown.push(declared)
       // A template that is rendered again has placeholders so far.
-      else if (!('render' in declared)) invalid.push(...findInvalidFields(declared, schema, definitions ?? {}))
+      else if (!('render' in declared))
+        invalid.push(...findInvalidFields(declared, schema, definitions ?? {}, serviceSubnet))
   }
   const mayBeCompleted = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
     kind => catalog.ofKind(kind).length > 0,

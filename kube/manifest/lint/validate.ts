@@ -5,7 +5,6 @@ import { overlaps } from '../../../engine/state/subnet.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { kindOf } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'
-import { serviceSubnet } from '../../nodes/pod-network.ts'
 import type { Declared } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
 import { type FieldPath, fieldAt } from '../read/reading.ts'
@@ -18,12 +17,18 @@ import { podLabelsOf } from './services.ts'
 /** `fault` continues a sentence whose subject is the field. A doubtful one depends on the cluster's settings or defaults. */
 type Problem = readonly [path: FieldPath, fault: string, next: string, certainty?: 'doubtful']
 
-export function findInvalidFields(declared: Declared, schema: Schema, definitions: Definitions): readonly Finding[] {
+export function findInvalidFields(
+  declared: Declared,
+  schema: Schema,
+  definitions: Definitions,
+  serviceSubnet: string,
+): readonly Finding[] {
   const { object, id } = declared
   const { errors } = validate(object, schema, '7', definitions, false)
   const problems = errors.flatMap(error => explain(error, object, path => schemaAt(schema, path, definitions)))
   // A misspelled or misplaced field would break the rules, too.
-  if (problems.length === 0) problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object) ?? []))
+  if (problems.length === 0)
+    problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object, serviceSubnet) ?? []))
   return problems.map(([path, fault, next, certainty]) => ({
     declared,
     path,
@@ -204,10 +209,10 @@ function* checkData(object: AnyObject): Iterable<Problem> {
 }
 
 /** Rules that relate several fields, by kind. */
-const rules: Readonly<Record<string, (object: AnyObject) => Iterable<Problem>>> = {
+const rules: Readonly<Record<string, (object: AnyObject, serviceSubnet: string) => Iterable<Problem>>> = {
   ConfigMap: checkData,
   Secret: checkData,
-  *Service(service) {
+  *Service(service, serviceSubnet) {
     const ports = fieldsAt([rootOf(service)], 'spec.ports')
     const { type, clusterIP, clusterIPs } = mappingAt(service, 'spec')
     if (ports.length === 0 && type !== 'ExternalName' && clusterIP !== 'None' && !clusterIPs)

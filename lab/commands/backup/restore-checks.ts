@@ -25,6 +25,7 @@ import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
+import { keepServiceSubnet } from '../../steps/service-subnet.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
 import { isEmptyBackup, newestBackup } from './history.ts'
 import { contains, exportOf, measure, needSpace, sectionOf, type Volume, volumeFolders } from './parts.ts'
@@ -120,6 +121,7 @@ export async function checkHosts(run: Run, { backup, volumes, snapshot, kubernet
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
     await refuseForeign(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
   await refuseForeignEtcd(run)
+  keepServiceSubnet(run, backup)
   // Only a pin lets the roles replace the packages of an upgraded lab.
   for (const host of running(controlPlaneGroup)) {
     const found = await readInstalled(readerOf(run.reach()), host)
