@@ -1,4 +1,4 @@
-import type { Failure } from './report/events.ts'
+import type { Failure, UnsentNotice } from './report/events.ts'
 
 /** Exit statuses of a run. */
 export const exitCode = {
@@ -22,6 +22,8 @@ export type ExitCode = (typeof exitCode)[keyof typeof exitCode]
 export class AndamioError extends Error {
   readonly failure: Failure
   readonly exit: ExitCode
+  /** Printed above the error if it keeps a run from beginning. */
+  warnings: readonly UnsentNotice[] = []
 
   constructor(failure: Failure, exit: ExitCode = exitCode.failed, options?: { cause?: unknown }) {
     super(failure.message, options)

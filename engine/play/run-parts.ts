@@ -20,6 +20,8 @@ export interface RunOptions {
   /** Names of the roles to play; all if undefined. */
   readonly onlyRoles?: readonly string[]
   readonly pruneData?: boolean
+  /** The playbook's own flags. */
+  readonly extra?: Readonly<Record<string, string | boolean>>
   /** Called before a resource is applied; throws if the saved plan does not contain it. */
   readonly permits?: (target: string, resource: Ref) => void
 }

@@ -1,10 +1,10 @@
-import type { Failure, HostCount, RunEnd } from './events.ts'
-import { heading } from './layout.ts'
+import type { Failure, HostCount, RunEnd, UnsentNotice } from './events.ts'
+import { heading, styleOf } from './layout.ts'
 import { type LineOptions, wrapParts } from './lines.ts'
 import { lossSummary, lossText, lossVerb } from './losses.ts'
 import { withManuals } from './manuals.mjs'
 import { add, type FailedAt, formatCounts, type Tally, zero } from './tally.ts'
-import { counted, duration, foldNames, megabytes, withoutName, wrap } from './text.ts'
+import { counted, duration, foldNames, harmless, megabytes, withoutName, wrap } from './text.ts'
 
 type Look = Pick<LineOptions, 'style' | 'columns'>
 
@@ -12,38 +12,70 @@ const LABEL = 8
 /** The end of stderr is the most useful part. */
 const STDERR_LINES = 12
 
-/** Returns the last lines of a run: the recap, warnings, failures with their causes, losses, addresses, the verdict. */
+/**
+ * Returns the last lines of a run: the recap, warnings, losses, addresses, what will not work, the verdict. A failure
+ * follows what will not work, because its next step comes first.
+ */
 export function closing(event: RunEnd, tally: Tally, look: Look): readonly string[] {
   const { style } = look
-  const lines = [...recap(event, tally, look), ...warningLines(event, tally, look)]
-  if (tally.failures.length > 0) {
-    lines.push('', heading('FAILED', look))
+  const warnings = listRepeated(event, tally)
+  const lines = [...recap(event, tally, look), ...adviceLines(warnings, look)]
+  const hasFailed = tally.failures.length > 0
+  if (hasFailed) {
+    lines.push(...fatalLines(warnings, look), '', heading('FAILED', look))
     for (const [i, failed] of failuresTogether(tally.failures, Object.keys(event.hosts)).entries())
       lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, look))
   }
-  lines.push(...lossLines(event, tally, look), ...hintLines(tally, look), '')
+  lines.push(...lossLines(event, tally, look), ...hintLines(tally, look))
+  lines.push(...(hasFailed ? [] : fatalLines(warnings, look)), '')
   const total = zero()
   for (const count of Object.values({ ...event.hosts, ...event.others })) {
     for (const [column, number] of Object.entries(count)) add(total, column as keyof HostCount, number)
   }
-  const verdict = describeVerdict(event, total, tally)
-  const figures = [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
-  const paint = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
+  const fatal = textsOf(tally.notices.filter(isFatal)).length
+  const verdict = describeVerdict(event, total, tally) + (fatal > 0 ? `; ${counted(fatal, 'thing')} will not work` : '')
+  // On a narrow terminal, the figures would take the last line from that count.
+  const figures =
+    fatal > 0 ? [] : [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
+  const ofExit = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
+  const paint = fatal > 0 ? style.bad : ofExit
   const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...figures], look.columns(), style)
   lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
   if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
   return lines
 }
 
-/** Repeats those that plays have scrolled away, unless the user has interrupted the run. */
-function warningLines({ exit }: RunEnd, { notices, hasPlayed }: Tally, look: Look): readonly string[] {
-  const warnings = notices.filter(
-    ({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)),
+/** The warnings that plays have scrolled away, unless the user has interrupted the run. */
+const listRepeated = ({ exit }: RunEnd, { notices, hasPlayed }: Tally): readonly UnsentNotice[] =>
+  notices.filter(({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)))
+
+const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
+const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]
+
+function section(title: string, mark: string, warnings: readonly UnsentNotice[], look: Look): readonly string[] {
+  const rows = textsOf(warnings).flatMap(text =>
+    wrap(withManuals(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
   )
-  const rows = [...new Set(warnings.map(({ text }) => text))].flatMap(text =>
-    wrap(withManuals(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? look.style.warn('!') : ' '} ${line}`),
-  )
-  return rows.length === 0 ? [] : ['', heading('WARNINGS', look), ...rows]
+  return rows.length === 0 ? [] : ['', heading(title, look), ...rows]
+}
+
+function adviceLines(warnings: readonly UnsentNotice[], look: Look): readonly string[] {
+  const advice = warnings.filter(warning => !isFatal(warning))
+  return section('WARNINGS', look.style.warn('!'), advice, look)
+}
+
+const fatalLines = (warnings: readonly UnsentNotice[], look: Look): readonly string[] =>
+  section('WILL NOT WORK', look.style.bad('x'), warnings.filter(isFatal), look)
+
+/** Formats the warnings of a run that never began. Its error follows them. */
+export function warningsText(
+  warnings: readonly UnsentNotice[],
+  stream: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number },
+): string {
+  if (warnings.length === 0) return ''
+  const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
+  const shown = harmless(warnings)
+  return [...adviceLines(shown, look), ...fatalLines(shown, look), '', heading('FAILED', look), ''].slice(1).join('\n')
 }
 
 /** Next commands and addresses, each below the first line of its notice. */

@@ -171,6 +171,8 @@ export type Notice = Stamped<
     shown?: true
     /** Printed at the end of the run, below the recap. */
     closing?: true
+    /** The class of a warning about an app. `will-not-work` is certain, as the files and the network are now. */
+    finding?: 'will-not-work' | 'advice'
     /** A file that was written completely. */
     path?: string
     /** The content of the text, for programs. */
@@ -181,6 +183,8 @@ export type Notice = Stamped<
     newestBackup?: NewestBackup
   }
 >
+/** A notice before it is sent. */
+export type UnsentNotice = Omit<Notice, 'at'>
 export type CheckStart = Stamped<'check.start', { id: string; title: string }>
 export type CheckEnd = Stamped<
   'check.end',

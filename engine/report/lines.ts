@@ -158,7 +158,7 @@ export class Lines {
     return [...result, ...wrap(advice, columns() - indent).map(line => ' '.repeat(indent) + line)]
   }
 
-  notice({ level, text, shown, loss }: Notice): readonly string[] {
+  notice({ level, text, shown, loss, finding }: Notice): readonly string[] {
     const { style, columns } = this.#options
     if (loss)
       return this.#laidOut({
@@ -170,13 +170,15 @@ export class Lines {
       })
     // Tables use the whole width.
     if (shown) return wrap(text, columns() - INDENT.length).map(line => INDENT + line)
-    const paint = level === 'warning' ? style.warn : style.dim
+    const usual = level === 'warning' ? style.warn : style.dim
+    const [word, paint] = finding === 'will-not-work' ? ['will not work', style.bad] : [level, usual]
     if (indentFor([text], columns()) === HANG)
       return wrap(text, columns() - HANG).map(
-        (line, i) => `${INDENT}${paint((i === 0 ? level : '').padEnd(WORD))}  ${line}`,
+        (line, i) =>
+          `${INDENT}${paint((i === 0 ? word : '').padEnd(WORD))}${i === 0 && word.length > WORD ? ' ' : '  '}${line}`,
       )
-    const [first = '', ...rest] = wrap(`${level}  ${text}`, columns() - NARROW)
-    return [`${INDENT}${paint(level)}${first.slice(level.length)}`, ...rest.map(line => ' '.repeat(NARROW) + line)]
+    const [first = '', ...rest] = wrap(`${word}  ${text}`, columns() - NARROW)
+    return [`${INDENT}${paint(word)}${first.slice(word.length)}`, ...rest.map(line => ' '.repeat(NARROW) + line)]
   }
 
   #laidOut(line: Parameters<typeof layOut>[0]): readonly string[] {

@@ -99,11 +99,38 @@ export const madeImages: readonly MadeImage[] = [...imagesOn('bookworm'), ...ima
 export const madeImage = (reference: string): MadeImage | undefined =>
   madeImages.find(({ kind, tags }) => tags.some(tag => reference === `${repositoryOf(kind)}:${tag}`))
 
+const shortName = ({ reference }: MadeImage): string => reference.replace(/^docker\.io\/(?:library\/)?/, '')
+
+/** `3.12-slim` -> 3012, so that a major version outweighs any minor one. A tag without a number means the newest. */
+function versionIn(tag: string): number {
+  const [, major = 1000, minor = 0] = /^(\d+)(?:\.(\d+))?/.exec(tag) ?? []
+  return Number(major) * 1000 + Number(minor)
+}
+
+/** The mirror's image with the same program, in the closest version: `node:24-slim` for `node:20-alpine`. */
+export function nearestImage(reference: string): string | undefined {
+  const same = madeImage(reference.replace(/@.*/, ''))
+  if (same) return shortName(same)
+  const [, repository = '', tag = ''] = /^(.+?)(?::([^:/@]+))?(?:@.+)?$/.exec(reference) ?? []
+  if (/^docker\.io\/library\/(alpine|busybox|ubuntu)$/.test(repository)) return nearestImage(repositoryOf('debian'))
+  const isSmall = (name: string): boolean => /slim|alpine/.test(name)
+  const ranked = madeImages
+    .filter(({ kind }) => repositoryOf(kind) === repository)
+    .map(image => ({ name: shortName(image), version: versionIn(image.tags[0] ?? '') }))
+    .sort(
+      (one, other) =>
+        Math.abs(one.version - versionIn(tag)) - Math.abs(other.version - versionIn(tag)) ||
+        other.version - one.version ||
+        Number(isSmall(other.name) === isSmall(tag)) - Number(isSmall(one.name) === isSmall(tag)) ||
+        one.name.length - other.name.length,
+    )
+  return ranked[0]?.name
+}
+
 /** How to do without the registry of a base image. */
 export function mirrorAdvice(reference: string): string {
   if (madeImage(reference)) return 'With `source: mirror`, this machine makes the image itself.'
-  const offered = madeImages.map(({ reference }) => reference.replace(/^docker\.io\/(?:library\/)?/, ''))
-  return `Without a registry, \`source: mirror\` makes ${offered.sort().join(', ')}.`
+  return `Without a registry, \`source: mirror\` makes ${madeImages.map(shortName).sort().join(', ')}.`
 }
 
 const folder = fileURLToPath(new URL('./bases', import.meta.url))

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { readFile, rm, symlink } from 'node:fs/promises'
+import { readdir, readFile, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sha256 } from '../../engine/resources/content.ts'
 import { madeImage, mirrorAdvice } from './base-images.ts'
@@ -95,6 +95,12 @@ async function takeBases(
 
 /** Folder in a store that says where its base images came from. */
 const baseRecords = 'andamio-bases'
+
+/** Whether one of the stores in this folder has pulled a base image before. */
+export async function hasPulled(layerFolder: string, reference: string): Promise<boolean> {
+  const stores = await readdir(layerFolder).catch(() => [])
+  return stores.some(store => existsSync(join(layerFolder, store, baseRecords, sha256(reference))))
+}
 
 async function takeBase(
   buildah: Buildah,

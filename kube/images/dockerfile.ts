@@ -205,6 +205,8 @@ export interface BuildInputs {
   readonly copies: readonly Copy[]
   /** Each `ARG` that has neither a value nor a default. */
   readonly unsetArgs: readonly { readonly name: string; readonly line: number }[]
+  /** The last value of each `ARG` and `ENV`, if it is known before the build. */
+  readonly values: ReadonlyMap<string, { readonly value: string; readonly line: number }>
 }
 
 /** Follows `ARG` and `ENV` through `stages`, which are some of those in `instructions`. */
@@ -217,6 +219,7 @@ export function traceInputs(
   const globals: Variables = new Map()
   const copies: Copy[] = []
   const unsetArgs: { name: string; line: number }[] = []
+  const values = new Map<string, { value: string; line: number }>()
   const trace = (scope: readonly Instruction[], variables: Variables): void => {
     for (const instruction of scope) {
       const { line } = instruction
@@ -225,6 +228,9 @@ export function traceInputs(
         else if (written !== undefined) variables.set(name, expandKnown(written, variables))
         else if (globals.has(name)) variables.set(name, globals.get(name))
         else if (variables !== globals && !predefinedArg.test(name)) unsetArgs.push({ name, line })
+        const value = variables.get(name)
+        if (value === undefined) values.delete(name)
+        else if (value !== values.get(name)?.value) values.set(name, { value, line })
       }
       const sources = copiedWords(instruction).map(word => expandKnown(word, variables) ?? '.')
       if (sources.length > 0) copies.push({ line, sources: sources.filter(isLocalSource) })
@@ -232,7 +238,7 @@ export function traceInputs(
   }
   trace(instructions.slice(0, firstStage), globals)
   for (const stage of stages) trace(stage.instructions, new Map())
-  return { copies, unsetArgs }
+  return { copies, unsetArgs, values }
 }
 
 /** A value is undefined if only the build can tell it. */

@@ -30,6 +30,8 @@ import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
 export interface App extends Findings {
   /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
   readonly system: AnySystem
+  /** By the names that its objects have for the images. Unlike those of `system`, also after a mistake. */
+  readonly builds: Readonly<Record<string, AppImage>>
   /** Changes when an object is added, removed, renamed or moved to another namespace. */
   readonly objectNames: string
   /** The files that it is made of at this moment. */
@@ -67,7 +69,7 @@ export async function readApps(
       ...listFiles(entry, Object.values(builds)),
       ...listSuppliedFiles(entry, resolverIn(dirname(file))),
     ]
-    return { ...findings, system, objectNames, listFiles: listAll }
+    return { ...findings, system, builds, objectNames, listFiles: listAll }
   })
 }
 

@@ -5,23 +5,26 @@ import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { fileTrouble } from '../../engine/play/stop.ts'
-import type { Failure } from '../../engine/report/events.ts'
+import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import type { Catalog } from '../../kube/manifest/catalog.ts'
+import type { BuildOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { lint } from '../../kube/manifest/lint/lint.ts'
-import { failedReading, type Note, refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { failedReading, type Note } from '../../kube/manifest/read/reading.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
 import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { desiredVersion } from '../../kube/source.ts'
-import { systemImages } from '../../kube/systems/images.ts'
+import { keyFor, systemImages } from '../../kube/systems/images.ts'
 import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/system.ts'
 import { platformOf } from '../../roles/images/role.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import type { App } from '../apps/app.ts'
-import { listInvalid, reportFindings } from './lab-findings.ts'
+import { refuseFiles, reportFindings } from './lab-findings.ts'
+import { type AppImageUse, describeOrigins, listImageUses } from './lab-images.ts'
 import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
@@ -92,7 +95,7 @@ interface Files {
 
 /**
  * If the run applies manifests, throws one error with all mistakes in manifests and Dockerfiles, before any question
- * or host. Returns the steps, with those that report what was found.
+ * or host; it carries the other findings. Returns the steps, with those that report what was found.
  */
 export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: readonly string[]): readonly Step[] {
   const { lab, apps } = files
@@ -102,28 +105,39 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const { catalog, mistakes = [] } = isLeftOut ? {} : checkSystems(files)
   const findings = catalog ? lintOwnObjects(catalog, files) : []
   const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
-  if (all.length > 0) all.push(...listInvalid(findings))
-  refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
   const selected = apps.filter(({ system }) => !files.app || system.name === files.app)
-  const objects = catalog?.objects.map(({ object }) => object) ?? []
-  const { first, beforeApply } = reportFindings(findings, objects)
+  const warnings = listWarnings(selected, catalog?.notes ?? [])
+  if (all.length > 0) refuseFiles(all, findings, warnings)
+  const declared = catalog?.objects ?? []
+  const ofApps = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
+  const images = listImageUses(ofApps, buildsOf(apps), lab)
+  const objects = declared.map(({ object }) => object)
+  const { first, beforeApply } = reportFindings(findings, objects, images)
   const applying = steps.findIndex(step => appliesManifests([step]))
-  return [describeApps(selected, catalog?.notes ?? []), first, ...steps.toSpliced(applying, 0, beforeApply)]
+  return [describeApps(selected, images, warnings), first, ...steps.toSpliced(applying, 0, beforeApply)]
 }
 
 /** The shipped systems are linted by their tests, which saves every run the time. */
-function lintOwnObjects(catalog: Catalog, { lab, known, app }: Files): readonly Finding[] {
+function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): readonly Finding[] {
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
-  const serviceSubnet = serviceSubnetOf(inventoryView(lab, ''))
   return lint(catalog, own, {
     kubernetesVersion,
-    serviceSubnet,
     nodes: planNodes(lab.hosts),
     apps: Object.keys(lab.apps ?? {}),
+    serviceSubnet: serviceSubnetOf(inventoryView(lab, '')),
+    buildOf: buildsOf(apps),
+    outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
   })
 }
+
+const buildsOf =
+  (apps: readonly App[]): BuildOf =>
+  ({ bundle }, image) => {
+    const { builds = {} } = apps.find(({ system }) => system.name === bundle.system) ?? {}
+    return builds[keyFor(image, Object.keys(builds)) ?? '']
+  }
 
 function checkSystems({ lab, known, app }: Files): {
   readonly catalog?: Catalog
@@ -143,20 +157,22 @@ function checkSystems({ lab, known, app }: Files): {
   return { catalog, mistakes: [...catalog.mistakes, ...ofImages] }
 }
 
-const listWarnings = ({ system, warnings }: App): readonly string[] =>
-  [...new Set(warnings)].map(text => `${system.name}: ${text}`)
+const listWarnings = (apps: readonly App[], doubts: readonly Note[]): readonly UnsentNotice[] =>
+  [
+    ...apps.flatMap(({ system, warnings }) => [...new Set(warnings)].map(text => `${system.name}: ${text}`)),
+    ...doubts.map(({ place, message }) => `${place}: ${message}`),
+  ].map(text => ({ type: 'notice', level: 'warning', finding: 'advice', text }))
 
-const describeApps = (apps: readonly App[], doubts: readonly Note[]): Step =>
+const describeApps = (apps: readonly App[], images: readonly AppImageUse[], warnings: readonly UnsentNotice[]): Step =>
   defineStep({
     title: 'Describe the apps',
     async perform(run) {
       for (const app of apps) {
         const { name, requires = [] } = app.system
-        const text = `App ${name}: ${[...new Set(app.notes)].join('\n')}`
+        const origins = describeOrigins(images.filter(({ declared }) => declared.bundle.system === name))
+        const text = `App ${name}: ${[...new Set(app.notes), ...origins].join('\n')}`
         run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
-        for (const warning of listWarnings(app)) run.emit({ type: 'notice', level: 'warning', text: warning })
       }
-      for (const { place, message } of doubts)
-        run.emit({ type: 'notice', level: 'warning', text: `${place}: ${message}` })
+      for (const warning of warnings) run.emit(warning)
     },
   })

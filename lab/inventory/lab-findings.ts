@@ -1,72 +1,132 @@
-/** Reports what the lab's manifests lack, at the points of a run where the user can act on it. */
+/** Reports what will not work and advice, at the points of a run where the user can act on them. */
+import { AndamioError, usageError } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
-import type { Failure } from '../../engine/report/events.ts'
+import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
+import { counted } from '../../engine/report/text.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { type Finding, locate } from '../../kube/manifest/lint/finding.ts'
+import { type Finding, mergeRepeats, placeOf } from '../../kube/manifest/lint/finding.ts'
 import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import type { AppImageUse } from './lab-images.ts'
+import { findUnavailableImages, selectOutside } from './lab-registries.ts'
 import { findShortage } from './lab-requests.ts'
 
-export const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
+const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
   findings
     .filter(({ isInvalid }) => isInvalid)
     .map(finding => ({
       code: 'manifest-invalid',
       message: finding.message,
-      place: locate(finding.declared, finding.path),
+      place: placeOf(finding),
       next: finding.next,
     }))
+
+const listValid = (findings: readonly Finding[]): readonly Finding[] => findings.filter(({ isInvalid }) => !isInvalid)
+
+/** A finding that a cluster may resolve is not certain until that cluster has been asked. */
+const unconfirmed = (finding: Finding): Finding => (finding.isResolved ? { ...finding, isFatal: false } : finding)
+
+const toNotice = (place: string, message: string, next: string, isFatal = false): UnsentNotice => ({
+  type: 'notice',
+  level: 'warning',
+  finding: isFatal ? 'will-not-work' : 'advice',
+  text: `${place}: ${message}\n${next}`,
+  data: { place, message, next },
+})
+
+/** What will not work comes last. */
+const toNotices = (findings: readonly Finding[]): readonly UnsentNotice[] =>
+  mergeRepeats(findings)
+    .toSorted((one, other) => Number(one.isFatal ?? false) - Number(other.isFatal ?? false))
+    .map(finding => toNotice(placeOf(finding), finding.message, finding.next, finding.isFatal))
+
+/** Throws one error with all mistakes and invalid objects. It carries the other findings, because no run reports them. */
+export function refuseFiles(
+  mistakes: readonly Failure[],
+  findings: readonly Finding[],
+  warnings: readonly UnsentNotice[],
+): void {
+  const all = [...mistakes, ...listInvalid(findings)]
+  try {
+    refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
+  } catch (error) {
+    if (error instanceof AndamioError)
+      error.warnings = [...warnings, ...toNotices(listValid(findings).map(unconfirmed))]
+    throw error
+  }
+}
+
+function report(run: Run, findings: readonly Finding[]): void {
+  for (const notice of toNotices(findings)) run.emit(notice)
+}
+
+/** For `up --strict`. */
+function refuseFatal({ options, lab }: Run, findings: readonly Finding[]): void {
+  if (options.playbook !== 'up' || !options.extra?.strict) return
+  const { length } = mergeRepeats(findings.filter(({ isFatal }) => isFatal))
+  if (length === 0) return
+  throw usageError({
+    code: 'app-will-not-work',
+    message: `--strict stops the run, because ${counted(length, 'thing')} will not work`,
+    place: lab.file,
+    next: 'Fix what is listed above, or leave out --strict.',
+  })
+}
 
 const step = (title: string, perform: Step['perform']): Step => defineStep({ title, perform })
 
 /**
- * A new lab is judged `first`, before a host is created, and refused if it cannot work. An existing one gets only warnings,
- * `beforeApply`, when its cluster can be asked: it may have what the files lack, larger hosts, or another version.
+ * A new lab is judged `first`, before the mirror is built, and refused if it has invalid objects or too small hosts. An
+ * existing one may have another version or larger hosts, and what its cluster may have is judged `beforeApply`.
  */
-export function reportFindings(findings: readonly Finding[], objects: readonly AnyObject[]) {
+export function reportFindings(
+  findings: readonly Finding[],
+  objects: readonly AnyObject[],
+  images: readonly AppImageUse[] = [],
+) {
   let isNew = false
-  function warn(run: Run, place: string, message: string, next: string): void {
-    run.emit({
-      type: 'notice',
-      level: 'warning',
-      text: `${place}: ${message}\n${next}`,
-      data: { place, message, next },
-    })
-  }
-  function warnOf(run: Run, some: readonly Finding[]): void {
-    for (const finding of some) warn(run, locate(finding.declared, finding.path), finding.message, finding.next)
-  }
 
   const first = step('Check the manifests against the inventory', async run => {
     isNew = !hasHosts(run)
     const certain = findShortage(run.lab, objects)
-    if (isNew) {
-      warnOf(
-        run,
-        findings.filter(({ isInvalid }) => !isInvalid),
-      )
-      refuseMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
-    }
-    const shortage = certain ?? (isNew && run.lab.apps ? findShortage(run.lab, objects, false) : undefined)
-    if (shortage) warn(run, run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? '')
+    const shortage = isNew ? !certain && run.lab.apps && findShortage(run.lab, objects, false) : certain
+    if (shortage) run.emit(toNotice(run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? ''))
+    const known = isNew
+      ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
+      : findings.filter(({ isResolved }) => !isResolved)
+    report(run, known)
+    if (isNew) refuseMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
+    refuseFatal(run, known)
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {
-    if (isNew || findings.length === 0) return
-    // The next step reports a cluster that does not answer.
-    const session = await run.api(cluster).catch(() => undefined)
-    const resolved = await Promise.all(
-      findings.map(
-        finding => session?.is === 'present' && finding.isResolved?.(session.state.reader).catch(() => false),
-      ),
-    )
-    warnOf(
-      run,
-      findings.filter((_, index) => !resolved[index]),
-    )
+    const open = findings.filter(({ isResolved }) => isResolved)
+    if (isNew || open.length + selectOutside(run, images).length === 0) return
+    const known = await confirm(run, open, images)
+    report(run, known)
+    refuseFatal(run, known)
   })
 
   return { first, beforeApply }
+}
+
+/** The findings that the cluster does not resolve, and the images that it lacks and cannot pull. */
+async function confirm(
+  run: Run,
+  findings: readonly Finding[],
+  images: readonly AppImageUse[],
+): Promise<readonly Finding[]> {
+  const session = await run.api(cluster).catch(() => undefined)
+  if (session?.is === 'absent') return [...(await findUnavailableImages(run, images)), ...findings]
+  // The next step reports a cluster that does not answer.
+  if (session?.is !== 'present') return findings.map(unconfirmed)
+  const { reader } = session.state
+  const lookUp = async (finding: Finding) => ((await finding.isResolved?.(reader)) ? [] : [finding])
+  const results = await Promise.all([
+    findUnavailableImages(run, images, reader).catch(() => []),
+    ...findings.map(finding => lookUp(finding).catch(() => [unconfirmed(finding)])),
+  ])
+  return results.flat()
 }

@@ -57,14 +57,19 @@ async function reportErrors(surroundings: ProgramSurroundings, work: () => Promi
     return await work()
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    const [{ failureText }, { unbegun }] = await Promise.all([
+    const [{ failureText }, { warningsText }, { jsonReporter, unbegun }] = await Promise.all([
       import('../../engine/report/failures.ts'),
+      import('../../engine/report/closing.ts'),
       import('../../engine/report/json.ts'),
     ])
     const { argv, stdout, stderr, env } = surroundings
     // Also if the arguments themselves are invalid.
-    if (programIn(argv).args.includes('--json')) stdout.write(unbegun(error.exit, error.failure))
-    stderr.write(failureText(error.failure, stderr, env))
+    if (programIn(argv).args.includes('--json')) {
+      const json = jsonReporter({ stream: stdout })
+      for (const warning of error.warnings) json.on({ ...warning, at: new Date().toISOString() })
+      stdout.write(unbegun(error.exit, error.failure))
+    }
+    stderr.write(warningsText(error.warnings, stderr) + failureText(error.failure, stderr, env))
     return error.exit
   }
 }

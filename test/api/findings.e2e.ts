@@ -69,6 +69,7 @@ test('an existing lab is warned only of what its cluster lacks or is about to pr
   const warnings: string[] = []
   const run = {
     lab,
+    options: { playbook: 'up' },
     found: new Map([['cp', { is: 'running' }]]),
     api: async () => present({ reader: api }),
     emit: ({ text }: { text: string }) => warnings.push(text),

@@ -4,7 +4,7 @@ import type { Catalog, Declared } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
 import { type Field, fieldsAt, podFields, podSpecOf, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
-import { replicasOf } from './placement.ts'
+import { replicasOf, startsPods } from './placement.ts'
 import { listVariables } from './services.ts'
 
 const postgresBefore18 = '/var/lib/postgresql/data'
@@ -54,8 +54,9 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     valuesAt(podSpecOf(object), 'volumes').find(volume => fieldAt(volume, ['name']) === fieldAt(mount, ['name'])),
   )
   const path = [...container.path, 'image']
+  const variables = listVariables(object, container, catalog)
   // With a command of its own, the container may be a client.
-  const isDefault = !fieldAt(container.value, ['command']) && !new Map(listVariables(object, catalog)).has('PGDATA')
+  const isDefault = !fieldAt(container.value, ['command']) && !variables.has('PGDATA')
 
   if (isDefault && `${folder}/data` === postgresBefore18 && folders.includes(postgresBefore18))
     yield {
@@ -63,6 +64,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path,
       message: `${id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
       next: `Name the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
+      isFatal: startsPods(object),
     }
   const mountsOnlySettings = volumes.every(volume => fieldAt(volume, ['configMap']) ?? fieldAt(volume, ['secret']))
   // containerd mounts a temporary folder at a `VOLUME`, also inside another volume.
@@ -87,7 +89,10 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       next: "Write `exec` before the server's command.",
     }
 
-  if (object.kind !== 'Deployment' || !volumes.some(volume => fieldAt(volume, ['persistentVolumeClaim']))) return
+  const settings = JSON.stringify([stringsAt(container.value, 'command', 'args'), variables.get('PGDATA')?.value])
+  const holdsData = (mounted = ''): boolean => `${mounted}/`.startsWith(`${folder}/`) || settings.includes(mounted)
+  const hasClaim = volumes.some((volume, i) => fieldAt(volume, ['persistentVolumeClaim']) && holdsData(folders[i]))
+  if (object.kind !== 'Deployment' || !hasClaim) return
   if (replicasOf(object) > 1)
     yield {
       declared,

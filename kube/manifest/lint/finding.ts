@@ -1,20 +1,46 @@
 import { isMap, isNode, isScalar, LineCounter } from 'yaml'
 import type { ClusterReader } from '../../api/reader.ts'
-import type { Declared } from '../catalog.ts'
+import { type Declared, indexBy } from '../catalog.ts'
 import { readText } from '../read/files.ts'
 import type { FieldPath, ReadObject } from '../read/reading.ts'
 import { parseDocuments } from '../read/syntax.ts'
 
-/** A reason why an object will not work, found without a cluster. */
+/** A reason why an object will not work, or advice on it. Found without a cluster. */
 export interface Finding {
   readonly declared: Declared
   readonly path: FieldPath
+  /** If the fault is in another file than the object: `Dockerfile:3`. */
+  readonly place?: string
+  /** If it starts with an object's kind and name, findings that differ only in these are reported as one. */
   readonly message: string
   readonly next: string
+  /** The app will not work: an object cannot be applied, a pod cannot start, or a request cannot arrive. */
+  readonly isFatal?: boolean
   /** The API server is certain to refuse the object. */
   readonly isInvalid?: boolean
   /** Whether an existing cluster has what the files lack. */
   isResolved?(reader: ClusterReader): Promise<boolean>
+}
+
+export const placeOf = ({ place, declared, path }: Finding): string => place ?? locate(declared, path)
+
+/** `Deployment default/web`. */
+const subject = /^[A-Z]\w+ [\w-]+\/[^\s:]+/
+const mostNamed = 5
+
+/** One finding for those that say the same about several objects. */
+export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
+  const groups = indexBy(findings, ({ isFatal, message, next }) => [
+    JSON.stringify([Boolean(isFatal), message.replace(subject, ''), next]),
+  ])
+  return [...groups.values()].map(group => {
+    const [first, ...rest] = group as readonly [Finding, ...Finding[]]
+    const others = rest.filter(({ message }) => message !== first.message)
+    if (others.length === 0) return first
+    const named = others.slice(0, mostNamed).map(other => `${subject.exec(other.message)} (${placeOf(other)})`)
+    const more = others.length > mostNamed ? ` and ${others.length - mostNamed} more` : ''
+    return { ...first, message: `${first.message}. The same holds for ${named.join(', ')}${more}` }
+  })
 }
 
 /**

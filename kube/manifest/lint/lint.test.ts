@@ -26,7 +26,7 @@ import {
   withMetadata,
   workload,
 } from '../testing/objects.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, mergeRepeats } from './finding.ts'
 import { hostnameLabel } from './placement.ts'
 import { loadDefinitions } from './schemas.ts'
 
@@ -106,6 +106,19 @@ const mongo = (mountPath: string) =>
     pod: { volumes: [{ name: 'a', emptyDir: {} }] },
     container: { image: 'mongo', volumeMounts: [{ name: 'a', mountPath }] },
   })
+
+const withEnv = (...pairs: readonly (readonly [string, string])[]) =>
+  withContainer({ env: pairs.map(([name, value]) => ({ name, value })) })
+const kafka = (pod = {}) => [
+  deployment('kafka', { pod, container: { image: 'confluentinc/cp-kafka:7.6.0' } }),
+  service('kafka'),
+]
+const api = [deployment('api'), service('api')]
+const redisWithClaim = (mountPath: string) => [
+  deployment('db', { pod: { volumes }, container: { image: 'redis', volumeMounts: [{ name: 'data', mountPath }] } }),
+  claim('data'),
+  onNode('a'),
+]
 
 const redis = (script: string) =>
   deployment('db', {
@@ -237,11 +250,76 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ['may not pass on SIGTERM', [redis('redis-server\n')], [redis('exec redis-server\n')]],
   ['exactly there', [mongo('/data')], [mongo('/data/db/')]],
   ['without a volume at /data/db', [withContainer({ image: 'mongo:7' })], [withContainer({ image: 'redis:7' })]],
+  ['during an update', redisWithClaim('/data'), redisWithClaim('/backup')],
+  ['`omit: [Note, Memo]`', [note('a.test', 'a'), objectOf('a.test/v1', 'Memo', 'b')], []],
+  [
+    'Move PIN above URL.',
+    [withEnv(['URL', 'a:$(PIN)'], ['PIN', '1'])],
+    [withEnv(['PIN', '1'], ['URL', '$(PIN) $$(LATER) $(date)'], ['LATER', '2'])],
+  ],
+  ['`enableServiceLinks: false`', kafka(), kafka({ enableServiceLinks: false })],
+  [
+    'has 10.98.7.7 in DB_HOST',
+    [calls('10.98.7.7', 'DB_HOST')],
+    [calls('10.98.7.7', 'DB_HOST'), serviceWith({ clusterIP: '10.98.7.7' })],
+  ],
+  ['an address of minikube', [calls('http://192.168.49.2:30001')], [calls('http://192.168.1.2:30001')]],
+  [
+    'a placeholder',
+    [calls('http://<EXTERNAL-IP>/api', 'VITE_API')],
+    [calls('https://yourshop.example/api', 'VITE_API')],
+  ],
+  [
+    'forward 8080:default/api:80`',
+    [calls('http://api', 'VITE_API'), ...api],
+    [calls('http://api', 'VITE_PROXY'), ...api],
+  ],
+  [
+    "the browser's own machine",
+    [calls('http://localhost:80', 'VITE_API'), ...api],
+    [calls('/api', 'VITE_API'), ...api],
+  ],
 ]
 
 test.each(cases)('a warning: %s', (text, wrong, right) => {
   expect(lintApp(wrong).map(show)).toEqual([expect.stringContaining(text)])
   expect(lintApp(right).map(show)).toEqual([])
+})
+
+const mounted = { volumes: [{ name: 'a', secret: { secretName: 'db' } }] }
+
+/** Objects that will not work, and similar ones that only get advice. */
+const classes: readonly (readonly [string, Objects, Objects])[] = [
+  ['a Secret', [readsKey()], [withPod({ imagePullSecrets: [{ name: 'login' }] })]],
+  [
+    'a volume',
+    [deployment('web', { pod: mounted, container: { volumeMounts: [{ name: 'a', mountPath: '/a' }] } })],
+    [withPod(mounted)],
+  ],
+  ['a ServiceAccount', [withPod({ serviceAccountName: 'web' })], [withPod({ serviceAccountName: 'web' }, 0)]],
+  ['a database', [calls('db', 'DB_HOST')], [calls('http://jaeger:4317')]],
+  ['a host name', [calls('http://api'), deployment('api-service'), service('api-service')], [calls('http://api')]],
+  ['a selector', [web, service('web-svc')], [web, service('web'), service('old')]],
+  ['a claim', [withPod({ volumes }), claim('data')], [claim('data')]],
+  ['PostgreSQL', postgres('postgres:18'), postgres('postgres:16', {})],
+]
+
+test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {
+  const classesOf = (objects: Objects) => lintApp(objects).map(({ isFatal }) => Boolean(isFatal))
+  expect([classesOf(fatal), classesOf(doubtful)]).toEqual([[true], [false]])
+})
+
+test('the same finding about several objects is one', () => {
+  const databases = ['a', 'b'].map(name => deployment(name, { container: { image: 'mongo' } }))
+  expect(mergeRepeats(lintApp([...databases, withPod({ nodeName: 'minikube' })])).map(show)).toEqual([
+    expect.stringContaining('minikube'),
+    expect.stringMatching(/^Deployment default\/a runs mongo .* The same holds for Deployment default\/b \(k8s/),
+  ])
+})
+
+test('no finding quotes the login in an address', () => {
+  const findings = ['10.98.7.7', 'db', '<HOST>'].flatMap(host => lintApp([calls(`mysql://ana:hunter2@${host}/a`)]))
+  expect(findings.map(show)).toEqual(Array(3).fill(expect.not.stringContaining('hunter2')))
 })
 
 test('a value of the wrong shape in any field is no crash', () => {
@@ -251,7 +329,16 @@ test('a value of the wrong shape in any field is no crash', () => {
       for (const [key, inner] of Object.entries(value))
         for (const odd of damage(inner)) yield Object.assign(structuredClone(value), { [key]: odd })
   }
-  const samples = [readsKey(), service('web'), ingress('a'), database(1), onNode('a'), mounts('/data'), strictCrd]
+  const samples = [
+    calls('http://api:1', 'VITE_API'),
+    readsKey(),
+    service('web'),
+    ingress('a'),
+    database(1),
+    onNode('a'),
+    mounts('/data'),
+    strictCrd,
+  ]
   const damaged = samples.flatMap(object => [...damage(object.spec)].map(spec => ({ ...object, spec }) as AnyObject))
   expect(lintApp(damaged.map((object, index) => withMetadata(object, { name: `o${index}` }))).length).toBeGreaterThan(
     100,

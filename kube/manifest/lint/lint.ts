@@ -6,12 +6,14 @@ import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
 import { valuesAt } from '../references.ts'
 import { findDatabaseProblems } from './databases.ts'
+import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
 import { findUnmatchedSelectors } from './services.ts'
 import { findUnknownKinds, findUnresolved } from './unresolved.ts'
 import { findInvalidFields } from './validate.ts'
+import { findVariableProblems } from './variables.ts'
 import { findVolumeProblems } from './volumes.ts'
 
 interface Lab {
@@ -20,13 +22,23 @@ interface Lab {
   readonly nodes: readonly PlannedNode[]
   /** Bundles with an entry under `apps`, which advice can refer to. */
   readonly apps: readonly string[]
+  readonly buildOf?: BuildOf
+  /** Networks in the Service range that belong to machines outside the lab. */
+  readonly outsideNetworks?: readonly string[]
 }
 
 /** Returns findings about `objects`. Their references are resolved in the whole catalog. */
 export function lint(
   catalog: Catalog,
   objects: readonly Declared[],
-  { kubernetesVersion, nodes, apps, serviceSubnet = defaultServiceSubnet }: Lab,
+  {
+    kubernetesVersion,
+    nodes,
+    apps,
+    serviceSubnet = defaultServiceSubnet,
+    buildOf = () => undefined,
+    outsideNetworks = [],
+  }: Lab,
 ): readonly Finding[] {
   if (objects.length === 0) return []
   const definitions = loadDefinitions(kubernetesVersion)
@@ -45,13 +57,15 @@ export function lint(
     kind => catalog.ofKind(kind).length > 0,
   )
   return [
-    ...(mayBeCompleted ? invalid.map(finding => ({ ...finding, isInvalid: false })) : invalid),
+    ...(mayBeCompleted ? invalid.map(finding => ({ ...finding, isInvalid: false, isFatal: false })) : invalid),
     ...findUnknownKinds(catalog, unknown, isApp),
-    ...findUnresolved(catalog, objects, isApp),
+    ...findUnresolved(catalog, objects, isApp, buildOf),
     ...findUnmatchedSelectors(catalog, objects),
     ...findUnschedulable(catalog, objects, nodes),
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),
+    ...findMissingPrograms(objects, buildOf),
+    ...findVariableProblems(catalog, objects, buildOf, outsideNetworks),
   ]
 }
 

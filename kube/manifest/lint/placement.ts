@@ -62,6 +62,10 @@ export function selectNodes<N extends PlannedNode>(workload: AnyObject, nodes: r
 
 export const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['spec', 'replicas']) ?? 1)
 
+/** False for a workload that is scaled to zero or suspended, and for any other kind. */
+export const startsPods = (object: AnyObject): boolean =>
+  podSpecOf(object) !== undefined && replicasOf(object) > 0 && !fieldAt(object, ['spec', 'suspend'])
+
 /** Workloads that lack a node, whatever the size of the nodes. */
 export function findUnschedulable(
   catalog: Catalog,
@@ -71,11 +75,11 @@ export function findUnschedulable(
   const daemons = catalog.ofKind('DaemonSet')
   return objects.flatMap(declared => {
     const { object } = declared
-    if (!podSpecOf(object) || replicasOf(object) === 0) return []
+    if (!startsPods(object)) return []
     const eligible = selectNodes(object, nodes)
     // A DaemonSet may be meant for nodes that only other clusters have.
     if (eligible.length === 0) return object.kind === 'DaemonSet' ? [] : describeNoNode(declared, nodes)
-    return [...findExclusions(declared, eligible, daemons), ...findDevices(declared)]
+    return [...findExclusions(declared, eligible, daemons), ...findDevices(declared, daemons)]
   })
 }
 
@@ -102,6 +106,7 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
     next: tainted
       ? `Add \`tolerations: [${tainted.keys.map(key => `{ key: ${key}, operator: Exists }`).join(', ')}]\` to the pod.`
       : next,
+    isFatal: true,
     isResolved: async reader => selectNodes(declared.object, await readNodes(reader)).length > 0,
   }
 }
@@ -129,7 +134,8 @@ function findExclusions(
     )
     if (!holder) continue
     const message = `${id} cannot be scheduled: ${holder.id} has the host port ${port} on its nodes`
-    return [{ declared, path, message, next: 'Choose another port, or use a Service in place of `hostPort`.' }]
+    const next = 'Choose another port, or use a Service in place of `hostPort`.'
+    return [{ declared, path, message, next, isFatal: true }]
   }
   const antiAffinities = fieldsAt(podFields(object), `affinity.podAntiAffinity.${required}`).filter(({ value }) => {
     const selector = fieldAt(value, ['labelSelector'])
@@ -138,11 +144,15 @@ function findExclusions(
   const [reason] = [...ports, ...antiAffinities]
   if (!reason || replicasOf(object) <= nodes.length) return []
   const message = `${id} needs a node for each of its ${replicasOf(object)} pods, and can run on ${nodes.length}`
-  return [{ declared, path: reason.path, message, next: `Add workers, or write \`replicas: ${nodes.length}\`.` }]
+  const next = `Add workers, or write \`replicas: ${nodes.length}\`.`
+  return [{ declared, path: reason.path, message, next, isFatal: true }]
 }
 
+const isDevicePlugin = ({ object }: Declared): boolean =>
+  stringsAt(podSpecOf(object), 'volumes.hostPath.path').some(path => path.includes('/device-plugins'))
+
 /** Extended resources such as `nvidia.com/gpu`. */
-const findDevices = (declared: Declared): readonly Finding[] =>
+const findDevices = (declared: Declared, daemons: readonly Declared[]): readonly Finding[] =>
   fieldsAt(containerFields(declared.object), 'resources.limits').flatMap(({ value, path }) =>
     Object.entries(value ?? {})
       .filter(([name, amount]) => name.includes('/') && parseQuantity(amount) > 0)
@@ -151,6 +161,7 @@ const findDevices = (declared: Declared): readonly Finding[] =>
         path: [...path, name],
         message: `${declared.id} requests ${name}, which a node offers only with the device and its plugin`,
         next: 'Remove this line, unless a worker has both.',
+        isFatal: !daemons.some(isDevicePlugin),
         isResolved: async (reader: ClusterReader) =>
           (await listNodes(reader)).some(node => name in mappingAt(node, 'status.allocatable')),
       })),
@@ -190,7 +201,7 @@ export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
   const autoscalers = new Map(objects.map(object => [scaleTargetOf(object), object]))
   return objects.flatMap(workload => {
     const pod = podSpecOf(workload)
-    if (!pod || !isAwaited(workload) || !(replicasOf(workload) > 0) || fieldAt(workload, ['spec', 'suspend'])) return []
+    if (!startsPods(workload) || !isAwaited(workload)) return []
     const requests = { memory: requestOf(pod, 'memory'), cpu: Math.round(requestOf(pod, 'cpu') * 1000) }
     const autoscaler = autoscalers.get(showRef(refOf(workload)))
     const least = autoscaler ? Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1) : Number.POSITIVE_INFINITY

@@ -1,12 +1,13 @@
 /** The way of a request: from a host name to a Service, from its selector to pods, and on to their ports. */
 import { kindOf } from '../../api/kinds.ts'
-import type { AnyObject } from '../../api/objects.ts'
+import { type AnyObject, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt, type Mapping } from '../read/reading.ts'
 import {
   containerFields,
   type Field,
   fieldsAt,
+  listReferences,
   podSpecOf,
   podTemplatePath,
   type Reference,
@@ -20,39 +21,70 @@ import { mappingAt, matches, showSelector } from './selectors.ts'
 const networkUrl =
   /^(?:jdbc:)?(?:https?|wss?|grpc|tcp|postgres(?:ql)?|mysql|mariadb|mongodb|rediss?|amqps?|nats|mqtt)(?:\+\w+)?:\/\/(?:.*@)?([^/?]+)/
 const hostVariable = /_(HOST|HOSTNAME|ADDR|ADDRESS)$/i
-/** Names that only a Service resolves: `db:5432`, `db.shop.svc.cluster.local`. */
-const serviceHost = /^(?!localhost\b)([a-z][a-z0-9-]*)(?:\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?)?(?::(\d+))?$/
+/** Names that only a Service resolves: `db`, `db.shop.svc.cluster.local`. */
+const serviceHost = /^(?!localhost\b)([a-z][a-z0-9-]*)(?:\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?)?$/
+
+/** Frameworks put variables with these prefixes into the code that runs in the browser. */
+export const browserVariable = /^(VITE|REACT_APP|NEXT_PUBLIC|VUE_APP|NUXT_PUBLIC|GATSBY|EXPO_PUBLIC)_/
+/** In a variable's name, or as the scheme of its URL. */
+const dataStore = /(^|[_:])(db|database|postgres(ql)?|mysql|mariadb|mongo(db)?|redis)($|[_:+])/i
+
+export interface Address {
+  readonly host: string
+  readonly port: string | undefined
+  /** The Service that a pod finds under this name. */
+  readonly service: ObjectRef | undefined
+  /** Of a database, without which few programs run. */
+  readonly isDataStore: boolean
+}
+
+/** The address in a URL, or in a variable such as `DB_HOST`. It leaves out the login, so findings may quote it. */
+export function readAddress(variable: string, value: unknown, workload: AnyObject): Address | undefined {
+  const text = String(value)
+  const authority = networkUrl.exec(text)?.[1] ?? (hostVariable.test(variable) ? text : '')
+  const [, host, port] = /^([^:@/]+)(?::(\d+))?$/.exec(authority) ?? []
+  if (!host || /^(true|false|yes|no)$/.test(host)) return undefined
+  const [, name, namespace = workload.metadata.namespace ?? 'default'] = serviceHost.exec(host) ?? []
+  const service = name ? { apiVersion: 'v1', kind: 'Service', namespace, name } : undefined
+  return {
+    host,
+    port,
+    service,
+    isDataStore: [variable, /^([\w:+]+):\/\//.exec(text)?.[1] ?? ''].some(word => dataStore.test(word)),
+  }
+}
+
+export type HostReference = Reference & { readonly address: Address }
 
 /** The Services that a workload's environment names. Secrets are not read, because findings quote the names. */
-export function listHostReferences(workload: AnyObject, catalog: Catalog): readonly Reference[] {
-  return listVariables(workload, catalog).flatMap(([variable, { value, path }]) => {
-    const host = networkUrl.exec(String(value))?.[1] ?? (hostVariable.test(variable) ? String(value) : '')
-    const [, name, namespace = workload.metadata.namespace ?? 'default', port] = serviceHost.exec(host) ?? []
-    if (!name || /^(true|false|yes|no)$/.test(name)) return []
-    if (stringsAt(podSpecOf(workload), 'hostname', 'hostAliases.hostnames').includes(name)) return []
-    const ref = { apiVersion: 'v1', kind: 'Service', namespace, name }
+export function listHostReferences(workload: AnyObject, catalog: Catalog): readonly HostReference[] {
+  const ownNames = stringsAt(podSpecOf(workload), 'hostname', 'hostAliases.hostnames')
+  const variables = containerFields(workload).flatMap(container => [...listVariables(workload, container, catalog)])
+  return variables.flatMap(([variable, { value, path }]) => {
+    const address = browserVariable.test(variable) ? undefined : readAddress(variable, value, workload)
+    if (!address?.service || ownNames.includes(address.service.name)) return []
+    const { service: ref, port } = address
     // A headless Service leads to every port of its pods.
     const hasPort = port && fieldAt(catalog.find(ref)?.object, ['spec', 'clusterIP']) !== 'None'
-    return { ref, dependence: 'names', path, holder: { value: hasPort ? { port } : {}, path } } satisfies Reference
+    const holder = { value: hasPort ? { port } : {}, path }
+    return { ref, dependence: 'names', path, holder, address } satisfies HostReference
   })
 }
 
-/** The variables of each container, with the values that they have in the manifest or in a ConfigMap. */
-export function listVariables(workload: AnyObject, catalog: Catalog): readonly (readonly [name: string, Field])[] {
+/** The variables of a container, with the values that they have in the manifest or in a ConfigMap. */
+export function listVariables(workload: AnyObject, container: Field, catalog: Catalog): ReadonlyMap<string, Field> {
   const { namespace = 'default' } = workload.metadata
   const dataOf = (name: unknown): Mapping =>
     mappingAt(catalog.find({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name: String(name) })?.object, 'data')
-  return containerFields(workload).flatMap(container => {
-    const variables = new Map<string, Field>()
-    for (const { value: source, path } of fieldsAt([container], 'envFrom.configMapRef.name'))
-      for (const [name, value] of Object.entries(dataOf(source))) variables.set(name, { value, path })
-    for (const { value: variable, path } of fieldsAt([container], 'env')) {
-      const { name, key } = mappingAt(variable, 'valueFrom.configMapKeyRef')
-      const value = fieldAt(variable, ['value']) ?? dataOf(name)[String(key)] ?? ''
-      variables.set(String(fieldAt(variable, ['name'])), { value, path: [...path, 'value'] })
-    }
-    return [...variables]
-  })
+  const variables = new Map<string, Field>()
+  for (const { value: source, path } of fieldsAt([container], 'envFrom.configMapRef.name'))
+    for (const [name, value] of Object.entries(dataOf(source))) variables.set(name, { value, path })
+  for (const { value: variable, path } of fieldsAt([container], 'env')) {
+    const { name, key } = mappingAt(variable, 'valueFrom.configMapKeyRef')
+    const value = fieldAt(variable, ['value']) ?? dataOf(name)[String(key)] ?? ''
+    variables.set(String(fieldAt(variable, ['name'])), { value, path: [...path, 'value'] })
+  }
+  return variables
 }
 
 export const podLabelsOf = (workload: AnyObject): Mapping =>
@@ -97,6 +129,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
       path: ['spec', field],
       message: `${id} selects ${shown}, which matches no pod in its namespace`,
       next: adviseOnSelector(declared, selector, workloads),
+      isFatal: ref.kind === 'Service' && isNeeded(declared, catalog, workloads),
       async isResolved(reader) {
         const pods = await reader.list({ apiVersion: 'v1', kind: 'Pod' }, { namespace: ref.namespace })
         // The pods of a declared workload are about to get its new labels.
@@ -105,6 +138,26 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
       },
     } satisfies Finding
   })
+}
+
+export const selects = (service: Declared, workload: Declared): boolean =>
+  service.ref.namespace === workload.ref.namespace &&
+  valuesAt(service.object, 'spec.selector').some(matchLabels => matches({ matchLabels }, podLabelsOf(workload.object)))
+
+/** A Service may be a leftover, unless an Ingress or a database address leads to it, or its workload has no other. */
+function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Declared[]): boolean {
+  const references = [
+    ...catalog.ofKind('Ingress').flatMap(({ object }) => listReferences(object)),
+    ...workloads
+      .flatMap(({ object }) => listHostReferences(object, catalog))
+      .filter(({ address }) => address.isDataStore),
+  ]
+  const stem = (name: string): string => name.replace(/-(service|svc|deployment|deploy)$/, '')
+  const isUnserved = (workload: Declared) => !catalog.ofKind('Service').some(service => selects(service, workload))
+  return (
+    references.some(reference => keyOf(reference.ref) === keyOf(ref)) ||
+    workloads.some(workload => stem(workload.ref.name) === stem(ref.name) && isUnserved(workload))
+  )
 }
 
 function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, workloads: readonly Declared[]): string {
@@ -144,5 +197,6 @@ function findClosedPorts(declared: Declared, workloads: readonly Declared[]): re
       path,
       message: `${declared.id} leads to the port ${port}, which ${workloads[0]?.id} does not declare`,
       next: `Write \`targetPort: ${open[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
+      isFatal: typeof port === 'string' && closed.length === targets.length,
     }))
 }

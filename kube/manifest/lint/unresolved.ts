@@ -1,4 +1,5 @@
 /** Finds what objects name and the lab lacks: other objects, their keys and ports, and kinds. */
+import { counted } from '../../../engine/report/text.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { isUnknownKind } from '../../api/errors.ts'
 import { builtInKind, isCustom } from '../../api/kinds.ts'
@@ -8,6 +9,7 @@ import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { appliedKeys, belongsTo, holdsData, isMadeByController, isProvided } from '../ownership.ts'
 import { fieldAt } from '../read/reading.ts'
 import {
+  containerFields,
   type Field,
   fieldsAt,
   isClaimOf,
@@ -18,20 +20,27 @@ import {
   stringsAt,
   valuesAt,
 } from '../references.ts'
+import type { BuildOf } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
-import { listHostReferences } from './services.ts'
+import { startsPods } from './placement.ts'
+import { type Address, listHostReferences } from './services.ts'
 
-type Use = Reference & { readonly declared: Declared }
+type Use = Reference & { readonly declared: Declared; readonly address?: Address }
 
-/** One finding for each object, key or port that is missing, at its first use. `isApp` tells who has an entry. */
+/** One finding for each object that is missing or lacks a key or a port, at its first use. `isApp` tells who has an entry. */
 export function findUnresolved(
   catalog: Catalog,
   objects: readonly Declared[],
   isApp: (declared: Declared) => boolean,
+  buildOf: BuildOf,
 ): readonly Finding[] {
+  const pullsNothing = (declared: Declared): boolean =>
+    podTemplatePath(declared.ref) !== undefined &&
+    fieldsAt(containerFields(declared.object), 'image').every(({ value }) => buildOf(declared, String(value)))
   const uses = objects.flatMap(declared =>
     [...listReferences(declared.object), ...listHostReferences(declared.object, catalog)]
       .filter(({ dependence, holder }) => dependence !== 'prefers' && fieldAt(holder.value, ['optional']) !== true)
+      .filter(({ path }) => !(path.includes('imagePullSecrets') && pullsNothing(declared)))
       .map((reference): Use => ({ ...reference, declared })),
   )
   const isMadeLater = findMakers(catalog)
@@ -39,14 +48,16 @@ export function findUnresolved(
   return [...indexBy(uses, ({ ref }) => [keyOf(ref)]).values()].flatMap(group => {
     const [first] = group as readonly [Use]
     const target = catalog.find(first.ref)
-    if (target) return findMissingParts(group, target, isApp(target))
+    if (target) return findMissingParts(group, target, isApp(target), isMadeLater)
     if (isOfEveryCluster(first.ref) || isMadeLater(first)) return []
     const keys = [...new Set(group.flatMap(keysOf).map(({ value }) => String(value)))]
+    const ofKind = byKind.get(first.ref.kind) ?? []
     return {
       declared: first.declared,
       path: first.path,
       message: describeMissing(first, group, keys),
-      next: adviseOnMissing(first, byKind.get(first.ref.kind) ?? [], isApp(first.declared)),
+      next: adviseOnMissing(first, ofKind, isApp(first.declared)),
+      isFatal: group.some(use => isEssential(use) && isMeant(use, ofKind)),
       async isResolved(reader) {
         const live = await reader.find(first.ref)
         return live !== undefined && !willBePruned(catalog, live) && keys.every(key => keysIn(live).includes(key))
@@ -54,6 +65,20 @@ export function findUnresolved(
     } satisfies Finding
   })
 }
+
+/** Whether the object that has this reference cannot do its job without the other. */
+function isEssential({ declared: { object }, path }: Use): boolean {
+  if (path.includes('imagePullSecrets') || path.includes('tls')) return false
+  if (!podTemplatePath(object)) return !/Binding$|^HorizontalPodAutoscaler$|^ServiceAccount$/.test(object.kind)
+  // The kubelet skips a volume that no container mounts.
+  const volume = path.includes('volumes') && fieldAt(object, [...path.slice(0, path.indexOf('volumes') + 2), 'name'])
+  const isMounted = fieldsAt(containerFields(object), 'volumeMounts.name').some(({ value }) => value === volume)
+  return startsPods(object) && (!volume || isMounted || path.includes('persistentVolumeClaim'))
+}
+
+/** A host name may be that of something optional, such as tracing, unless a Service has a name like it. */
+const isMeant = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
+  !address || address.isDataStore || services.some(other => other.ref.name.replace(/-(service|svc)$/, '') === ref.name)
 
 const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean =>
   belongsTo(lab, live) && !isMadeByController(live) && !holdsData(live)
@@ -71,7 +96,7 @@ const isOfEveryCluster = (ref: ObjectRef): boolean =>
   ].some(pattern => pattern.test(showRef(ref)))
 
 /** The workloads whose ServiceAccount may create objects of a resource, by the resource: `secrets`. */
-function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Declared[]> {
+export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Declared[]> {
   const workloads = catalog.objects.filter(({ ref }) => podTemplatePath(ref))
   return indexBy(workloads, workload =>
     catalog
@@ -120,10 +145,14 @@ const portsOf = ({ holder }: Use): readonly Field[] =>
 const keysIn = (object: AnyObject): readonly string[] =>
   ['data', 'binaryData'].flatMap(field => Object.keys(object[field] ?? {}))
 
-function describeMissing({ declared, ref, path }: Use, uses: readonly Use[], keys: readonly string[]): string {
-  const others = new Set(uses.map(use => use.declared)).size - 1
-  const subject = others > 0 ? `${declared.id} and ${others} more refer` : `${declared.id} refers`
-  const message = `${subject} to ${showRef(ref)}${keys.length > 0 ? ` (keys: ${keys.join(', ')})` : ''}, which no file declares`
+/** `Deployment default/web and 2 more refer`. */
+function describeUsers(uses: readonly Use[]): string {
+  const [first, ...others] = new Set(uses.map(({ declared }) => declared.id))
+  return others.length > 0 ? `${first} and ${others.length} more refer` : `${first} refers`
+}
+
+function describeMissing({ ref, path }: Use, uses: readonly Use[], keys: readonly string[]): string {
+  const message = `${describeUsers(uses)} to ${showRef(ref)}${keys.length > 0 ? ` (keys: ${keys.join(', ')})` : ''}, which no file declares`
   if (path.includes('imagePullSecrets')) return `${message}. Only private images need it`
   return path.includes('tls') ? `${message}. HTTPS uses the controller's default certificate` : message
 }
@@ -160,7 +189,13 @@ function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean):
     .join(' ')
 }
 
-function findMissingParts(uses: readonly Use[], target: Declared, isApp: boolean): readonly Finding[] {
+/** One finding for all keys or ports that the target lacks. */
+function findMissingParts(
+  uses: readonly Use[],
+  target: Declared,
+  isApp: boolean,
+  isMadeLater: (use: Use) => boolean,
+): readonly Finding[] {
   const { object, ref } = target
   const isService = ref.kind === 'Service'
   // Kubernetes fills in a token, and an external name answers on any port.
@@ -168,28 +203,33 @@ function findMissingParts(uses: readonly Use[], target: Declared, isApp: boolean
   const present = isService
     ? [...valuesAt(object, 'spec.ports.port'), ...valuesAt(object, 'spec.ports.name')].map(String)
     : keysIn(object)
-  const findings = new Map<string, Finding>()
-  for (const use of uses)
-    for (const { value, path } of isService ? portsOf(use) : keysOf(use)) {
-      const name = String(value)
-      if (present.includes(name) || findings.has(name)) continue
-      const meant = isService ? present[0] : closest(name, present)
-      const supply = isApp && !isService ? `, or supply it ${showEntryLine(use, target, name)}` : '.'
-      findings.set(name, {
-        declared: use.declared,
-        path,
-        message: `${use.declared.id} refers to the ${isService ? 'port' : 'key'} ${name} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
-        next: `${meant ? `Did you mean ${meant}? Otherwise add` : 'Add'} it at ${target.place}${supply}`,
-        async isResolved(reader) {
-          const live = await reader.find(ref)
-          return live !== undefined && keysIn(live).includes(name) && !appliedKeys(live, 'data').includes(name)
-        },
-      })
-    }
-  return [...findings.values()]
+  const missing = uses.flatMap(use =>
+    (isService ? portsOf(use) : keysOf(use))
+      .map(({ value, path }) => ({ use, path, name: String(value) }))
+      .filter(({ name }) => !present.includes(name)),
+  )
+  const [first] = missing
+  if (!first) return []
+  const names = [...new Set(missing.map(({ name }) => name))]
+  const meant = isService ? present.slice(0, 1) : names.flatMap(name => closest(name, present) ?? [])
+  const [parts, them] = names.length > 1 ? ['s', 'them'] : ['', 'it']
+  const supply = isApp && !isService ? `, or supply ${them} ${showEntryLine(first.use, target, first.name)}` : '.'
+  return [
+    {
+      declared: first.use.declared,
+      path: first.path,
+      message: `${describeUsers(missing.map(({ use }) => use))} to the ${isService ? 'port' : 'key'}${parts} ${names.join(', ')} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
+      next: `${meant.length > 0 ? `Did you mean ${meant.join(', ')}? Otherwise add` : 'Add'} ${them} at ${target.place}${supply}`,
+      isFatal: missing.some(({ use }) => isEssential(use) && (isService || !isMadeLater(use))),
+      async isResolved(reader) {
+        const live = await reader.find(ref)
+        return names.every(name => live && keysIn(live).includes(name) && !appliedKeys(live, 'data').includes(name))
+      },
+    },
+  ]
 }
 
-/** One finding for each kind among objects that have no schema, unless a workload or an APIService may bring it. */
+/** One finding for each API group among objects that have no schema, unless a workload or an APIService may bring it. */
 export function findUnknownKinds(
   catalog: Catalog,
   objects: readonly Declared[],
@@ -203,20 +243,28 @@ export function findUnknownKinds(
     ...(installers.some(installer => installer.bundle === bundle) ? stringsAt(object, 'rules.apiGroups') : []),
   ])
   const unknown = objects.filter(({ ref }) => !isCustom(ref) || catalog.crdOf(ref) || !groups.includes(groupOf(ref)))
-  return [...indexBy(unknown, ({ ref }) => [`${ref.kind} of ${ref.apiVersion}`])].map(([kind, group]) => {
+  const causeOf = ({ ref, bundle }: Declared) => [
+    `${bundle.name} ${catalog.crdOf(ref) ? ref.apiVersion : groupOf(ref)}`,
+  ]
+  return [...indexBy(unknown, causeOf).values()].map(group => {
     const [declared] = group as readonly [Declared]
     const { ref, bundle } = declared
+    const byKind = new Map(group.map(other => [other.ref.kind, other.ref]))
+    const kinds = [...byKind.keys()].join(', ')
     const served = valuesAt(catalog.crdOf(ref)?.object, 'spec.versions').findLast(version =>
       fieldAt(version, ['served']),
     )
-    let fix = isCustom(ref) ? 'Add its operator as an app' : 'Correct `apiVersion` or `kind`'
+    let fix = isCustom(ref) ? 'Add the operator as an app' : 'Correct `apiVersion` or `kind`'
     if (served) fix = `Write \`apiVersion: ${groupOf(ref)}/${fieldAt(served, ['name'])}\``
+    const more = group.length > 1 ? ` and ${counted(group.length - 1, 'other object')}` : ''
     return {
       declared,
       path: ['kind'],
-      message: `${declared.id} cannot be applied: nothing in the lab defines the kind ${kind}`,
-      next: isApp(declared) ? `${fix}, or leave it out under apps.${bundle.name}: \`omit: [${ref.kind}]\`` : `${fix}.`,
-      isResolved: reader => isServed(reader, ref),
+      message: `${declared.id}${more} cannot be applied: nothing in the lab defines the kind${byKind.size > 1 ? 's' : ''} ${kinds} of ${ref.apiVersion}`,
+      next: isApp(declared) ? `${fix}, or write under apps.${bundle.name}: \`omit: [${kinds}]\`` : `${fix}.`,
+      isFatal: true,
+      isResolved: async reader =>
+        (await Promise.all([...byKind.values()].map(kind => isServed(reader, kind)))).every(Boolean),
     }
   })
 }

@@ -35,6 +35,7 @@ export function findInvalidFields(
     message: `${id}: ${path.join('.').replace(/\.(\d+)(?=\.|$)/g, '[$1]')} ${fault}`,
     next,
     isInvalid: certainty !== 'doubtful',
+    isFatal: certainty !== 'doubtful',
   }))
 }
 

@@ -5,8 +5,17 @@ import { parseQuantity } from '../quantity.ts'
 import { type FieldPath, fieldAt } from '../read/reading.ts'
 import { claimFields, containerFields, type Field, fieldsAt, podFields, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
-import { hostnameLabel, matchesTerms, type PlannedNode, readNodes, replicasOf, selectNodes } from './placement.ts'
+import {
+  hostnameLabel,
+  matchesTerms,
+  type PlannedNode,
+  readNodes,
+  replicasOf,
+  selectNodes,
+  startsPods,
+} from './placement.ts'
 import { matches, showSelector } from './selectors.ts'
+import { findCreators } from './unresolved.ts'
 
 export const capacityOf = (volume: AnyObject): number => parseQuantity(fieldAt(volume, ['spec', 'capacity', 'storage']))
 
@@ -45,6 +54,12 @@ export function findVolumeProblems(
     ),
   )
 
+  // An operator may create the class that a claim lacks.
+  const blocksPods = (user: Declared | undefined): boolean =>
+    user !== undefined &&
+    startsPods(user.object) &&
+    !['storageclasses', '*'].some(name => findCreators(catalog).has(name))
+
   /** Binds the claim, or that of each replica, to the smallest volume that fits. */
   function bind(declared: Declared, claim: Field): readonly Finding[] {
     const spec = fieldAt(claim.value, ['spec'])
@@ -60,9 +75,12 @@ export function findVolumeProblems(
           matches(fieldAt(spec, ['selector']), object.metadata.labels ?? {}) &&
           stringsAt(object, 'spec.claimRef.name').every(reserved => reserved === name),
       )
-      if (!volume) return [...findings, ...findUnbound(declared, claim, name, provisioned)]
-      free.delete(volume)
       const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
+      if (!volume) {
+        const unbound = findUnbound(declared, claim, name, provisioned)
+        return [...findings, ...unbound.map(finding => ({ ...finding, isFatal: blocksPods(user) }))]
+      }
+      free.delete(volume)
       if (user) findings.push(...findMisplaced(volume, user, nodes))
     }
     return findings
@@ -117,6 +135,7 @@ function findMisplaced(volume: Declared, user: Declared, nodes: readonly Planned
       path: ['spec', 'nodeAffinity'],
       message: `${user.id} cannot be scheduled: its ${volume.id} needs a node with ${terms.map(showSelector).join('; ')}`,
       next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
+      isFatal: startsPods(user.object),
       isResolved: async reader => isReachable(await readNodes(reader)),
     },
   ]

@@ -1,0 +1,91 @@
+/** What the Dockerfile of a container's image shows about the container. */
+import { lstatSync, readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { AndamioError } from '../../../engine/errors.ts'
+import { type AppImage, type ImageBuild, readBuild } from '../../images/context.ts'
+import { listContext } from '../../images/context-files.ts'
+import type { Instruction } from '../../images/dockerfile.ts'
+import type { Declared } from '../catalog.ts'
+import { fieldAt, type ReadObject, showPath } from '../read/reading.ts'
+import { containerFields, type Field } from '../references.ts'
+import type { Finding } from './finding.ts'
+import { startsPods } from './placement.ts'
+
+/** The build or the archive that replaces an image of this object; undefined if the image is pulled. */
+export type BuildOf = (declared: Declared, image: string) => AppImage | undefined
+
+export type Dockerfile = ReturnType<typeof readBuild> & {
+  readonly build: ImageBuild
+  /** Of the stages that are built. */
+  readonly instructions: readonly Instruction[]
+  placeOf(line: number): string
+}
+
+export const imageOf = (container: Field): string => String(fieldAt(container.value, ['image']))
+
+/** Undefined for an archive, and for a Dockerfile that cannot be read, which is reported as a mistake. */
+export function readDockerfileOf(build: AppImage | undefined): Dockerfile | undefined {
+  if (!build || 'archive' in build) return undefined
+  try {
+    const read = readBuild(build, 'linux/amd64')
+    const instructions = read.stages.flatMap(stage => stage.instructions)
+    return { ...read, build, instructions, placeOf: line => `${showPath(build.dockerfile)}:${line}` }
+  } catch (error) {
+    if (error instanceof AndamioError) return undefined
+    throw error
+  }
+}
+
+/** Official images with an operating system or a language, but no application. */
+const bareImage =
+  /^docker\.io\/library\/(alpine|debian|ubuntu|node|python|ruby|golang|openjdk|eclipse-temurin|amazoncorretto):(?!.*onbuild)/
+const relativeProgram = /(?<=^|[\s"'])(\.\/[\w./-]+|\w[\w./-]*\.(jar|war|m?js|py|rb))(?=$|[\s"'])/
+
+/** Containers that start a file, although nothing puts a file into their image. */
+export const findMissingPrograms = (objects: readonly Declared[], buildOf: BuildOf): readonly Finding[] =>
+  objects.flatMap(declared =>
+    containerFields(declared.object).flatMap(container => {
+      if (['command', 'args', 'volumeMounts'].some(field => fieldAt(container.value, [field]))) return []
+      const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)))
+      if (!dockerfile?.bases.every(({ reference }) => bareImage.test(reference))) return []
+      const { instructions, placeOf } = dockerfile
+      if (instructions.some(({ name }) => ['COPY', 'ADD', 'RUN'].includes(name))) return []
+      const starts = ['ENTRYPOINT', 'CMD'].flatMap(word => instructions.findLast(({ name }) => name === word) ?? [])
+      // Inline code, as in `node -e`, may name any file.
+      if (starts.some(({ text }) => /[\s"]-[ce][\s"]/.test(text))) return []
+      return starts.flatMap(({ text, line }) => {
+        const [program] = relativeProgram.exec(text) ?? []
+        if (!program) return []
+        return {
+          declared,
+          path: container.path,
+          place: placeOf(line),
+          message: `The image ${imageOf(container)} starts ${program}, but its Dockerfile adds no file`,
+          next: `Copy the program into it, above this line: \`COPY FILE ${program}\``,
+          isFatal: startsPods(declared.object),
+        }
+      })
+    }),
+  )
+
+const largestSource = 256 * 1024
+
+/** Whether the base image or a source file names this port, so that an `EXPOSE` of another is only outdated. */
+export function mayListenOn(build: ImageBuild, port: number, manifests: readonly ReadObject[]): boolean {
+  const { stages, sources } = readBuild(build, 'linux/amd64')
+  const isWebServer = /\/library\/(nginx|httpd|caddy):/.test(stages.at(-1)?.images[0]?.reference ?? '')
+  if (isWebServer && port === 80) return true
+  const skipped = new Set(manifests.map(({ file }) => resolve(file)))
+  const number = new RegExp(`(?<![\\w.])${port}(?![\\w.])`)
+  try {
+    return listContext(build, sources)
+      .filter(file => !/(^|\/)(\.git|node_modules)\/|\.(md|css|svg|lock)$|lock\.json$|compose[^/]*$/.test(file))
+      .map(file => join(build.folder, file))
+      .filter(file => !skipped.has(file) && lstatSync(file).isFile() && lstatSync(file).size < largestSource)
+      .flatMap(file => readFileSync(file, 'latin1').split('\n'))
+      .some(line => number.test(line) && /listen|port|addr|bind|serve/i.test(line))
+  } catch {
+    // A file that cannot be read is reported when the context is hashed.
+    return false
+  }
+}

@@ -1,0 +1,231 @@
+/** Variables of containers and builds whose values cannot work. No finding quotes more of a value than its host. */
+import { isIPv4 } from 'node:net'
+import { overlaps } from '../../../engine/state/subnet.ts'
+import { completeName } from '../../images/dockerfile.ts'
+import { serviceSubnet } from '../../nodes/pod-network.ts'
+import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { fieldAt } from '../read/reading.ts'
+import { containerFields, type Field, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../references.ts'
+import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from './dockerfiles.ts'
+import type { Finding } from './finding.ts'
+import { startsPods } from './placement.ts'
+import { mappingAt } from './selectors.ts'
+import { type Address, browserVariable, listVariables, readAddress, selects } from './services.ts'
+
+/** One container, and what is known around it. */
+interface Scope {
+  readonly catalog: Catalog
+  readonly declared: Declared
+  readonly container: Field
+  readonly variables: ReadonlyMap<string, Field>
+  readonly dockerfile: Dockerfile | undefined
+  readonly outsideNetworks: readonly string[]
+}
+
+/** Findings with the same `cause`, such as a value of a shared ConfigMap, are one. */
+type Problem = Finding & { readonly cause: string }
+
+export function findVariableProblems(
+  catalog: Catalog,
+  objects: readonly Declared[],
+  buildOf: BuildOf,
+  outsideNetworks: readonly string[],
+): readonly Finding[] {
+  const problems = objects
+    .filter(({ object }) => startsPods(object))
+    .flatMap(declared =>
+      containerFields(declared.object).flatMap(container => {
+        const variables = listVariables(declared.object, container, catalog)
+        const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)))
+        const scope = { catalog, declared, container, variables, dockerfile, outsideNetworks }
+        return [findEarlyReferences, findServiceLinks, findDeadAddresses, findBrowserAddresses].flatMap(find => [
+          ...find(scope),
+        ])
+      }),
+    )
+  return [...indexBy(problems, ({ cause }) => [cause]).values()].flatMap(
+    group => group.find(({ isFatal }) => isFatal) ?? group.slice(0, 1),
+  )
+}
+
+/** Whether `envFrom` defines a variable, or may. */
+const isImported = ({ catalog, declared, container }: Scope, variable: string): boolean =>
+  valuesAt(container.value, 'envFrom').some(source => {
+    const kind = fieldAt(source, ['secretRef']) ? 'Secret' : 'ConfigMap'
+    const [name = ''] = stringsAt(source, 'secretRef.name', 'configMapRef.name')
+    const found = catalog.find({ apiVersion: 'v1', kind, namespace: declared.ref.namespace ?? 'default', name })
+    const [prefix = ''] = stringsAt(source, 'prefix')
+    return !found || Object.keys(mappingAt(found.object, 'data')).some(key => prefix + key === variable)
+  })
+
+/** The kubelet replaces `$(NAME)` only by a variable that comes earlier, and otherwise leaves it as text. */
+function* findEarlyReferences(scope: Scope): Iterable<Problem> {
+  const { declared, container } = scope
+  const entries = fieldsAt([container], 'env')
+  const names = entries.map(({ value }) => fieldAt(value, ['name']))
+  const early = entries.flatMap(({ value, path }, index) => {
+    const used = [
+      ...stringsAt(value, 'value')
+        .join()
+        .matchAll(/\$\$|\$\(([^)]+)\)/g),
+    ].flatMap(([, name]) => name ?? [])
+    const later = used.filter(name => names.indexOf(name) > index && !isImported(scope, name))
+    return later.length > 0 ? { variable: names[index], path, later } : []
+  })
+  const [first] = early
+  if (!first) return
+  const later = [...new Set(early.flatMap(({ later }) => later))]
+  yield {
+    cause: `${declared.id} ${container.path}`,
+    declared,
+    path: [...first.path, 'value'],
+    message: `${declared.id} has the text ${later.map(name => `$(${name})`).join(', ')} in ${early.map(({ variable }) => variable).join(', ')}: Kubernetes replaces only variables that are defined earlier`,
+    next: `Move ${later.join(', ')} above ${first.variable}.`,
+    isFatal: true,
+  }
+}
+
+/** The start scripts of these images exit if the variable that Kubernetes sets for a Service of this name exists. */
+const clashingServices: Readonly<Record<string, string>> = {
+  'docker.io/confluentinc/cp-kafka': 'kafka',
+  'docker.io/confluentinc/cp-server': 'kafka',
+  'docker.io/confluentinc/cp-schema-registry': 'schema-registry',
+}
+
+function* findServiceLinks({ catalog, declared, container, variables }: Scope): Iterable<Problem> {
+  const name = clashingServices[completeName(imageOf(container))?.replace(/[:@].*/, '') ?? '']
+  if (!name || fieldAt(podSpecOf(declared.object), ['enableServiceLinks']) === false) return
+  const service = catalog.find({
+    apiVersion: 'v1',
+    kind: 'Service',
+    namespace: declared.ref.namespace ?? 'default',
+    name,
+  })
+  const variable = `${name.toUpperCase().replace('-', '_')}_PORT`
+  const hasAddress = service && fieldAt(service.object, ['spec', 'clusterIP']) !== 'None'
+  // A command of its own may unset the variable.
+  if (!hasAddress || variables.has(variable) || stringsAt(container.value, 'command', 'args').length > 0) return
+  yield {
+    cause: `${declared.id} ${variable}`,
+    declared,
+    path: [...container.path, 'image'],
+    message: `${declared.id} gets ${variable} from ${service.id}, and ${imageOf(container)} exits if that is set`,
+    next: "Write `enableServiceLinks: false` in the pod's `spec`.",
+    isFatal: true,
+  }
+}
+
+const minikubeHost = /^(192\.168\.(49\.2|58\.2|(59|99)\.10\d)|host\.minikube\.internal)$/
+const placeholder = /^<.+>$|^(your|replace|change)[-_]?(me\b|.*(ip|host|address|url)$)/i
+
+const isInServiceRange = (host: string, { outsideNetworks }: Scope): boolean =>
+  isIPv4(host) &&
+  overlaps(`${host}/32`, serviceSubnet) &&
+  !outsideNetworks.some(network => overlaps(`${host}/32`, network.includes('/') ? network : `${network}/32`))
+
+/** Why nobody reaches a host; continues a sentence that has named it. */
+function explainForeign(host: string): string | undefined {
+  if (minikubeHost.test(host)) return 'an address of minikube'
+  return placeholder.test(host) ? 'a placeholder' : undefined
+}
+
+/** Addresses that the pod itself cannot reach. Names of Services are looked up with the other references. */
+function* findDeadAddresses(scope: Scope): Iterable<Problem> {
+  const { catalog, declared, variables } = scope
+  for (const [variable, { value, path }] of variables) {
+    const address = browserVariable.test(variable) ? undefined : readAddress(variable, value, declared.object)
+    if (!address) continue
+    const { host, isDataStore } = address
+    const finding = { cause: host, declared, path }
+    const foreign = explainForeign(host)
+    if (foreign)
+      yield {
+        ...finding,
+        message: `${declared.id} has ${host} in ${variable}, which is ${foreign}`,
+        next: "Write a Service's name if pods use it, or else the address that `up` prints.",
+        isFatal: isDataStore,
+      }
+    // kubeadm gives the first and the tenth address to the API server and to DNS.
+    if (!isInServiceRange(host, scope) || /^10\.96\.0\.10?$/.test(host)) continue
+    if (catalog.ofKind('Service').some(({ object }) => fieldAt(object, ['spec', 'clusterIP']) === host)) continue
+    yield {
+      ...finding,
+      message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service asks for that address`,
+      next: `Write the Service's name. For a machine outside the lab: \`vars: { service-network: { except: [${host}] } }\``,
+      isFatal: true,
+      isResolved: async reader =>
+        (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(
+          ({ spec }) => fieldAt(spec, ['clusterIP']) === host,
+        ),
+    }
+  }
+}
+
+/** Such a variable is for the front end's own server, which is a pod. */
+const serverSide = /PROXY|TARGET|INTERNAL|SSR/
+
+/** Addresses that a front end gives to the browser, which is outside the cluster. */
+function* findBrowserAddresses(scope: Scope): Iterable<Problem> {
+  const { declared, container, variables, dockerfile } = scope
+  const isBundled = dockerfile?.instructions.some(({ name, text }) => name === 'RUN' && /\sbuild(?!-)\b/.test(text))
+  const ofBuild = [...(dockerfile?.values ?? [])].filter(([variable]) => isBundled || !variables.has(variable))
+  const sources = [
+    ...[...variables].map(([variable, field]) => ({ variable, ...field, place: undefined })),
+    ...ofBuild.map(([variable, { value, line }]) => ({
+      variable,
+      value,
+      path: container.path,
+      place: dockerfile?.placeOf(line),
+    })),
+  ].filter(({ variable }) => browserVariable.test(variable) && !serverSide.test(variable))
+
+  for (const { variable, value, path, place } of sources) {
+    const address = readAddress(variable, value, declared.object)
+    const reason = address && explainToBrowser(address, scope)
+    if (!address || !reason) continue
+    // An image that is pulled or has a built bundle may have a working address, whatever `env` says.
+    const isRead = place !== undefined || (dockerfile !== undefined && !isBundled)
+    const ignored = isRead ? '' : ' A built bundle ignores `env`: set it as a build argument.'
+    yield {
+      cause: `${variable} ${address.host} ${isRead}`,
+      declared,
+      path,
+      ...(place && { place }),
+      message: `${variable} of ${declared.id} sends the browser to ${address.host}${address.port ? `:${address.port}` : ''}, ${reason}`,
+      next: adviseOnBrowser(address, scope) + ignored,
+      isFatal: isRead && address.host !== 'localhost',
+    }
+  }
+}
+
+function explainToBrowser(address: Address, scope: Scope): string | undefined {
+  const { host, service } = address
+  const ingressHosts = scope.catalog.ofKind('Ingress').flatMap(({ object }) => stringsAt(object, 'spec.rules.host'))
+  if (ingressHosts.includes(host)) return undefined
+  if (host === 'localhost') return findMeantService(address, scope) && "which is the browser's own machine"
+  const foreign = explainForeign(host)
+  if (foreign) return `which is ${foreign}`
+  return service || isInServiceRange(host, scope) ? 'which only pods can reach' : undefined
+}
+
+/** The Service of this name, or else another workload's Service with this port. */
+function findMeantService({ service, port }: Address, { catalog, declared }: Scope): Declared | undefined {
+  const hasPort = ({ object }: Declared): boolean =>
+    ['port', 'targetPort', 'nodePort'].some(field => valuesAt(object, `spec.ports.${field}`).includes(Number(port)))
+  const others = catalog
+    .ofKind('Service')
+    .filter(other => other.bundle === declared.bundle && !selects(other, declared))
+  return (service && catalog.find(service)) ?? others.find(hasPort)
+}
+
+function adviseOnBrowser(address: Address, scope: Scope): string {
+  const service = findMeantService(address, scope)
+  const ports = valuesAt(service?.object, 'spec.ports.port').map(Number)
+  const port = ports.find(each => each === Number(address.port)) ?? ports[0]
+  if (!service || !port) return 'Write a path such as /api that an Ingress routes, or the address that `up` prints.'
+  const isLocal = address.host === 'localhost'
+  // Ports below 1024 need root.
+  const local = isLocal ? address.port : port < 1024 ? 8000 + port : port
+  const forward = `\`andamio forward ${local}:${service.ref.namespace}/${service.ref.name}:${port}\``
+  return `${isLocal ? 'Run' : `Write localhost:${local} and run`} ${forward}, or write a path such as /api that an Ingress routes.`
+}

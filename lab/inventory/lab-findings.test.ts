@@ -1,0 +1,210 @@
+import dns from 'node:dns'
+import type { RequestListener } from 'node:http'
+import { join } from 'node:path'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { stringify } from 'yaml'
+import { serve } from '../../engine/connection/testing/http.ts'
+import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import type { Event } from '../../engine/report/events.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import { nearestImage } from '../../kube/images/base-images.ts'
+import { completeName } from '../../kube/images/dockerfile.ts'
+import { deployment, service, textOf, type Workload } from '../../kube/manifest/testing/objects.ts'
+import { inProcess } from '../testing/in-process.ts'
+
+const ownRegistry = 'registry.example.org'
+const authority = await makeAuthority('registry', 2)
+const pair = await makeServer(authority, [ownRegistry], 2)
+
+/** No request leaves this machine: `ownRegistry` is loopback, and other names fail as in Node without a network. */
+let lookedUp: string[] = []
+beforeEach(() => {
+  lookedUp = []
+  const lookup = (name: string, { all }: dns.LookupOptions, done: (...result: unknown[]) => void): void => {
+    lookedUp.push(name)
+    if (name !== ownRegistry) done(Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' }))
+    else done(null, all ? [{ address: '127.0.0.1', family: 4 }] : '127.0.0.1', 4)
+  }
+  vi.spyOn(dns, 'lookup').mockImplementation(
+    ((...args: Parameters<typeof lookup>) => void setImmediate(lookup, ...args)) as typeof dns.lookup,
+  )
+})
+
+interface Lab {
+  readonly args?: readonly string[]
+  upstream?(caFile: string): object
+}
+
+/** Runs `up` for a new lab with the app shop, by default with `--check`. */
+async function up(files: Readonly<Record<string, string>>, { args = ['--check'], upstream }: Lab = {}) {
+  const folder = writeFolder({
+    'ca.pem': authority.certificate,
+    ...Object.fromEntries(Object.entries(files).map(([name, text]) => [`shop/${name}`, text])),
+  })
+  const inventory = {
+    lab: 'findings',
+    provider: 'local',
+    source: 'mirror',
+    hosts: { one: { groups: ['control-plane', 'cluster', 'workers', 'storage', 'registry'], memory: '3G', cpus: 2 } },
+    apps: { shop: join(folder, 'shop') },
+    ...(upstream && { vars: { upstream: upstream(join(folder, 'ca.pem')) } }),
+  }
+  const home = writeFolder({ 'lab.yaml': stringify(inventory) })
+  const env = {
+    XDG_STATE_HOME: join(home, 'state'),
+    XDG_CACHE_HOME: join(home, 'cache'),
+    ANDAMIO_NO_REGISTRY_CHECK: '',
+    no_proxy: '*',
+  }
+  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(home, 'lab.yaml'), '--json', ...args], env)
+  const events = stdout.split('\n').flatMap(line => (line ? [JSON.parse(line) as Event] : []))
+  const ofClass = (name: string) =>
+    events.flatMap(event => (event.type === 'notice' && event.finding === name ? event.text : []))
+  return { exit, events, output: stderr, fatal: ofClass('will-not-work'), advice: ofClass('advice') }
+}
+
+const shop = (parts: Workload = {}) =>
+  textOf([deployment('shop', { ...parts, container: { image: 'shop', ...parts.container } })])
+const running = (image: string, pod = {}) => ({ 'all.yaml': shop({ container: { image }, pod }) })
+const Dockerfile = 'FROM python:3.13-slim\n'
+const needsSecret = shop({ container: { envFrom: [{ secretRef: { name: 'db' } }] } })
+const containing = (...parts: readonly string[]) => parts.map(part => expect.stringContaining(part))
+
+describe('the verdict', () => {
+  const flawed = { Dockerfile, 'a.yaml': needsSecret, 'b.yaml': textOf([service('old')]) }
+
+  test('the plan ends with what will not work, and its last line counts that', async () => {
+    const { exit, output, fatal, advice } = await up(flawed)
+    expect([exit, fatal, advice]).toEqual([2, containing('Secret default/db'), containing('Service default/old')])
+    expect(output).toMatch(
+      /PLAY RECAP.*WARNINGS.*default\/old.*WILL NOT WORK.*default\/db.*; 1 thing will not work\n$/s,
+    )
+  })
+
+  test('--strict stops before the first play', async () => {
+    const { exit, events, fatal } = await up(flawed, { args: ['--check', '--strict'] })
+    expect([exit, fatal.length]).toEqual([64, 1])
+    expect(events.at(-1)).toMatchObject({ failure: { code: 'app-will-not-work' } })
+    expect(events.map(({ type }) => type)).not.toContain('play.start')
+  })
+
+  test('--strict accepts advice', async () => {
+    const { exit, output, advice } = await up({ ...flawed, 'a.yaml': shop() }, { args: ['--check', '--strict'] })
+    expect([exit, advice.length]).toEqual([2, 1])
+    expect(output).not.toMatch(/will not work/i)
+  })
+
+  test('a mistake in one file hides no finding in the others', async () => {
+    const { exit, output, fatal, advice } = await up({
+      Dockerfile: `${Dockerfile}COPY target/shop.jar /`,
+      'a.yaml': needsSecret,
+      'b.yaml': textOf([deployment('api', { container: { env: [{ name: 'A', value: '$(B)' }, { name: 'B' }] } })]),
+    })
+    expect([exit, fatal, advice]).toEqual([64, containing('Move B above A'), containing('Secret default/db')])
+    expect(output).toMatch(/default\/db.*WILL NOT WORK.*FAILED.*shop\.jar/s)
+  })
+})
+
+describe('Dockerfiles', () => {
+  test('an image without its program will not work, and needs no pull secret', async () => {
+    const files = { 'a.yaml': shop({ pod: { imagePullSecrets: [{ name: 'login' }] } }) }
+    const start = 'CMD ["python", "app.py"]'
+    expect(await up({ ...files, Dockerfile: Dockerfile + start })).toMatchObject({
+      fatal: containing('Dockerfile:2: The image shop starts app.py'),
+      advice: [],
+    })
+    expect(await up({ ...files, Dockerfile: `${Dockerfile}COPY . .\n${start}` })).toMatchObject({ fatal: [] })
+  })
+
+  const env = [{ name: 'VITE_API', value: 'http://api' }]
+  test.each([
+    ['ARG VITE_API=http://api\nRUN npm run build', [], 1, 0],
+    ['CMD npm run dev', env, 1, 0],
+    ['RUN npm run build', env, 0, 1],
+    ['ENV VITE_API=http://api', [{ name: 'VITE_API', value: '/api' }], 0, 0],
+  ])('an address for the browser is fatal only where it is read: %j', async (lines, env, ...counts) => {
+    const { fatal, advice } = await up({ 'a.yaml': shop({ container: { env } }), Dockerfile: Dockerfile + lines })
+    expect([fatal.length, advice.length]).toEqual(counts)
+  })
+})
+
+describe('images', () => {
+  test('those of the mirror are named, and nobody is asked for them', async () => {
+    const { output, fatal } = await up({ Dockerfile, 'a.yaml': shop() })
+    expect(output).toContain('takes python:3.13-slim from the mirror')
+    expect([fatal, lookedUp]).toEqual([[], []])
+  })
+
+  test('without a network, one finding names all that are pulled, before the mirror is built', async () => {
+    const digest = `python:3.13-slim@sha256:${'a'.repeat(64)}`
+    const { output, fatal } = await up({
+      Dockerfile: `ARG NODE=18\nFROM ${digest} AS tools\nFROM node:\${NODE}-alpine\nCOPY --from=tools /a /a`,
+      'a.yaml': shop({ pod: { initContainers: [{ name: 'a', image: 'quay.io/a/wait' }] } }),
+    })
+    expect(fatal).toEqual([expect.stringMatching(/quay.io\/a\/wait, python.*, node:18-alpine cannot be pulled/)])
+    expect(fatal[0]).toMatch(/`FROM python:3.13-slim`.*Dockerfile:2\n.*`FROM node:24-slim`.*Dockerfile:3\n.*archive/)
+    expect(output.split('PLAY [')[0]).toMatch(/pulls quay.io\/a\/wait from quay.io.*will not work/s)
+    expect(lookedUp.toSorted()).toEqual(['quay.io', 'registry-1.docker.io'])
+  })
+
+  test.each([
+    { proxy: { url: 'http://proxy.example.edu:3128' } },
+    { registries: { 'docker.io': { mirror: 'https://cache.example.edu' } } },
+  ])('hosts with %j may reach what this machine does not', async upstream => {
+    expect(await up(running('redis:7'), { upstream: () => upstream })).toMatchObject({
+      fatal: [],
+      advice: containing('unknown whether redis:7'),
+    })
+  })
+
+  /** Plans a pod with an image of a registry on loopback. */
+  async function pullFrom(respond: RequestListener, pod = {}) {
+    const registry = `${ownRegistry}:${new URL(await serve(respond, pair)).port}`
+    const files = running(`${registry}/ana/web:1`, pod)
+    return up(files, { upstream: caFile => ({ registries: { [registry]: { caFile } } }) })
+  }
+  // Statuses and the index as in the OCI distribution and image specifications.
+  const answer = (status: number, architecture = 'amd64'): RequestListener => {
+    const index = { manifests: [{ platform: { os: 'linux', architecture } }] }
+    return (_, response) => response.writeHead(status).end(JSON.stringify(index))
+  }
+
+  test.each([
+    ['has it', answer(200), [], []],
+    ['has it for ARM', answer(200, 'arm64'), ['exists only for arm64'], []],
+    ['lacks it', answer(404), ['has no image'], []],
+    ['wants a login', answer(401), ['has no public image'], []],
+    ['limits requests', answer(429), [], ['unknown whether']],
+    ['hangs', () => undefined, [], ['no answer within 5 s']],
+  ])('a registry that %s', async (_, respond, fatal, advice) => {
+    expect(await pullFrom(respond)).toMatchObject({
+      exit: 2,
+      fatal: containing(...fatal),
+      advice: containing(...advice),
+    })
+  })
+
+  test('a pod with a pull secret may get what the plan does not see', async () => {
+    expect(await pullFrom(answer(401), { imagePullSecrets: [{ name: 'login' }] })).toMatchObject({ fatal: [] })
+  })
+
+  test.each([
+    ['node:20-alpine', 'node:24-slim'],
+    ['node', 'node:24'],
+    ['python:3.9', 'python:3.11'],
+    ['python:3.12-slim', 'python:3.13-slim'],
+    ['busybox:1.37', 'debian:13'],
+    ['ana/node:20', undefined],
+  ])('the nearest image to %s is %s', (image, nearest) => {
+    expect(nearestImage(completeName(image) ?? '')).toBe(nearest)
+  })
+})
+
+test('an outdated EXPOSE is no finding if a source names the port', async () => {
+  const files = {
+    Dockerfile: `${Dockerfile}COPY . .\nEXPOSE 80`,
+    'a.yaml': shop({ container: { ports: [{ containerPort: 3000 }] } }),
+  }
+  expect((await up({ ...files, 'app.py': 'run(port=80)' })).advice).toEqual(containing('exposes 80'))
+  expect((await up({ ...files, 'app.py': 'run(port=3000)' })).advice).toEqual([])
+})

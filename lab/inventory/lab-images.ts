@@ -1,0 +1,64 @@
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { madeImage } from '../../kube/images/base-images.ts'
+import { registryOf } from '../../kube/images/build-failures.ts'
+import { completeName } from '../../kube/images/dockerfile.ts'
+import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
+import { type BuildOf, imageOf, readDockerfileOf } from '../../kube/manifest/lint/dockerfiles.ts'
+import type { Finding } from '../../kube/manifest/lint/finding.ts'
+import { selectNodes, startsPods } from '../../kube/manifest/lint/placement.ts'
+import { containerFields, valuesAt } from '../../kube/manifest/references.ts'
+import { images as clusterImages } from '../../kube/versions.ts'
+import { planNodes } from './lab-requests.ts'
+
+/** An image that a container runs, or that its Dockerfile takes, and that the app does not build. */
+export interface AppImageUse extends Pick<Finding, 'declared' | 'path' | 'place'> {
+  readonly written: string
+  /** Its complete name. */
+  readonly reference: string
+  readonly isMirrored: boolean
+  /** For a base image: the Dockerfile that names it. */
+  readonly dockerfile?: string
+  /** Whether `up` certainly needs it. */
+  readonly isNeeded: boolean
+}
+
+export function listImageUses(
+  objects: readonly Declared[],
+  buildOf: BuildOf,
+  { source, hosts }: Pick<LabHosts, 'source' | 'hosts'>,
+): readonly AppImageUse[] {
+  const hasMirror = source === 'mirror'
+  const nodes = planNodes(hosts)
+  return objects.flatMap(declared =>
+    containerFields(declared.object).flatMap((container): readonly AppImageUse[] => {
+      const use = { declared, path: [...container.path, 'image'] }
+      const build = buildOf(declared, imageOf(container))
+      const dockerfile = readDockerfileOf(build)
+      if (dockerfile)
+        return dockerfile.bases.map(({ written, reference, line }) => ({
+          ...use,
+          place: dockerfile.placeOf(line),
+          written,
+          reference,
+          isMirrored: hasMirror && madeImage(reference) !== undefined,
+          dockerfile: dockerfile.build.dockerfile,
+          isNeeded: true,
+        }))
+      const [written] = valuesAt(container.value, 'image').map(String)
+      const reference = written && completeName(written)
+      if (build || !written || !reference) return []
+      const isMirrored = hasMirror && Object.values<string>(clusterImages).includes(reference)
+      const isNeeded = startsPods(declared.object) && selectNodes(declared.object, nodes).length > 0
+      return [{ ...use, written, reference, isMirrored, isNeeded }]
+    }),
+  )
+}
+
+export const namesOf = (uses: readonly AppImageUse[]): string =>
+  [...new Set(uses.map(({ written }) => written))].join(', ')
+
+/** `pulls postgres:16, node:20-alpine from docker.io`. */
+export const describeOrigins = (uses: readonly AppImageUse[]): readonly string[] =>
+  [...indexBy(uses, use => [use.isMirrored ? '' : registryOf(use.reference)])].map(([registry, some]) =>
+    registry ? `pulls ${namesOf(some)} from ${registry}` : `takes ${namesOf(some)} from the mirror`,
+  )

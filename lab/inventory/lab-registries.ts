@@ -1,0 +1,268 @@
+/** Which images of apps cannot be pulled. Only what this machine can know for the one who pulls is certain. */
+import { setMaxListeners } from 'node:events'
+import { readdirSync, readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { withTimeout } from '../../engine/connection/failures.ts'
+import { explainRequestError } from '../../engine/connection/proxy.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import type { Run } from '../../engine/play/run.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import type { ClusterReader } from '../../kube/api/reader.ts'
+import { nearestImage } from '../../kube/images/base-images.ts'
+import { registryOf } from '../../kube/images/build-failures.ts'
+import { completeName } from '../../kube/images/dockerfile.ts'
+import { hasPulled } from '../../kube/images/dockerfile-build.ts'
+import { ImageCache } from '../../kube/images/image-cache.ts'
+import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
+import { imageOf } from '../../kube/manifest/lint/dockerfiles.ts'
+import type { Finding } from '../../kube/manifest/lint/finding.ts'
+import { fieldAt } from '../../kube/manifest/read/reading.ts'
+import { containerFields, podSpecOf, valuesAt } from '../../kube/manifest/references.ts'
+import { RegistryError } from '../../kube/registry/client.ts'
+import { inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
+import { repositoryOf, systemImages } from '../../kube/systems/images.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
+import { originsFrom, upstreamOrigins, vendors } from '../../kube/upstream.ts'
+import { readAccess, type UpstreamAccess } from '../../kube/upstream-access.ts'
+import { findPlatform } from '../../roles/images/platform.ts'
+import { platformOf } from '../../roles/images/role.ts'
+import { type AppImageUse, namesOf } from './lab-images.ts'
+
+/** For all requests together. */
+const limitSeconds = 5
+
+/** Names that may mean another server on this machine than on a node. */
+const isLabName = (registry: string): boolean =>
+  isIP(registry.replace(/:\d+$/, '')) !== 0 ||
+  /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
+
+type Answer =
+  | { readonly is: 'offered' | 'missing' | 'private' }
+  | { readonly is: 'foreign'; readonly architectures: readonly string[] }
+  | { readonly is: 'unreachable' | 'unknown'; readonly why: string }
+
+/** Those whose registries this run asks. With `source: upstream`, base images are checked with the rest of upstream. */
+export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
+  if (options.playbook !== 'up' || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
+  return uses
+    .filter(({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isLabName(registryOf(reference)))
+    .filter(({ dockerfile }) => !dockerfile || lab.source === 'mirror')
+}
+
+/** Asks the registries for the images that the lab does not have yet, which `reader` tells for an existing cluster. */
+export async function findUnavailableImages(
+  run: Run,
+  uses: readonly AppImageUse[],
+  reader?: ClusterReader,
+): Promise<readonly Finding[]> {
+  const outside = selectOutside(run, uses)
+  if (outside.length === 0) return []
+  if (run.lab.source === 'upstream') await findPlatform(run)
+  const access = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
+  const lacking = await selectLacking(run, outside, reader)
+  const asked = isClosed(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
+  const answers = await askRegistries(run, asked, access)
+  const judged = asked.map(use => ({ use, answer: weigh(run.lab, use, answers.get(questionOf(use)), access) }))
+  const causes = indexBy(judged, ({ use, answer }) => {
+    if (answer.is === 'offered') return []
+    return [answer.is === 'unreachable' || answer.is === 'unknown' ? answer.is : use.reference]
+  })
+  return [...causes.values()].flatMap(group => {
+    const some = group.map(({ use }) => use)
+    return group[0] ? describe(group[0].answer, group[0].use, some, run.lab) : []
+  })
+}
+
+/** A lab with its own copies of both package repositories is in a closed network, and asks no public server. */
+function isClosed({ source, vars }: LabHosts): boolean {
+  const origins = originsFrom(vars.upstream)
+  return source === 'upstream' && vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
+}
+
+/** Leaves out the images that a node has pulled, and the bases of those that are built already. */
+async function selectLacking(
+  run: Run,
+  uses: readonly AppImageUse[],
+  reader: ClusterReader | undefined,
+): Promise<readonly AppImageUse[]> {
+  const [pods = [], nodes = []] = await Promise.all(
+    ['Pod', 'Node'].map(kind => reader?.list({ apiVersion: 'v1', kind })),
+  )
+  const present = [
+    ...pods.flatMap(listPulled),
+    ...nodes.flatMap(({ status }) => valuesAt(status, 'images.names')).map(String),
+  ].map(completeName)
+  const view = run.view(sharedTarget)
+  const cache = new ImageCache(join(cacheFolder(), 'images', run.lab.source))
+  const lacking: AppImageUse[] = []
+  for (const use of uses) {
+    const { declared, dockerfile, reference } = use
+    const builds = dockerfile ? systemImages(systemsOf(view), platformOf(view), declared.bundle.system) : []
+    const built = builds.filter(({ context }) => context.dockerfile === dockerfile).map(({ context }) => context)
+    const isBuilt = built.every(image => cache.has(image) || present.some(name => name?.endsWith(`:${image.tag}`)))
+    const isPresent = dockerfile
+      ? isBuilt || (await hasPulled(join(cacheFolder(), 'layers', run.lab.source), reference))
+      : present.includes(reference)
+    if (!isPresent) lacking.push(use)
+  }
+  return lacking
+}
+
+/** A container's status has an `imageID` once its image is on the node. */
+function listPulled(pod: AnyObject): readonly string[] {
+  const statuses = ['initContainerStatuses', 'containerStatuses'].flatMap(list => valuesAt(pod.status, list))
+  const names = statuses.filter(status => fieldAt(status, ['imageID'])).map(status => fieldAt(status, ['name']))
+  return containerFields(pod)
+    .filter(({ value }) => names.includes(fieldAt(value, ['name'])))
+    .map(imageOf)
+}
+
+/** This machine pulls base images itself, without the settings of the hosts. */
+const settingsFor = ({ dockerfile, reference }: AppImageUse, { registries }: UpstreamAccess): PullSettings => {
+  const settings = registries[registryOf(reference)] ?? {}
+  return dockerfile && settings.mirror ? {} : settings
+}
+
+const questionOf = ({ dockerfile, reference }: AppImageUse): string => `${dockerfile ? 'base' : 'pod'} ${reference}`
+
+/** A server that does not answer for its first image is not asked for the others. */
+async function askRegistries(
+  run: Run,
+  uses: readonly AppImageUse[],
+  access: UpstreamAccess,
+): Promise<ReadonlyMap<string, Answer>> {
+  const signal = withTimeout(run.signal, limitSeconds * 1000)
+  setMaxListeners(0, signal)
+  const architecture = platformOf(run.view(sharedTarget)).split('/')[1] ?? 'amd64'
+  const ask = (use: AppImageUse) => askRegistry(use.reference, architecture, settingsFor(use, access), signal)
+  const distinct = [...new Map(uses.map(use => [questionOf(use), use])).values()]
+  const byServer = indexBy(distinct, use => [settingsFor(use, access).mirror ?? registryOf(use.reference)])
+  const answers = new Map<string, Answer>()
+  async function askServer([first, ...others]: readonly AppImageUse[]): Promise<void> {
+    if (!first) return
+    const answer = await ask(first)
+    answers.set(questionOf(first), answer)
+    await Promise.all(others.map(async use => answers.set(questionOf(use), 'why' in answer ? answer : await ask(use))))
+  }
+  await Promise.all([...byServer.values()].map(askServer))
+  run.signal.throwIfAborted()
+  return answers
+}
+
+const noConnection = ['ENOTFOUND', 'EAI_AGAIN', 'ENETUNREACH', 'EHOSTUNREACH', 'ECONNREFUSED']
+
+async function askRegistry(
+  reference: string,
+  architecture: string,
+  settings: PullSettings,
+  signal: AbortSignal,
+): Promise<Answer> {
+  try {
+    const { architectures } = await inspectImage(reference, architecture, settings, signal)
+    if (architectures.length === 0) return { is: 'missing' }
+    return architectures.includes(architecture) ? { is: 'offered' } : { is: 'foreign', architectures }
+  } catch (error) {
+    if (signal.aborted) return { is: 'unknown', why: `no answer within ${limitSeconds} s` }
+    if (error instanceof RegistryError && error.status === 401) return { is: 'private' }
+    const { code = '' } = error as NodeJS.ErrnoException
+    return noConnection.includes(code)
+      ? { is: 'unreachable', why: code }
+      : { is: 'unknown', why: explainRequestError(error).cause }
+  }
+}
+
+/** What this machine's answer means for the one who pulls, who may have another route or a login. */
+function weigh(lab: LabHosts, use: AppImageUse, answer: Answer | undefined, access: UpstreamAccess): Answer {
+  if (!answer || answer.is === 'offered') return { is: 'offered' }
+  const { mirror, login } = settingsFor(use, access)
+  const isOfficial = use.reference.startsWith('docker.io/library/')
+  if (answer.is === 'unreachable') {
+    const hasOwnRoute = use.dockerfile ? hasBuildahMirror() : lab.source !== 'mirror' || access.proxy || mirror
+    return hasOwnRoute ? { is: 'unknown', why: `${answer.why} on this machine` } : answer
+  }
+  if (answer.is === 'unknown' || answer.is === 'foreign') return answer
+  if (mirror) return { is: 'unknown', why: `${mirror} does not offer it` }
+  // Registries hide private images from a request without their login.
+  const mayLogIn = use.dockerfile || hasPullSecret(use.declared)
+  if (mayLogIn && !isOfficial) return { is: 'offered' }
+  return login && answer.is === 'private' ? { is: 'unknown', why: 'the login is refused for it' } : answer
+}
+
+/** A ServiceAccount of the app may bring one, too. */
+const hasPullSecret = ({ object, bundle }: Declared): boolean =>
+  [podSpecOf(object), ...bundle.documents.map(document => document.object)].some(
+    holder => valuesAt(holder, 'imagePullSecrets').length > 0,
+  )
+
+/** Whether containers-registries.conf(5) sends this machine's pulls elsewhere. */
+function hasBuildahMirror(): boolean {
+  const folders = ['/etc/containers', join(homedir(), '.config/containers')]
+  return folders.some(folder => {
+    try {
+      return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+        .filter(file => /^registries\.conf(\.d\/.+\.conf)?$/.test(file))
+        .some(file => /^\s*location\s*=/m.test(readFileSync(join(folder, file), 'utf8')))
+    } catch {
+      return false
+    }
+  })
+}
+
+function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
+  const { declared, path, place, written, reference } = first
+  const finding = { declared, path, ...(place && { place }), isFatal: answer.is !== 'unknown' }
+  const registries = [...new Set(uses.map(use => registryOf(use.reference)))].join(', ')
+  const entry = `under apps.${declared.bundle.name}`
+  switch (answer.is) {
+    case 'unknown':
+      return {
+        ...finding,
+        message: `It is unknown whether ${namesOf(uses)} can be pulled from ${registries}: ${answer.why}`,
+        next: 'If a pull fails, see docs/guides/network.md.',
+      }
+    case 'unreachable':
+      return {
+        ...finding,
+        message: `${namesOf(uses)} cannot be pulled: this machine does not reach ${registries} (${answer.why})`,
+        next: ['Connect to the internet, or do without:', ...listAlternatives(uses, entry)].join('\n- '),
+      }
+    case 'foreign':
+      return {
+        ...finding,
+        // Docker Desktop emulates other architectures.
+        isFatal: lab.provider !== 'docker',
+        message: `The image ${written} exists only for ${answer.architectures.join(', ')}`,
+        next: 'Use another image, or hosts of that architecture.',
+      }
+    default: {
+      const build = `, or build it ${entry}: \`images: { ${repositoryOf(written)}: FOLDER }\``
+      const isPrivate = answer.is === 'private'
+      return {
+        ...finding,
+        message: `${registryOf(reference)} has no ${isPrivate ? 'public ' : ''}image ${written}`,
+        next: `Correct its name or tag${isPrivate ? ', add `imagePullSecrets`' : ''}${first.dockerfile ? '.' : build}`,
+      }
+    }
+  }
+}
+
+/** What works without a registry: the mirror's base images in Dockerfiles, and archives in pods. */
+function listAlternatives(uses: readonly AppImageUse[], entry: string): readonly string[] {
+  const [bases, ofPods] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
+  const ofBases = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, some]) =>
+    nearest
+      ? `write \`FROM ${nearest}\`, the mirror's nearest, at ${[...new Set(some.map(({ place }) => place))].join(', ')}`
+      : `the mirror has nothing like ${namesOf(some)}: start \`FROM debian:13\` and install what you need`,
+  )
+  const others = [...indexBy(ofPods, use => [nearestImage(use.reference)])].map(([nearest, some]) => {
+    const key = repositoryOf(some[0]?.written ?? '')
+    return nearest
+      ? `build ${namesOf(some)} \`FROM ${nearest}\`, the mirror's nearest, ${entry}: \`images: { ${key}: FOLDER }\``
+      : `take a pod's image from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
+  })
+  return [...ofBases, ...others]
+}
