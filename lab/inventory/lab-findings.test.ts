@@ -20,14 +20,13 @@ const pair = await makeServer(authority, [ownRegistry], 2)
 let lookedUp: string[] = []
 beforeEach(() => {
   lookedUp = []
-  const lookup = (name: string, { all }: dns.LookupOptions, done: (...result: unknown[]) => void): void => {
+  const { lookup } = dns
+  vi.spyOn(dns, 'lookup').mockImplementation(((name: string, ...rest: unknown[]) => {
     lookedUp.push(name)
-    if (name !== ownRegistry) done(Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' }))
-    else done(null, all ? [{ address: '127.0.0.1', family: 4 }] : '127.0.0.1', 4)
-  }
-  vi.spyOn(dns, 'lookup').mockImplementation(
-    ((...args: Parameters<typeof lookup>) => void setImmediate(lookup, ...args)) as typeof dns.lookup,
-  )
+    if (name === ownRegistry || name === '127.0.0.1') return Reflect.apply(lookup, dns, ['127.0.0.1', ...rest])
+    const done = rest.at(-1) as (error: Error) => void
+    setImmediate(done, Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' }))
+  }) as typeof dns.lookup)
 })
 
 interface Lab {
@@ -98,7 +97,9 @@ describe('the verdict', () => {
     const { exit, output, fatal, advice } = await up({
       Dockerfile: `${Dockerfile}COPY target/shop.jar /`,
       'a.yaml': needsSecret,
-      'b.yaml': textOf([deployment('api', { container: { env: [{ name: 'A', value: '$(B)' }, { name: 'B' }] } })]),
+      'b.yaml': textOf([
+        deployment('api', { container: { image: 'shop', env: [{ name: 'A', value: '$(B)' }, { name: 'B' }] } }),
+      ]),
     })
     expect([exit, fatal, advice]).toEqual([64, containing('Move B above A'), containing('Secret default/db')])
     expect(output).toMatch(/default\/db.*WILL NOT WORK.*FAILED.*shop\.jar/s)
