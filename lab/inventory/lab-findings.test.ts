@@ -5,12 +5,26 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { defineStep } from '../../engine/play/step.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
+import type { ClusterReader } from '../../kube/api/reader.ts'
 import { nearestImage } from '../../kube/images/base-images.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
-import { deployment, service, textOf, type Workload } from '../../kube/manifest/testing/objects.ts'
+import { Catalog } from '../../kube/manifest/catalog.ts'
+import {
+  deployment,
+  documentsOf,
+  objectOf,
+  podSpec,
+  service,
+  textOf,
+  type Workload,
+} from '../../kube/manifest/testing/objects.ts'
+import type { Steps } from '../program/steps.ts'
 import { inProcess } from '../testing/in-process.ts'
+import { listImageUses } from './lab-images.ts'
+import { findUnavailableImages } from './lab-registries.ts'
 
 const ownRegistry = 'registry.example.org'
 const authority = await makeAuthority('registry', 2)
@@ -31,11 +45,12 @@ beforeEach(() => {
 
 interface Lab {
   readonly args?: readonly string[]
+  readonly steps?: Steps
   upstream?(caFile: string): object
 }
 
 /** Runs `up` for a new lab with the app shop, by default with `--check`. */
-async function up(files: Readonly<Record<string, string>>, { args = ['--check'], upstream }: Lab = {}) {
+async function up(files: Readonly<Record<string, string>>, { args = ['--check'], upstream, steps }: Lab = {}) {
   const folder = writeFolder({
     'ca.pem': authority.certificate,
     ...Object.fromEntries(Object.entries(files).map(([name, text]) => [`shop/${name}`, text])),
@@ -55,7 +70,7 @@ async function up(files: Readonly<Record<string, string>>, { args = ['--check'],
     ANDAMIO_NO_REGISTRY_CHECK: '',
     no_proxy: '*',
   }
-  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(home, 'lab.yaml'), '--json', ...args], env)
+  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(home, 'lab.yaml'), '--json', ...args], env, steps)
   const events = stdout.split('\n').flatMap(line => (line ? [JSON.parse(line) as Event] : []))
   const ofClass = (name: string) =>
     events.flatMap(event => (event.type === 'notice' && event.finding === name ? event.text : []))
@@ -123,6 +138,7 @@ describe('Dockerfiles', () => {
     ['CMD npm run dev', env, 1, 0],
     ['RUN npm run build', env, 0, 1],
     ['ENV VITE_API=http://api', [{ name: 'VITE_API', value: '/api' }], 0, 0],
+    ['CMD npm run dev', [{ name: 'NEXT_PUBLIC_API', value: 'http://api' }], 0, 1],
   ])('an address for the browser is fatal only where it is read: %j', async (lines, env, ...counts) => {
     const { fatal, advice } = await up({ 'a.yaml': shop({ container: { env } }), Dockerfile: Dockerfile + lines })
     expect([fatal.length, advice.length]).toEqual(counts)
@@ -156,6 +172,33 @@ describe('images', () => {
       fatal: [],
       advice: containing('unknown whether redis:7'),
     })
+  })
+
+  test('an existing lab needs no registry for the images that its nodes have', async () => {
+    const podWith = (name: string, imageID: string) =>
+      objectOf('v1', 'Pod', name, {
+        spec: podSpec({ container: { image: name } }),
+        // Fields of PodStatus and NodeStatus in the Kubernetes API reference.
+        status: { containerStatuses: [{ name: 'main', imageID }] },
+      })
+    const pods = [podWith('redis', 'sha256:1'), podWith('mongo', ''), podWith('nginx', '')]
+    const nodes = [
+      objectOf('v1', 'Node', 'one', { status: { images: [{ names: ['docker.io/library/nginx:latest'] }] } }),
+    ]
+    const reader = {
+      list: async ({ kind }: { kind: string }) => (kind === 'Pod' ? pods : nodes),
+    } as unknown as ClusterReader
+    const { objects } = new Catalog('findings', [{ name: 'shop', documents: documentsOf(pods) }])
+    const messages: string[] = []
+    const check = defineStep({
+      title: 'Check',
+      async perform(run) {
+        const uses = listImageUses(objects, () => undefined, run.lab)
+        messages.push(...(await findUnavailableImages(run, uses, reader)).map(({ message }) => message))
+      },
+    })
+    await up(running('redis'), { steps: () => [check] })
+    expect(messages).toEqual([expect.stringMatching(/^mongo cannot be pulled/)])
   })
 
   /** Plans a pod with an image of a registry on loopback. */

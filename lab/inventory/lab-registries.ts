@@ -262,7 +262,7 @@ function listAlternatives(uses: readonly AppImageUse[], entry: string): readonly
     const key = repositoryOf(some[0]?.written ?? '')
     return nearest
       ? `build ${namesOf(some)} \`FROM ${nearest}\`, the mirror's nearest, ${entry}: \`images: { ${key}: FOLDER }\``
-      : `take a pod's image from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
+      : `take ${namesOf(some)} from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
   })
   return [...ofBases, ...others]
 }

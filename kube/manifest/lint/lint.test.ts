@@ -222,7 +222,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [claim('data', { storageClassName: 'odd' })],
     [claim('data', { storageClassName: 'odd' }), volume({ storageClassName: 'odd' })],
   ],
-  ['StatefulSet default/db may stay Pending', [database(2), onNode('a')], [database(1), onNode('a')]],
+  ['StatefulSet default/db stays Pending', [database(2), onNode('a')], [database(1), onNode('a')]],
   [
     'In (my-laptop)',
     [withPod({ volumes }), claim('data'), onNode('my-laptop')],
@@ -290,7 +290,11 @@ const mounted = { volumes: [{ name: 'a', secret: { secretName: 'db' } }] }
 
 /** Objects that will not work, and similar ones that only get advice. */
 const classes: readonly (readonly [string, Objects, Objects])[] = [
-  ['a Secret', [readsKey()], [withPod({ imagePullSecrets: [{ name: 'login' }] })]],
+  [
+    'a Secret',
+    [readsKey()],
+    [deployment('web', { pod: { imagePullSecrets: [{ name: 'login' }] }, container: { image: 'ana/web' } })],
+  ],
   [
     'a volume',
     [deployment('web', { pod: mounted, container: { volumeMounts: [{ name: 'a', mountPath: '/a' }] } })],

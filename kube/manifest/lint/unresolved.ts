@@ -5,6 +5,7 @@ import { isUnknownKind } from '../../api/errors.ts'
 import { builtInKind, isCustom } from '../../api/kinds.ts'
 import { type AnyObject, groupOf, keyOf, type ObjectRef, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
+import { completeName } from '../../images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { appliedKeys, belongsTo, holdsData, isMadeByController, isProvided } from '../ownership.ts'
 import { fieldAt } from '../read/reading.ts'
@@ -34,13 +35,15 @@ export function findUnresolved(
   isApp: (declared: Declared) => boolean,
   buildOf: BuildOf,
 ): readonly Finding[] {
-  const pullsNothing = (declared: Declared): boolean =>
+  const needsNoLogin = (declared: Declared): boolean =>
     podTemplatePath(declared.ref) !== undefined &&
-    fieldsAt(containerFields(declared.object), 'image').every(({ value }) => buildOf(declared, String(value)))
+    fieldsAt(containerFields(declared.object), 'image').every(
+      ({ value }) => buildOf(declared, String(value)) ?? completeName(String(value))?.startsWith('docker.io/library/'),
+    )
   const uses = objects.flatMap(declared =>
     [...listReferences(declared.object), ...listHostReferences(declared.object, catalog)]
       .filter(({ dependence, holder }) => dependence !== 'prefers' && fieldAt(holder.value, ['optional']) !== true)
-      .filter(({ path }) => !(path.includes('imagePullSecrets') && pullsNothing(declared)))
+      .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoLogin(declared)))
       .map((reference): Use => ({ ...reference, declared })),
   )
   const isMadeLater = findMakers(catalog)

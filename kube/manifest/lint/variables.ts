@@ -185,15 +185,17 @@ function* findBrowserAddresses(scope: Scope): Iterable<Problem> {
     if (!address || !reason) continue
     // An image that is pulled or has a built bundle may have a working address, whatever `env` says.
     const isRead = place !== undefined || (dockerfile !== undefined && !isBundled)
+    // The servers of Next.js and Nuxt read these too, and may be the only ones to do so.
+    const isShared = /^(NEXT|NUXT)_/.test(variable)
     const ignored = isRead ? '' : ' A built bundle ignores `env`: set it as a build argument.'
     yield {
       cause: `${variable} ${address.host} ${isRead}`,
       declared,
       path,
       ...(place && { place }),
-      message: `${variable} of ${declared.id} sends the browser to ${address.host}${address.port ? `:${address.port}` : ''}, ${reason}`,
+      message: `${variable} of ${declared.id} ${isShared ? 'may send' : 'sends'} the browser to ${address.host}${address.port ? `:${address.port}` : ''}, ${reason}`,
       next: adviseOnBrowser(address, scope) + ignored,
-      isFatal: isRead && address.host !== 'localhost',
+      isFatal: isRead && !isShared && address.host !== 'localhost',
     }
   }
 }

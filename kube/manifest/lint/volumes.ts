@@ -77,7 +77,7 @@ export function findVolumeProblems(
       )
       const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
       if (!volume) {
-        const unbound = findUnbound(declared, claim, name, provisioned)
+        const unbound = findUnbound(declared, claim, name, provisioned, catalog)
         return [...findings, ...unbound.map(finding => ({ ...finding, isFatal: blocksPods(user) }))]
       }
       free.delete(volume)
@@ -98,6 +98,7 @@ function findUnbound(
   { value, path }: Field,
   name: string,
   provisioned: readonly string[],
+  catalog: Catalog,
 ): readonly Finding[] {
   const [className] = stringsAt(value, 'spec.storageClassName')
   const [volumeName] = stringsAt(value, 'spec.volumeName')
@@ -105,11 +106,14 @@ function findUnbound(
   const needs = valuesAt(value, 'spec.resources.requests.storage')
     .concat(valuesAt(value, 'spec.accessModes'))
     .join(', ')
+  const hasVolumes = catalog
+    .ofKind('PersistentVolume')
+    .some(({ object }) => (fieldAt(object, ['spec', 'storageClassName']) ?? '') === (className ?? ''))
   return [
     {
       declared,
       path: [...path, 'spec', volumeName ? 'volumeName' : 'storageClassName'],
-      message: `${declared.id} may stay Pending: no PersistentVolume or provisioner offers ${needs} in the storage class "${className ?? ''}"${volumeName ? ` as ${volumeName}` : ''}`,
+      message: `${declared.id} stays Pending: no PersistentVolume or provisioner offers ${hasVolumes ? needs : 'anything'} in the storage class "${className ?? ''}"${volumeName ? ` as ${volumeName}` : ''}`,
       next: `Add a volume that fits, or write \`storageClassName: ${needs.includes('Many') ? 'nfs' : 'local'}\` in place of this line.`,
       async isResolved(reader) {
         const hasClass =
