@@ -54,7 +54,7 @@ export function readAddress(variable: string, value: unknown, workload: AnyObjec
   }
 }
 
-export type HostReference = Reference & { readonly address: Address }
+type HostReference = Reference & { readonly address: Address }
 
 /** The Services that a workload's environment names. Secrets are not read, because findings quote the names. */
 export function listHostReferences(workload: AnyObject, catalog: Catalog): readonly HostReference[] {
