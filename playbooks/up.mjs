@@ -50,6 +50,7 @@ const about = {
   extraOptions: [
     { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
     { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
+    { flags: '--strict', help: 'stop if the plan finds that an app will not work' },
   ],
   editLoop: true,
   examples: [

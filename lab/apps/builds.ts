@@ -9,6 +9,7 @@ import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/imag
 import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
 import { hasSource } from '../../kube/images/context-files.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
+import { mayListenOn } from '../../kube/manifest/lint/dockerfiles.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
 import { access } from '../../kube/manifest/read/files.ts'
 import { failedReading, fieldAt, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
@@ -89,7 +90,8 @@ export async function planBuilds(
   for (const key of keys) checkUse(key, keys, uses, findings)
   findings.warnings.push(...findDroppedOptions(app, builds, proposals))
   const [unused] = dockerfiles
-  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned)
+  const lacksImage = documents.some(({ object }) => containerFields(object).length > containersIn(object).length)
+  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned && !lacksImage)
     findings.warnings.push(
       `nothing is built, although the project has ${showPath(unused.path)}. Check that these are the app's manifests; if so, add pull: []`,
     )
@@ -160,6 +162,7 @@ function findUnexposedPorts(
       const settings = [instructions.map(({ text }) => text), valuesAt(container.value, 'env.value'), configMaps]
       const numbers: readonly string[] = JSON.stringify(settings).match(/\d+/g) ?? []
       if (ports.some(({ value }) => numbers.includes(String(value)))) return []
+      if (ports.some(({ value }) => mayListenOn(build, Number(value), documents))) return []
       return `${locate(document, ports[0].path)}: the container has the port ${ports[0].value}, but ${showPath(build.dockerfile)}:${first.line} exposes ${first.text}. Write the port that the program listens on in both, and as the Service's targetPort`
     }),
   )
@@ -247,10 +250,9 @@ function checkPulled(
   uses: readonly (Container & { readonly place: string })[],
   built: readonly string[],
   proposals: Proposals,
-  { mistakes, warnings, notes }: Findings,
+  { mistakes, warnings }: Findings,
 ): boolean {
   const pulled = uses.filter(({ image }) => !keyFor(image, built))
-  if (pulled.length > 0) notes.push(`pulls ${[...new Set(pulled.map(({ image }) => image))].join(', ')}`)
   const reported = new Set<string>()
   for (const { place, ...use } of pulled) {
     const { image } = use

@@ -73,7 +73,9 @@ export async function listUpstreamChecks(
   const offer = await upstreamOffer(origins, platforms, limit(), desiredVersion(view))
   const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
-  const pulled = [...listImages(view, version)].filter(([name]) => !isClosed || registryOf(name) in registries)
+  const pulled = [...listImages(view, version, run.options.playbook !== 'up')].filter(
+    ([name]) => !isClosed || registryOf(name) in registries,
+  )
   const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isClosed || lab.settings.boxSha256)
   return [
     ...vendors.map(vendor => ({
@@ -183,9 +185,9 @@ function findPinned({ kubernetes: list }: Offer, pinned: string, architecture: s
 
 /**
  * The images that the lab pulls, and whether it fails for certain without each. An app's pod may have a pull secret or
- * never start, and a build on this machine may have its base image already.
+ * never start, and a build on this machine may have its base image already. `up` checks those of pods in lab-registries.ts.
  */
-function listImages(view: RoleView, version: string): ReadonlyMap<string, boolean> {
+function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, boolean> {
   const { etcd, coredns } = companionsOf(version)
   const cluster = { ...images, ...kubernetesImages(version), etcd: etcdImage(etcd), coredns: corednsImage(coredns) }
   const systems = systemsOf(view)
@@ -205,7 +207,7 @@ function listImages(view: RoleView, version: string): ReadonlyMap<string, boolea
       .flatMap(({ image }) => completeName(image) ?? []),
   )
   const certain = [...Object.values(cluster), ...official, ...(onHost ? bases : [])]
-  const names = [...certain, ...bases, ...ofApps].filter(name => !onlyInLab.test(registryOf(name)))
+  const names = [...certain, ...bases, ...(withApps ? ofApps : [])].filter(name => !onlyInLab.test(registryOf(name)))
   return new Map(names.map(name => [name, certain.includes(name)]))
 }
 
