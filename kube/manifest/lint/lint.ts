@@ -65,7 +65,7 @@ export function lint(
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),
     ...findMissingPrograms(objects, buildOf),
-    ...findVariableProblems(catalog, objects, buildOf, outsideNetworks),
+    ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks }),
   ]
 }
 

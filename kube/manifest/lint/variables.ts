@@ -2,7 +2,6 @@
 import { isIPv4 } from 'node:net'
 import { overlaps } from '../../../engine/state/subnet.ts'
 import { completeName } from '../../images/dockerfile.ts'
-import { serviceSubnet } from '../../nodes/pod-network.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
 import { containerFields, type Field, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../references.ts'
@@ -19,6 +18,7 @@ interface Scope {
   readonly container: Field
   readonly variables: ReadonlyMap<string, Field>
   readonly dockerfile: Dockerfile | undefined
+  readonly serviceSubnet: string
   readonly outsideNetworks: readonly string[]
 }
 
@@ -29,7 +29,7 @@ export function findVariableProblems(
   catalog: Catalog,
   objects: readonly Declared[],
   buildOf: BuildOf,
-  outsideNetworks: readonly string[],
+  networks: Pick<Scope, 'serviceSubnet' | 'outsideNetworks'>,
 ): readonly Finding[] {
   const problems = objects
     .filter(({ object }) => startsPods(object))
@@ -37,7 +37,7 @@ export function findVariableProblems(
       containerFields(declared.object).flatMap(container => {
         const variables = listVariables(declared.object, container, catalog)
         const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)))
-        const scope = { catalog, declared, container, variables, dockerfile, outsideNetworks }
+        const scope = { catalog, declared, container, variables, dockerfile, ...networks }
         return [findEarlyReferences, findServiceLinks, findDeadAddresses, findBrowserAddresses].flatMap(find => [
           ...find(scope),
         ])
@@ -118,7 +118,7 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
 const minikubeHost = /^(192\.168\.(49\.2|58\.2|(59|99)\.10\d)|host\.minikube\.internal)$/
 const placeholder = /^<.+>$|^(your|replace|change)[-_]?(me\b|.*(ip|host|address|url)$)/i
 
-const isInServiceRange = (host: string, { outsideNetworks }: Scope): boolean =>
+const isInServiceRange = (host: string, { serviceSubnet, outsideNetworks }: Scope): boolean =>
   isIPv4(host) &&
   overlaps(`${host}/32`, serviceSubnet) &&
   !outsideNetworks.some(network => overlaps(`${host}/32`, network.includes('/') ? network : `${network}/32`))
