@@ -6,7 +6,7 @@ import { playbook } from './lib/playbook.mjs'
 /** @type {import('../lab/program/about.ts').About} */
 const about = {
   summary: 'Shows what differs from the inventory. Changes nothing; exits 0 if nothing differs, else 2.',
-  uses: ['inventory', 'limit', 'source', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
+  uses: ['inventory', 'limit', 'only', 'skip', 'var', 'source', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
   extraOptions: [{ flags: '-q, --quiet', help: 'print nothing if nothing differs, so that cron sends no mail' }],
   examples: [
     '                                 one line per difference, with its host',

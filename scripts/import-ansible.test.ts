@@ -33,6 +33,7 @@ test('shows the inventory and the groups that are still missing', async () => {
   expect(output.stderr).toMatch(
     /^3 hosts, 2 groups; 1 comment on what is not carried over\nNo host is in storage, registry, cluster, /,
   )
+  expect(output.stderr).toContain('need only your own `roles:`')
 })
 
 test('writes a new file and never overwrites one', async () => {

@@ -3,18 +3,21 @@ import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Command, Option } from 'commander'
-import { parse, parseDocument, stringify } from 'yaml'
+import { parse, stringify } from 'yaml'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
+import { readValue } from '../engine/inventory/overrides.ts'
 import { parseInventory } from '../engine/inventory/parse.ts'
+import { replaceSecrets } from '../engine/inventory/variables.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { loadRole } from '../engine/play/load-role.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
+import type { AnyRole } from '../engine/play/role.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
 import { usableEngine } from '../providers/docker/provider.ts'
@@ -62,11 +65,11 @@ async function testRole(given: string, { provider: asked, var: variables = [], k
   const withRole = stringify({
     ...blank,
     roles: [file],
-    vars: { [role.name]: Object.fromEntries(variables.map(parseVariable)) },
+    vars: { [role.name]: Object.fromEntries(variables.map(text => parseVariable(text, role))) },
   })
   // Refuse a wrong variable before a host is created.
   try {
-    parseInventory('--var', withRole, { roleVars: { [role.name]: role.vars } })
+    parseInventory('--var', withRole, { roleVars: { [role.name]: role.vars }, secretRoles: [role.name] })
   } catch (error) {
     throw error instanceof AndamioError ? usageError({ ...error.failure, place: '--var' }) : error
   }
@@ -110,15 +113,19 @@ async function defaultProvider(): Promise<string> {
   return canBeLocal && !(await usableEngine().catch(() => undefined)) ? 'local' : 'docker'
 }
 
-function parseVariable(text: string): readonly [string, unknown] {
-  const [, name, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? []
-  const document = parseDocument(value)
-  if (name === undefined || document.errors.length > 0)
+/** Takes `NAME=VALUE`, and `ROLE.NAME=VALUE` as `up` does. */
+function parseVariable(text: string, role: AnyRole): readonly [string, unknown] {
+  const [, name, value = ''] =
+    /^([^=]+)=(.*)$/s.exec(text.startsWith(`${role.name}.`) ? text.slice(role.name.length + 1) : text) ?? []
+  if (name === undefined)
     throw usageError({
       message: `--var ${text}: expected a name, = and a YAML value`,
       next: 'Write it as in --var port=8080.',
     })
-  return [name, document.toJS() ?? '']
+  const warn = (warning: string) => process.stderr.write(`${warning}\n`)
+  const read = readValue({ role: role.name, name, text: value }, role.vars[name], warn)
+  // The inventory of a test is in another folder.
+  return [name, replaceSecrets(read, secret => ({ secret: `${resolve(secret.file)}#${secret.name}` }))]
 }
 
 /** Runs a playbook with its usual output on stderr, and returns its outcomes. Throws if it fails. */

@@ -10,17 +10,22 @@ export interface Asked {
   readonly inventory?: string | undefined
   readonly limit?: string | undefined
   readonly only?: string | undefined
+  readonly skip?: string | undefined
+  readonly var?: readonly string[] | undefined
   readonly source?: 'mirror' | 'upstream' | undefined
   readonly takeOver?: readonly string[]
   readonly pruneData?: boolean
 }
 
 /** Returns the same as arguments: `['--inventory', 'my.yaml', '--limit', 'workers']`. */
-export function flagsOf({ inventory, limit, only, source, takeOver = [], pruneData }: Asked): string[] {
+export function flagsOf(asked: Asked): string[] {
+  const { inventory, limit, only, skip, var: variables = [], source, takeOver = [], pruneData } = asked
   return [
     ...(inventory === undefined ? [] : ['--inventory', inventory]),
     ...(limit === undefined ? [] : ['--limit', limit]),
     ...(only === undefined ? [] : ['--only', only]),
+    ...(skip === undefined ? [] : ['--skip', skip]),
+    ...variables.flatMap(variable => ['--var', variable]),
     ...(source === undefined ? [] : ['--source', source]),
     ...takeOver.flatMap(host => ['--take-over', host]),
     ...(pruneData ? ['--prune-data'] : []),

@@ -26,6 +26,9 @@ export type Path = readonly (string | number)[]
 const MAX_CHARACTERS = 1024 * 1024
 const MAX_ALIASES = 100
 const MAX_DEPTH = 40
+const tooDeep = `is nested more than ${MAX_DEPTH} levels deep`
+/** Finding the place of a problem takes time in proportion to the file, so the search ends here. */
+const MAX_PROBLEMS = 500
 // Marks text in the lexer's output, which may itself begin with an asterisk.
 const SCALAR_FOLLOWS = '\x1f'
 // Tab and newline are allowed; other control characters would reach terminals, templates and shells.
@@ -63,7 +66,7 @@ export class InventoryDocument {
     } catch (error) {
       if (error instanceof InventoryError) throw error
       // The parser recurses, and counts expanded aliases: both limits end in exceptions.
-      if (!(error instanceof ReferenceError)) throw this.#whole('nested too deeply to be read')
+      if (!(error instanceof ReferenceError)) throw this.#whole(tooDeep)
       const bomb = error.message.startsWith('Excessive')
       throw this.#whole(bomb ? 'its aliases expand to too much' : error.message)
     }
@@ -74,6 +77,12 @@ export class InventoryDocument {
     const place = this.placeOf(path, on)
     if (this.#problems.some(known => known.place === place && known.message === message)) return
     this.#problems.push({ place, path: path.map(shown).join('.'), message, ...(hint === undefined ? {} : { hint }) })
+    if (this.#problems.length >= MAX_PROBLEMS) this.throwIfAny()
+  }
+
+  /** Warnings about numbers under these keys that do not arrive as they are written. */
+  changedNumbers(keys: readonly string[]): readonly string[] {
+    return describeChangedNumbers(this.#document, keys).map(({ offset, message }) => `${this.#at(offset)}: ${message}`)
   }
 
   /** Whether there is no problem at the matching paths, whose parts are joined by `.`. */
@@ -149,7 +158,7 @@ export class InventoryDocument {
         else if (token === ']' || token === '}') brackets -= 1
       }
       if (aliases > MAX_ALIASES) throw this.#whole(`has more than ${MAX_ALIASES} aliases`)
-      if (brackets > MAX_DEPTH) throw this.#whole(`is nested more than ${MAX_DEPTH} levels deep`)
+      if (brackets > MAX_DEPTH) throw this.#whole(tooDeep)
       before = token
     }
   }
@@ -157,6 +166,7 @@ export class InventoryDocument {
   #refuseBadSyntax(text: string): void {
     const version = this.#document.directives?.yaml
     if (version?.explicit && version.version !== '1.2') throw this.#whole(`is YAML ${version.version}, not 1.2`)
+    if (this.#document.errors.some(({ code }) => code === 'RESOURCE_EXHAUSTION')) throw this.#whole(tooDeep)
     const reported = new Set<number>()
     let named = false
     const lineOf = (offset: number) => this.#lines.linePos(offset).line
@@ -232,6 +242,23 @@ export class InventoryDocument {
   #odd(node: Node | null, message: string, hint = 'write plain text, a number, true or false'): void {
     this.#problems.push({ place: this.#at(node?.range?.[0] ?? 0), path: '', message, hint })
   }
+}
+
+/** Finds the first numbers that print otherwise than they are written: `1.10`, `0640`. With `keys`, only under those. */
+export function describeChangedNumbers(
+  document: Document,
+  keys?: readonly string[],
+): readonly { readonly offset: number; readonly message: string }[] {
+  const found: { offset: number; message: string }[] = []
+  visit(document, {
+    Scalar(_, { value, source, range }, parents) {
+      if (typeof value !== 'number' || source === String(value)) return undefined
+      if (keys && !parents.some(node => isPair(node) && keys.includes(String(node.key)))) return undefined
+      const message = `YAML reads ${source} as the number ${value}. Write "${source}" if it is text, or else ${value}`
+      return found.push({ offset: range?.[0] ?? 0, message }) < LISTED ? undefined : visit.BREAK
+    },
+  })
+  return found
 }
 
 /** The parser turns `<<` into a symbol. */
@@ -320,10 +347,11 @@ export class InventoryError extends AndamioError {
     const [first] = problems
     if (first === undefined) throw new Error('an inventory error needs a problem')
     const alone = problems.length === 1
+    const atLeast = problems.length >= MAX_PROBLEMS ? 'at least ' : ''
     super(
       {
         code: 'inventory-invalid',
-        message: alone ? sentence(first) : `${file} has ${problems.length} errors`,
+        message: alone ? sentence(first) : `${file} has ${atLeast}${problems.length} errors`,
         place: first.place,
         ...(alone ? {} : { cause: listing(problems) }),
         next:

@@ -128,3 +128,27 @@ function counted(act: () => InventoryError | undefined) {
     spy.mockRestore()
   }
 }
+
+describe('the cause of a refusal', () => {
+  const start = 'lab: a\nprovider: static\n'
+  const lines = (count: number, line: (i: number) => string) =>
+    Array.from({ length: count }, (_, i) => line(i)).join('\n')
+
+  it.each([
+    ['has more than 1000 hosts', `hosts:\n${lines(5000, i => `  a${i}x[1:1000]: { address: "a[1:1000]" }`)}`],
+    ['is nested more than 40 levels deep', `vars:\n  ${'- '.repeat(100_000)}x`],
+    ['has at least 500 errors', `hosts: { a: {} }\nvars:\n  base:\n${lines(5000, i => `    x${i}: 1`)}`],
+  ])('is that it %s', (message, text) => {
+    expect(refusal(start + text)?.message).toContain(message)
+  })
+
+  it('is the invalid names alone, not the roles that use them', () => {
+    const text = `hosts: { web1.example.com: { groups: [web_servers] } }
+groups: { web_servers: {} }
+roles: [./a.mjs, { role: ./b.mjs, on: [web_servers, web1.example.com] }]`
+    expect(refusal(start + text)?.problems.map(({ message }) => message.split(':')[0])).toEqual([
+      'expected a host name',
+      'expected a group name',
+    ])
+  })
+})

@@ -20,6 +20,12 @@ export interface RoleEntry {
   /** Groups or hosts. */
   readonly on: readonly string[]
   readonly stage: 'before-cluster' | 'after-cluster'
+  /** Hosts in a batch. */
+  readonly serial?: number | undefined
+  /** Names of earlier roles that must have finished on all their hosts. */
+  readonly after?: readonly string[] | undefined
+  /** They replace the variables of hosts and groups. */
+  readonly vars?: Readonly<Record<string, Json>> | undefined
   /** Its line in the inventory. */
   readonly place: string
 }
@@ -58,6 +64,18 @@ export interface LabHosts {
 
 /** Name of a lab's files on this machine: its own name, or `lab.ec2` beside another lab of that name. */
 export const labKey = ({ name, key = name }: Pick<LabHosts, 'name' | 'key'>): string => key
+
+/** The variables of a role, wherever the inventory sets them. `entryRoles` has the role of each entry of `roles:`. */
+export const allVarsOf = (
+  { vars, hosts, roles = [] }: LabHosts,
+  role: string,
+  entryRoles: readonly string[] = [],
+): readonly Readonly<Record<string, Json>>[] =>
+  [
+    vars[role],
+    ...hosts.map(host => host.vars[role]),
+    ...roles.filter((_, index) => entryRoles[index] === role).map(entry => entry.vars),
+  ].filter(found => found !== undefined)
 
 /**
  * Default of a role's variable that comes from the lab: the addresses of a group. An inventory may set a list instead.

@@ -44,6 +44,7 @@ export function namesHosts(key: string): boolean {
  * message for an invalid range.
  */
 export function expandRange(text: string): readonly string[] | string {
+  if (text.length > 1024 && text.includes('[')) return 'too long for a range'
   const [, before = '', inside, behind = ''] = /^([^[\]]*)\[([^[\]]*)\](.*)$/s.exec(text) ?? []
   if (inside === undefined) return /[[\]]/.test(text) ? 'a range is written name[1:3]' : [text]
   const [steps, rest] = [stepsOf(inside), expandRange(behind)]

@@ -1,13 +1,14 @@
 import { isIP, SocketAddress } from 'node:net'
 import { InventoryDocument, type Path } from './document.ts'
 import { limitTo, membership } from './groups.ts'
-import type { InventoryHost, LabHosts } from './lab.ts'
-import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STANDING_HOSTS } from './names.ts'
+import type { InventoryHost, LabHosts, RoleEntry } from './lab.ts'
+import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STANDING_HOSTS, namesHosts } from './names.ts'
+import { applyOverrides, type Override } from './overrides.ts'
 import type { ProviderName } from './provider-fields.ts'
-import { checkRoleTargets, roleEntries } from './roles.ts'
+import { checkRoleTargets, checkWaits, roleEntries } from './roles.ts'
 import { type Shaped, shaped } from './shape.ts'
 import { findTypoInKey } from './typos.ts'
-import { checkVars, mergeVars, type VarsOptions } from './variables.ts'
+import { checkRoleVars, checkVars, mergeVars, type VarsOptions } from './variables.ts'
 
 /** A variable of a role, for a problem with its value. */
 export interface VariableOf {
@@ -37,6 +38,8 @@ export interface ParseOptions extends VarsOptions {
   /** Providers that this version supports; default: all that inventories may use. */
   readonly providers?: readonly ProviderName[]
   readonly limit?: string
+  /** Those of roles that are not in `roleVars` are left out. */
+  readonly overrides?: readonly Override[]
   /** Checks of the lab as a whole, by the code that uses it. */
   readonly needs?: (lab: LabHosts, refuse: RefuseHost) => void
 }
@@ -46,6 +49,7 @@ type HostEntry = Shaped['hosts'][string] & { readonly writtenAs: string }
 /** Parses and validates an inventory. Throws `InventoryError` with all problems and their places. */
 export function parseInventory(file: string, text: string, options: ParseOptions): LabHosts {
   const document = new InventoryDocument(file, text)
+  refuseTooManyHosts(document)
   const { provider: namedProvider, inventory } = shaped(document, options.providers)
   const provider = namedProvider ?? 'static'
   const entries = expandHosts(document, inventory.hosts, provider === 'static' ? MAX_STANDING_HOSTS : MAX_HOSTS)
@@ -65,7 +69,11 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   const existing = [...hostsOf].flatMap(([group, members]) =>
     members.length > 0 || group in inventory.groups ? group : [],
   )
-  checkRoleTargets(document, roles ?? [], [...existing, ...entries.keys()])
+  // Hosts with invalid names have been reported already; they and their groups still count.
+  const refused = Object.entries(inventory.hosts).filter(([name]) => !namesHosts(name))
+  const targets = ['all', ...existing, ...entries.keys(), ...refused.flatMap(([name, { groups }]) => [name, ...groups])]
+  checkRoleTargets(document, roles ?? [], new Set(targets))
+  checkEntries(document, roles ?? [], options)
 
   checkVars(document, ['vars'], inventory.vars, options)
   for (const [group, { vars }] of Object.entries(inventory.groups)) {
@@ -94,7 +102,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   })
   const names = hosts.map(host => host.name)
   const settings = fieldsOf([provider], written)
-  const lab: LabHosts = {
+  const asWritten: LabHosts = {
     name: inventory.lab,
     file,
     provider,
@@ -109,6 +117,8 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     ...(inventory.apps && { apps: inventory.apps }),
     ...(inventory.systems?.length > 0 && { systems: inventory.systems }),
   }
+  for (const warning of document.changedNumbers(['vars', 'apps'])) options.warn?.(warning)
+  const lab = applyOverrides(asWritten, options.overrides ?? [], options)
   // Checks of the whole lab make sense only if its groups and provider are valid.
   const meant = document.soundAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
   if (namedProvider !== undefined && meant && document.soundAt(new RegExp(`^${provider}$`)))
@@ -121,6 +131,31 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     }
   document.throwIfAny()
   return options.limit === undefined ? lab : { ...lab, selected: limitTo(options.limit, names, hostsOf) }
+}
+
+/** Comes first, because every later check takes time for each host of each range. */
+function refuseTooManyHosts(document: InventoryDocument): void {
+  const { hosts } = (document.value ?? {}) as { readonly hosts?: unknown }
+  let count = 0
+  for (const written of typeof hosts === 'object' ? Object.keys(hosts ?? {}) : []) {
+    if (count > MAX_STANDING_HOSTS) {
+      document.problem(['hosts'], `has more than ${MAX_STANDING_HOSTS} hosts`, 'split it into several inventories')
+      document.throwIfAny()
+    }
+    const names = expandRange(written)
+    count += typeof names === 'string' ? 1 : names.length
+  }
+}
+
+/** The checks of `roles:` that need the loaded roles. */
+function checkEntries(document: InventoryDocument, entries: readonly RoleEntry[], options: VarsOptions): void {
+  const { entryRoles } = options
+  if (entryRoles === undefined) return
+  checkWaits(document, entries, entryRoles)
+  for (const [index, { vars = {} }] of entries.entries())
+    checkRoleVars(entryRoles[index] ?? '', vars, options, (at, ...problem) =>
+      document.problem(['roles', index, 'vars', ...at], ...problem),
+    )
 }
 
 const refusal = (

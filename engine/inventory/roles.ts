@@ -5,14 +5,21 @@ import type { InventoryDocument } from './document.ts'
 import type { RoleEntry } from './lab.ts'
 import { listOf, oneOf, only } from './provider-fields.ts'
 
+const oneOrMore = <T extends z.ZodType>(list: T) =>
+  z.preprocess(names => (typeof names === 'string' ? [names] : names), list)
+
 const source = 'a file, a folder or an npm package, such as ./roles/web'
+const batchSize = 'the number of hosts in a batch, a whole number from 1'
 const targets = listOf('groups or hosts', z.string({ error: 'a group or a host' })).min(1, {
   error: 'at least one group or host',
 })
-const entry = only(`${source}, or { role, on, stage }`, {
+const entry = only(`${source}, or { role, on, vars ... }`, {
   role: z.string({ error: source }).min(1, { error: source }),
-  on: z.preprocess(on => (typeof on === 'string' ? [on] : on), targets).default(['all']),
+  on: oneOrMore(targets).default(['all']),
   stage: oneOf(['before-cluster', 'after-cluster']).default('after-cluster'),
+  serial: z.int({ error: batchSize }).min(1, { error: batchSize }).optional(),
+  after: oneOrMore(listOf('earlier roles, such as [db]', z.string({ error: 'the name of a role' }))).optional(),
+  vars: z.record(z.string(), z.json(), { error: 'variables of this role, `name: value`' }).optional(),
 })
 
 export const rolesField = listOf(
@@ -30,13 +37,35 @@ export function roleEntries(document: InventoryDocument): readonly RoleEntry[] |
 export function checkRoleTargets(
   document: InventoryDocument,
   entries: readonly RoleEntry[],
-  names: readonly string[],
+  names: ReadonlySet<string>,
 ): void {
   for (const [index, { on }] of entries.entries())
-    for (const name of on.filter(name => !names.includes(name)))
+    for (const name of on.filter(name => !names.has(name)))
       document.problem(
         ['roles', index, 'on'],
         `there is no group or host ${name}`,
         didYouMean(name, names, 'there are'),
       )
+}
+
+/** An entry waits only for those that are played before it, so there can be no cycle. `names` has each one's role. */
+export function checkWaits(document: InventoryDocument, entries: readonly RoleEntry[], names: readonly string[]): void {
+  const inOrder = [...entries.entries()].toSorted(
+    ([, one], [, other]) => Number(one.stage === 'after-cluster') - Number(other.stage === 'after-cluster'),
+  )
+  const earlier = new Set<string | undefined>()
+  for (const [index, { after = [] }] of inOrder) {
+    for (const name of after.filter(name => !earlier.has(name))) {
+      const at = ['roles', index, 'after']
+      if (!names.includes(name))
+        document.problem(at, `there is no role ${name}`, didYouMean(name, new Set(names), 'the roles are named'))
+      else
+        document.problem(
+          at,
+          `${names[index]} cannot wait for ${name}, which is not played before it`,
+          'an entry waits for those above it, or of an earlier stage: change the order, or remove this wait',
+        )
+    }
+    earlier.add(names[index])
+  }
 }

@@ -47,6 +47,7 @@ export function shapeOf(provider: ProviderName | undefined) {
       .default({}),
     vars: vars.default({}),
     roles: rolesField,
+    default: z.literal(true, { error: 'true, or no such key' }).optional(),
     protect: z.boolean({ error: 'true or false' }).optional(),
     apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),

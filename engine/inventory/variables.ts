@@ -1,11 +1,13 @@
 import type { Json } from '../report/events.ts'
+import { Secret } from '../shell/secret.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import type { InventoryDocument, Path } from './document.ts'
 import { AddressesOf } from './lab.ts'
 import { said } from './shape.ts'
 
 /** Defaults by role and variable, which define the variables that an inventory may set, and their types. */
-export type RoleVars = Readonly<Record<string, Readonly<Record<string, Json | AddressesOf>>>>
+export type RoleVars = Readonly<Record<string, Readonly<Record<string, Sample>>>>
+type Sample = Json | AddressesOf | Secret
 /**
  * Names that users may look for among a role's variables, but that are set elsewhere: `{ role: { name: 'where' } }`.
  */
@@ -14,6 +16,10 @@ export type SetElsewhere = Readonly<Record<string, Readonly<Record<string, strin
 export interface VarsOptions {
   readonly roleVars: RoleVars
   readonly setElsewhere?: SetElsewhere
+  /** Name of the role of each entry of `roles:`, once these are loaded. */
+  readonly entryRoles?: readonly string[] | undefined
+  /** Roles whose variables may name a secret. Built-in roles would take it for text. */
+  readonly secretRoles?: readonly string[]
   readonly warn?: (text: string) => void
 }
 export type GivenVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
@@ -22,41 +28,81 @@ export type GivenVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
  * Refuses unknown variables, and values of another type than the default. An undeclared role belongs to another
  * playbook, unless its name and variables show which one was meant.
  */
-export function checkVars(
-  document: InventoryDocument,
-  path: Path,
-  given: GivenVars,
-  { roleVars: declared, setElsewhere: elsewhere = {}, warn = () => undefined }: VarsOptions,
-): void {
+export function checkVars(document: InventoryDocument, path: Path, given: GivenVars, options: VarsOptions): void {
+  const { roleVars: declared, warn } = options
   for (const [role, vars] of Object.entries(given)) {
-    const known = Object.hasOwn(declared, role) ? declared[role] : undefined
-    if (known === undefined) {
-      const meant = roleMeant(role, vars, declared)
-      const near = meant === undefined && nearRole(role, vars, declared)
-      if (meant) document.problem([...path, role], `unknown role ${role}`, `did you mean ${meant}?`, 'key')
-      else if (near)
-        warn(
-          `${document.placeOf([...path, role], 'key')}: variables of ${role} are ignored, because this playbook has no such role. ` +
-            `Did you mean ${near}?`,
-        )
+    if (Object.hasOwn(declared, role)) {
+      checkRoleVars(role, vars, options, (at, ...problem) => document.problem([...path, role, ...at], ...problem))
       continue
     }
-    for (const [name, value] of Object.entries(vars)) {
-      const at = [...path, role, name]
-      if (!Object.hasOwn(known, name)) {
-        const names = Object.keys(known)
-        const without = names.length === 0 ? `${role} has no variables` : didYouMean(name, names, `${role} has`)
-        const hint = elsewhere[role]?.[name] ?? without
-        document.problem(at, `${role} has no variable ${name}`, hint, 'key')
-        continue
-      }
-      const misfit = mismatch(value, known[name] as Json | AddressesOf)
-      if (misfit === undefined) continue
-      if ('key' in misfit)
-        document.problem([...at, ...misfit.path], 'unknown key', `did you mean ${misfit.meant}?`, 'key')
-      else document.problem([...at, ...misfit.path], `expected ${misfit.expected}, got ${said(misfit.got)}`)
-    }
+    const meant = roleMeant(role, vars, declared)
+    const near = meant === undefined && nearRole(role, vars, declared)
+    if (meant) document.problem([...path, role], `unknown role ${role}`, `did you mean ${meant}?`, 'key')
+    else if (near)
+      warn?.(
+        `${document.placeOf([...path, role], 'key')}: variables of ${role} are ignored, because this playbook has no such role. ` +
+          `Did you mean ${near}?`,
+      )
   }
+}
+
+/** Checks the variables of a known role. The paths of its problems begin with a variable's name. */
+export function checkRoleVars(
+  role: string,
+  vars: GivenVars[string],
+  { roleVars, setElsewhere = {}, secretRoles = [] }: VarsOptions,
+  problem: InventoryDocument['problem'],
+): void {
+  const known = roleVars[role] ?? {}
+  for (const [name, value] of Object.entries(vars)) {
+    if (!Object.hasOwn(known, name)) {
+      const names = Object.keys(known)
+      const without = names.length === 0 ? `${role} has no variables` : didYouMean(name, names, `${role} has`)
+      problem([name], `${role} has no variable ${name}`, setElsewhere[role]?.[name] ?? without, 'key')
+      continue
+    }
+    if (!secretRoles.includes(role) && secretsIn(value).length > 0) {
+      problem([name], `${role} takes no secret`, 'only variables of your own roles can name one')
+      continue
+    }
+    const misfit = mismatch(value, known[name] as Sample)
+    if (misfit === undefined) continue
+    const at = [name, ...misfit.path]
+    if ('key' in misfit) problem(at, 'unknown key', `did you mean ${misfit.meant}?`, 'key')
+    else problem(at, `expected ${misfit.expected}, got ${misfit.got}`, misfit.hint)
+  }
+}
+
+export interface SecretName {
+  readonly file: string
+  readonly name: string
+}
+
+const secretForm = 'a secret is named as { secret: FILE.age#NAME }'
+
+function secretNamedBy(value: Json): SecretName | undefined {
+  const written = isMap(value) && Object.keys(value).length === 1 ? value.secret : undefined
+  const [, file, name] = (typeof written === 'string' && /^(.+\.age)#(.+)$/.exec(written)) || []
+  return file === undefined || name === undefined ? undefined : { file, name }
+}
+
+const isMap = (value: Json): value is { readonly [key: string]: Json } =>
+  value !== null && typeof value === 'object' && !Array.isArray(value)
+
+/** Replaces each `{ secret: FILE.age#NAME }` in a value, at any depth. */
+export function replaceSecrets(value: Json, replace: (secret: SecretName) => unknown): Json {
+  const secret = secretNamedBy(value)
+  // Variables pass through the engine untouched, so a role can receive more than JSON.
+  if (secret) return replace(secret) as Json
+  if (Array.isArray(value)) return value.map(item => replaceSecrets(item, replace))
+  if (!isMap(value)) return value
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, replaceSecrets(item, replace)]))
+}
+
+export function secretsIn(value: Json): readonly SecretName[] {
+  const found: SecretName[] = []
+  replaceSecrets(value, secret => found.push(secret))
+  return found
 }
 
 /** Finds a role whose name has one or two typos, or other separators: `nfs_server`, `nfsServer`. */
@@ -87,7 +133,7 @@ export function mergeVars(...layers: readonly GivenVars[]): GivenVars {
 }
 
 type Misfit = { readonly path: Path } & (
-  | { readonly expected: string; readonly got: Json }
+  | { readonly expected: string; readonly got: string; readonly hint?: string | undefined }
   | { readonly key: string; readonly meant: string }
 )
 
@@ -95,8 +141,12 @@ type Misfit = { readonly path: Path } & (
  * Compares a value with the default, which defines the type: a list's first element stands for all of them, null for
  * anything.
  */
-function mismatch(value: Json, sample: Json | AddressesOf): Misfit | undefined {
+function mismatch(value: Json, sample: Sample): Misfit | undefined {
   if (sample === null) return undefined
+  const isSecret = secretNamedBy(value) !== undefined
+  if (isSecret && (typeof sample === 'string' || sample instanceof Secret)) return undefined
+  if (sample instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', hint: secretForm }
+  const got = isSecret ? 'a secret, which is text' : said(value)
   if (sample instanceof AddressesOf) return mismatch(value, ['10.20.0.11'])
   if (Array.isArray(sample)) {
     const [first] = sample as readonly Json[]
@@ -104,15 +154,14 @@ function mismatch(value: Json, sample: Json | AddressesOf): Misfit | undefined {
       return {
         path: [],
         expected: `a list${first === undefined ? '' : ` such as ${JSON.stringify(sample)}`}`,
-        got: value,
+        got,
       }
     if (first === undefined) return undefined
     return firstMisfit(value.map((item, i) => [i, mismatch(item, first)]))
   }
   if (typeof sample === 'object') {
-    if (value === null || typeof value !== 'object' || Array.isArray(value))
-      return { path: [], expected: 'a map', got: value }
-    const fields = value as { readonly [key: string]: Json }
+    if (!isMap(value) || isSecret) return { path: [], expected: 'a map', got }
+    const fields = value
     const samples = sample as { readonly [key: string]: Json }
     // New keys are allowed, as in a map of labels; but one that is similar to a missing key of the default is a typo.
     const missing = Object.keys(samples).filter(key => !Object.hasOwn(fields, key))
@@ -131,7 +180,8 @@ function mismatch(value: Json, sample: Json | AddressesOf): Misfit | undefined {
   const kind = { string: 'text', number: 'a number', boolean: 'true or false' }[
     typeof sample as 'string' | 'number' | 'boolean'
   ]
-  return { path: [], expected: sample === '' ? kind : `${kind} such as ${JSON.stringify(sample)}`, got: value }
+  const hint = !isSecret && isMap(value) && 'secret' in value ? secretForm : undefined
+  return { path: [], expected: sample === '' ? kind : `${kind} such as ${JSON.stringify(sample)}`, got, hint }
 }
 
 function firstMisfit(parts: readonly (readonly [string | number, Misfit | undefined])[]): Misfit | undefined {

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { isMap, isScalar, parseDocument } from 'yaml'
+import { isMap, isScalar, LineCounter, type Node, parseDocument } from 'yaml'
 import { AndamioError, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
@@ -16,33 +16,54 @@ import { calledFrom } from './playbook-error.ts'
  */
 export async function ageSecrets(path: URL | string): Promise<(name: string) => Secret> {
   const file = path instanceof URL ? fileURLToPath(path) : path
-  const unreadable = (cause: string, next: string, place = file) =>
-    usageError({ code: 'secret-unreadable', message: `Cannot read a secret from ${file}`, place, cause, next })
-  const text = await decrypt(file).catch((error: Error) => {
-    if (error instanceof AndamioError) throw error
-    throw unreadable(error.message, `Check that the file is encrypted for the key in $ANDAMIO_AGE_KEY or ${keyFile()}.`)
-  })
-  const values = parseValues(text)
-  if (!values)
-    throw unreadable(
-      'it is not a YAML map of names to texts',
-      'Write one name: value on each line, with the value in quotes.',
-    )
+  const values = parseSecrets(await decryptFile(file))
+  if (typeof values === 'string')
+    throw unreadable(file, `it is not a YAML map of names to texts: ${values}`, secretsForm)
   return name => {
     const value = values.get(name)
     if (value) return new Secret(value)
-    throw unreadable(`it has no value for ${name}`, didYouMean(name, [...values.keys()], 'it has'), calledFrom())
+    throw unreadable(file, `it has no value for ${name}`, didYouMean(name, [...values.keys()], 'it has'), calledFrom())
   }
 }
 
-const keyFile = (): string => resolve(process.env.ANDAMIO_AGE_KEY_FILE || join(configsFolder(), 'age.key'))
+export const secretsForm = 'Write one name: value on each line, with the value in quotes.'
 
-async function decrypt(file: string): Promise<string> {
+const unreadable = (file: string, cause: string, next: string, place = file): AndamioError =>
+  usageError({ code: 'secret-unreadable', message: `Cannot read a secret from ${file}`, place, cause, next })
+
+export const ageKeyFile = (): string => resolve(process.env.ANDAMIO_AGE_KEY_FILE || join(configsFolder(), 'age.key'))
+
+/** The user's private keys; none if there is no key yet. */
+export function readIdentities(): readonly string[] {
+  const keys = process.env.ANDAMIO_AGE_KEY || (existsSync(ageKeyFile()) ? secretFile(ageKeyFile()).reveal() : '')
+  return keys.match(/^AGE-SECRET-KEY-\S+/gm) ?? []
+}
+
+/** Returns the plain text. Throws `secret-unreadable`. */
+export async function decryptFile(file: string): Promise<string> {
+  try {
+    return await decrypt(await readEncrypted(file), readIdentities())
+  } catch (error) {
+    if (error instanceof AndamioError) throw error
+    const next = existsSync(file)
+      ? `Check that the file is encrypted for the key in $ANDAMIO_AGE_KEY or ${ageKeyFile()}.`
+      : 'Correct its name, or create it with andamio secrets edit.'
+    throw unreadable(file, (error as Error).message, next)
+  }
+}
+
+/** Returns the file in age's binary form. */
+export async function readEncrypted(file: string): Promise<Uint8Array> {
   const content = readFileSync(file)
-  const keys = process.env.ANDAMIO_AGE_KEY || (existsSync(keyFile()) ? secretFile(keyFile()).reveal() : '')
-  const identities = keys.match(/^AGE-SECRET-KEY-\S+/gm)
-  if (!identities) throw new Error('there is no age key')
-  const { armor, Decrypter } = await import('age-encryption')
+  const { armor } = await import('age-encryption')
+  return content.includes('-----BEGIN AGE ENCRYPTED FILE-----') ? armor.decode(content.toString()) : content
+}
+
+export async function decrypt(content: Uint8Array, identities: readonly string[]): Promise<string> {
+  // The library's message would quote the first line of a file that is plain text.
+  if (!Buffer.from(content).includes('age-encryption.org/')) throw new Error('it is not encrypted with age')
+  if (identities.length === 0) throw new Error('there is no age key')
+  const { Decrypter } = await import('age-encryption')
   const decrypter = new Decrypter()
   try {
     for (const identity of identities) decrypter.addIdentity(identity)
@@ -50,14 +71,22 @@ async function decrypt(file: string): Promise<string> {
     // The library's message quotes the key.
     throw new Error('the age key is damaged')
   }
-  const isArmored = content.includes('-----BEGIN AGE ENCRYPTED FILE-----')
-  return decrypter.decrypt(isArmored ? armor.decode(content.toString()) : content, 'text')
+  return decrypter.decrypt(content, 'text')
 }
 
-/** Every value stays text, so that 0123 keeps its zero. The parser's messages are dropped: they quote the secrets. */
-function parseValues(text: string): ReadonlyMap<string, string> | undefined {
-  const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe' })
-  if (errors.length + warnings.length > 0 || !isMap(contents) || !contents.items.every(({ value }) => isScalar(value)))
-    return undefined
+/**
+ * Returns the values, or else what is wrong. Every value stays text, so that 0123 keeps its zero. The parser's messages
+ * are dropped: they quote the secrets.
+ */
+export function parseSecrets(text: string): ReadonlyMap<string, string> | string {
+  const lineCounter = new LineCounter()
+  const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe', lineCounter })
+  const line = (offset = 0) => `line ${lineCounter.linePos(offset).line}`
+  const [mistake] = [...errors, ...warnings]
+  if (mistake)
+    return `${line(mistake.pos[0])} ${mistake.code === 'DUPLICATE_KEY' ? 'repeats a name' : 'is not valid YAML'}`
+  if (!isMap(contents)) return 'it has no line name: value'
+  const odd = contents.items.find(({ value }) => !isScalar(value))
+  if (odd) return `the value in ${line((odd.key as Node | null)?.range?.[0])} is not text`
   return new Map(contents.items.map(({ key, value }) => [String(key), String(value)]))
 }

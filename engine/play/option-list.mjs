@@ -15,6 +15,8 @@ export const sharedFlags = /** @type {const} */ ({
   inventory: { flags: '-i, --inventory <name|path>', help: 'which hosts: a name under inventory/, or a YAML file' },
   limit: { flags: '-l, --limit <hosts>', help: 'only these hosts or groups: workers,!worker3 · work* · a,&b' },
   only: { flags: '--only <roles>', help: 'play only these roles, e.g. base,web; what they need must exist' },
+  skip: { flags: '--skip <roles>', help: 'leave out these roles' },
+  var: { flags: '--var <role.name=value>', help: 'set a variable, whatever the inventory says (repeatable)' },
   source: { flags: '--source <mirror|upstream>', help: 'source of packages and images; overrides the inventory' },
   check: { flags: '-C, --check', help: 'show what would change; change nothing' },
   out: { flags: '--out <file>', help: 'with --check: write what would change to a file, for --plan' },

@@ -16,6 +16,10 @@ export interface Options {
   readonly limit?: string
   /** Role names, separated by commas. */
   readonly only?: string
+  /** The same, of roles to leave out. */
+  readonly skip?: string
+  /** Each as `ROLE.NAME=VALUE`. */
+  readonly var?: readonly string[]
   /** Overrides the inventory's source. */
   readonly source?: 'mirror' | 'upstream'
   readonly check: boolean
@@ -80,7 +84,19 @@ export function optionsOf(playbook: string, read: Read, about: OptionsFor): Opti
 }
 
 /** Options that a plan already contains. */
-const plannedBefore = ['inventory', 'limit', 'only', 'source', 'takeOver', 'pruneData', 'check', 'out', 'diff'] as const
+const plannedBefore = [
+  'inventory',
+  'limit',
+  'only',
+  'skip',
+  'var',
+  'source',
+  'takeOver',
+  'pruneData',
+  'check',
+  'out',
+  'diff',
+] as const
 
 function refuseContradictions(given: Readonly<Record<string, unknown>>): void {
   if (given.pruneData && given.limit !== undefined) {

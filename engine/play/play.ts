@@ -1,7 +1,8 @@
 import pLimit from 'p-limit'
+import { counted, foldNames } from '../report/text.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { closest } from '../suggest.ts'
-import { rehearseRole, type Wanted } from './ask-roles.ts'
+import type { Wanted } from './ask-roles.ts'
 import { playList, playRoles, readRoles } from './play-roles.ts'
 import { calledFrom, PlaybookError } from './playbook-error.ts'
 import type { AnyRole, Role, Var } from './role.ts'
@@ -13,13 +14,13 @@ export interface PlayOptions {
   /** A group or host of the inventory, or an API such as the cluster's. */
   readonly on: string | ApiTarget<unknown, unknown>
   readonly roles: readonly AnyRole[]
-  /** Number of hosts in parallel; default `--forks`. */
+  /** Plays the hosts in batches of this size, and starts no further batch after a failure. */
   readonly serial?: number
 }
 
 /**
- * Plays roles on hosts. Hosts run in parallel and do not wait for each other; the play ends when all have finished. For
- * an API, `--limit` decides by the host that it runs on.
+ * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
+ * have finished. For an API, `--limit` decides by the host that it runs on.
  */
 export function play(title: string, options: PlayOptions): Step {
   validateOptions(title, options)
@@ -51,78 +52,55 @@ export function play(title: string, options: PlayOptions): Step {
         run.emit({ type: 'notice', level: 'warning', text })
       }
       const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
-      await playOn(run, title, new Map(targets.map(target => [target, played])), typeof on === 'string', serial)
+      const batches = { serial: serial ?? undefined, forks: serial ?? run.options.forks }
+      await playInBatches(run, title, targets, batches, target =>
+        playRoles(run, title, target, typeof on === 'string', played),
+      )
     },
   }
 }
 
 /** Groups of the lab's own plays exist even if they are empty, and a host may have the name of one. */
-const hidesHost = ({ lab }: Run, name: string): boolean =>
+export const hidesHost = ({ lab }: Run, name: string): boolean =>
   lab.groups.get(name)?.length === 0 && lab.hosts.some(host => host.name === name)
 
-/** A role, and the groups or hosts to play it on. */
-export interface Assignment {
-  readonly role: AnyRole
-  readonly on: readonly string[]
+export interface Batches {
+  /** Hosts in a batch; by default all are in one. */
+  readonly serial?: number | undefined
+  /** Hosts of a batch that are worked on at once. */
+  readonly forks: number
 }
 
-/** A play in which each host gets the roles that are assigned to it, so that one round trip probes all of them. */
-export const playAssigned = (title: string, assignments: readonly Assignment[]): Step => ({
-  title,
-  roles: assignments.map(({ role }) => role),
-  groups: ['all'],
-  maintains: assignments.flatMap(({ role, on }) => on.map(group => ({ on: group, roles: [role] }))),
-  needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
-  plays: [title],
-  async perform(run: Run): Promise<void> {
-    const rolesOf = rolesByHost(run, assignments)
-    if (rolesOf.size > 0) await playOn(run, title, rolesOf, true)
-  },
-})
-
-/** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
-export const rehearse = (assignments: readonly Assignment[]): Step =>
-  defineStep({
-    title: 'Evaluate the roles',
-    offline: true,
-    async perform(run: Run): Promise<void> {
-      for (const [host, roles] of rolesByHost(run, assignments)) for (const role of roles) rehearseRole(run, host, role)
-    },
-  })
-
-function rolesByHost(run: Run, assignments: readonly Assignment[]): ReadonlyMap<string, readonly AnyRole[]> {
-  const rolesOf = new Map<string, readonly AnyRole[]>()
-  const hostsOf = (name: string) =>
-    hidesHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name)
-  for (const { role, on } of assignments.filter(({ role }) => run.options.onlyRoles?.includes(role.name) ?? true))
-    for (const host of on.flatMap(hostsOf)) {
-      const roles = rolesOf.get(host) ?? []
-      if (!roles.some(({ name }) => name === role.name)) rolesOf.set(host, [...roles, role])
-    }
-  return rolesOf
-}
-
-async function playOn(
+/** Reports `work` on all targets as one play. A batch starts when the one before it has succeeded on all its hosts. */
+export async function playInBatches(
   run: Run,
   title: string,
-  rolesOf: ReadonlyMap<string, readonly AnyRole[]>,
-  areHosts: boolean,
-  serial?: number,
+  targets: readonly string[],
+  { serial = targets.length, forks }: Batches,
+  work: (target: string) => Promise<void>,
 ): Promise<void> {
-  const limit = pLimit(serial ?? run.options.forks)
-  await withPlay(run, title, [...rolesOf.keys()], () =>
-    Promise.all(
-      [...rolesOf].map(([target, roles]) =>
-        run.inTurn(target, async () => {
-          // It may have failed in a parallel play, on which this one builds. `doctor` reads on after a failure.
-          if (run.failures.has(target) && !run.options.check) return
-          await limit(() => playRoles(run, title, target, areHosts, roles))
-        }),
-      ),
-    ),
-  )
+  const limit = pLimit(forks)
+  const playOn = (target: string) =>
+    run.inTurn(target, async () => {
+      // It may have failed in a parallel play, on which this one builds. `doctor` reads on after a failure.
+      if (!run.failures.has(target) || run.options.check) await limit(() => work(target))
+    })
+  // A check changes nothing, so it need not stop.
+  const size = run.options.check ? targets.length : serial
+  const waiting = [...targets]
+  await withPlay(run, title, targets, async () => {
+    do await Promise.all(waiting.splice(0, size).map(playOn))
+    while (waiting.length > 0 && !endsRollout(run))
+  })
+  if (waiting.length > 0) {
+    const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${foldNames(waiting)}`
+    run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
+  }
   stopIfFailed(run)
 }
+
+const endsRollout = ({ signal, lease, failures }: Run): boolean =>
+  signal.aborted || lease?.refused !== undefined || failures.size > 0
 
 /** Plays resources that belong to no host, and stops the run if one fails. */
 export async function playResources(run: Run, title: string, target: string, wanted: readonly Wanted[]): Promise<void> {
@@ -136,7 +114,7 @@ export async function playResources(run: Run, title: string, target: string, wan
  */
 function validateOptions(title: unknown, options: Readonly<Record<string, unknown>> | PlayOptions | undefined): void {
   if (typeof title !== 'string') throw new PlaybookError('play takes a title first, then { on, roles }')
-  const { on, roles, ...others } = (options ?? {}) as Readonly<Record<string, unknown>>
+  const { on, roles, serial, ...others } = (options ?? {}) as Readonly<Record<string, unknown>>
   const name = `the play ${JSON.stringify(title)}`
   for (const option of Object.keys(others)) {
     const meant = closest(option, ['on', 'roles', 'serial'])
@@ -145,12 +123,14 @@ function validateOptions(title: unknown, options: Readonly<Record<string, unknow
   const isTarget = typeof on === 'string' || typeof (on as ApiTarget<unknown, unknown> | undefined)?.open === 'function'
   if (!isTarget) throw new PlaybookError(`${name} has no group or host to run on`, "Add it: on: 'workers'.")
   if (!Array.isArray(roles)) throw new PlaybookError(`${name} has no list of roles`, 'Add it: roles: [roles.base].')
+  if (serial != null && !(typeof serial === 'number' && serial >= 1 && Math.floor(serial) === serial))
+    throw new PlaybookError(`${name} has serial: ${JSON.stringify(serial)}`, 'Give a whole number of hosts, from 1.')
   const odd = roles.findIndex(role => typeof role?.name !== 'string' || typeof role.resources !== 'function')
   if (odd >= 0)
     throw new PlaybookError(`${name}: number ${odd + 1} of its roles is not a role`, 'Create roles with defineRole.')
 }
 
-function needsOf(on: PlayOptions['on'], roles: readonly AnyRole[]): readonly Need[] {
+export function needsOf(on: PlayOptions['on'], roles: readonly AnyRole[]): readonly Need[] {
   const ofRoles = roles.flatMap(role => role.needs ?? [])
   if (typeof on === 'string') return ofRoles.map(group => ({ on: { group: on }, group }))
   const api = { api: on.name, ...(on.group === undefined ? {} : { group: on.group }) }

@@ -59,11 +59,11 @@ function optionFor(name) {
   const { flags, help } = sharedFlags[name]
   const option = valued(new Option(flags, name === 'inventory' ? `${help} (default: ./andamio.yaml, or local)` : help))
   if (name === 'source') option.choices(['mirror', 'upstream'])
-  if (name === 'limit' || name === 'only')
+  if (name === 'limit' || name === 'only' || name === 'skip')
     option.argParser((value, /** @type {string | undefined} */ before) =>
       [before, notEmpty(value)].filter(Boolean).join(','),
     )
-  if (name === 'takeOver')
+  if (name === 'takeOver' || name === 'var')
     option.argParser((value, /** @type {string[] | undefined} */ before) => [...(before ?? []), notEmpty(value)])
   if (name === 'forks') option.argParser(forks)
   return option

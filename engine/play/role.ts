@@ -107,12 +107,13 @@ export function defineRole<const V extends Vars>(role: RoleDefinition<V>): Role<
   return complete
 }
 
-/** Merges the inventory's values over the defaults, with generated defaults resolved. */
+/** Merges the inventory's values, then those of the role's entry, over the defaults; resolves generated defaults. */
 export function resolveVars<V extends Vars>(
-  role: Pick<Role<V>, 'vars'>,
-  given: Readonly<Record<string, Json>>,
+  role: Pick<Role<V>, 'vars'> & { readonly entryVars?: Readonly<Record<string, Json>> | undefined },
+  ofHost: Readonly<Record<string, Json>>,
   view: RoleView,
 ): Resolved<V> {
+  const given = { ...ofHost, ...role.entryVars }
   const resolved = Object.entries(role.vars).map(([name, fallback]) => {
     if (name in given) return [name, fallback instanceof AddressesOf ? new Late(name, () => given[name]) : given[name]]
     if (!(fallback instanceof AddressesOf)) return [name, fallback]

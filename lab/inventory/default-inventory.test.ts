@@ -4,11 +4,13 @@ import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
+import { optionsOf } from '../../engine/play/options.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { useStateHome } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { stepOf } from '../testing/machine.ts'
-import { chooseInventory, type Machine } from './default-inventory.ts'
+import { adaptToMachine, chooseInventory, type Machine } from './default-inventory.ts'
 
 let announced: string[]
 useStateHome()
@@ -93,4 +95,26 @@ test.each([
     inProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
   expect((await run()).stdout).toContain(warning)
   expect((await run('-i', 'local')).stdout).not.toContain('is not used')
+})
+
+test.each([
+  ['roles: [./web]', 'in a script', undefined, false, false],
+  ['roles: [./web]\ndefault: true', 'in a script', undefined, false, true],
+  ['roles: [./web]', 'after the answer yes', 'yes', false, true],
+  ['roles: [./web]', 'after the answer no', 'no', false, false],
+  ['roles: [./web]', 'with --yes', 'yes', true, false],
+])('an andamio.yaml with %j, %s', async (text, _, answer, yes, isUsed) => {
+  const cwd = process.cwd()
+  const { isTTY } = process.stderr
+  onTestFinished(() => {
+    process.chdir(cwd)
+    process.stderr.isTTY = isTTY
+  })
+  process.chdir(process.env.XDG_STATE_HOME ?? '')
+  writeFileSync('andamio.yaml', text)
+  process.stderr.isTTY = answer !== undefined
+  typeAnswers(answer ?? 'yes')
+  const read = { values: { yes }, args: [] }
+  const { inventory } = await adaptToMachine(optionsOf('status', read, { summary: '' }), read, process.stderr)
+  expect(inventory).toBe(isUsed ? 'andamio.yaml' : 'local')
 })

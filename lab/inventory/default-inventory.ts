@@ -3,9 +3,12 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
+import { textOfFile } from '../../engine/inventory/text-file.ts'
+import { agrees } from '../../engine/play/confirm.ts'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
+import { RunStopped } from '../../engine/play/stop.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { visibleParts } from '../../providers/local/lab-of-another.ts'
@@ -38,9 +41,7 @@ const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 export async function adaptToMachine(options: Options, read: Read, stderr: Output): Promise<Options> {
   if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
   if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
-  // Earlier releases had no `apps`, so a file of this name that was written for them is still used only on request.
-  if (/^apps:/m.test(await readFile(projectInventory, 'utf8').catch(() => '')))
-    return { ...options, inventory: projectInventory }
+  if (await usesProjectInventory(options)) return { ...options, inventory: projectInventory }
   const inventory = await chooseInventory(options, text => stderr.write(text))
   return {
     ...options,
@@ -48,6 +49,22 @@ export async function adaptToMachine(options: Options, read: Read, stderr: Outpu
     isDefaultInventory: inventory === defaultInventory,
     ignoredInventory: findProjectInventory(),
   }
+}
+
+/** Scripts of earlier releases get the default lab beside a file without `apps`, so such a file has to ask for more. */
+async function usesProjectInventory({ yes }: Options): Promise<boolean> {
+  const text = await readFile(projectInventory).then(textOfFile, () => '')
+  if (/^(apps|default):/m.test(text)) return true
+  // `down --yes` must not choose another lab than it does in a script.
+  if (!/^roles:/m.test(text) || yes || !process.stdin.isTTY || !process.stderr.isTTY) return false
+  const question =
+    `${projectInventory} has roles. With the line \`default: true\` in it, commands use it without asking.\n` +
+    'Use it now, in place of the default lab? (yes/no) '
+  return agrees(question, new AbortController().signal).catch(error => {
+    if (!(error instanceof RunStopped)) throw error
+    const next = 'Run again and answer, or give --inventory.'
+    throw new AndamioError({ code: 'not-confirmed', message: 'No inventory was chosen', next }, error.exit)
+  })
 }
 
 /** The nearest one in the working folder or above it. */
@@ -58,7 +75,7 @@ function findProjectInventory(folder: string = process.cwd()): string | undefine
 }
 
 export const warnOfIgnored = (ignored: string, used: string, lab: string): string =>
-  `${ignored} is not used, because ${ignored === projectInventory ? 'it has no apps' : 'it is in another folder'}: ` +
+  `${ignored} is not used, because ${ignored === projectInventory ? 'it has no apps and no `default: true`' : 'it is in another folder'}: ` +
   `this command is for the lab ${lab}. Choose with --inventory ${ignored} or --inventory ${used}`
 
 /**

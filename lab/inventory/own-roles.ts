@@ -4,7 +4,7 @@ import { usageError } from '../../engine/errors.ts'
 import type { LabHosts, RoleEntry } from '../../engine/inventory/lab.ts'
 import { type OpenOptions, openInventory } from '../../engine/inventory/load.ts'
 import { loadRole } from '../../engine/play/load-role.ts'
-import { type Assignment, playAssigned, rehearse } from '../../engine/play/play.ts'
+import { type Assignment, playAssigned, rehearse } from '../../engine/play/role-entries.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import * as labRoles from './roles.ts'
@@ -12,6 +12,7 @@ import * as systems from './systems.ts'
 
 export interface OwnRoles {
   readonly hasCluster: boolean
+  /** One for each entry; none if one of them could not be loaded. */
   readonly roles: readonly Assignment['role'][]
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[]
@@ -31,13 +32,17 @@ export const hasCluster = (lab: LabHosts): boolean =>
   lab.roles === undefined || 'systems' in lab || 'apps' in lab || (lab.groups.get(controlPlaneGroup) ?? []).length > 0
 
 /** A role that cannot be loaded stops only the playbooks that play it: `down` and `ssh` still work. */
-export async function loadOwnRoles(nameOrPath: string, options: OpenOptions): Promise<OwnRoles> {
+export async function loadOwnRoles(
+  nameOrPath: string,
+  options: OpenOptions,
+  skipped: readonly string[] = [],
+): Promise<OwnRoles> {
   // A missing inventory is reported later: a playbook may still write it.
   const inventory = await openInventory(nameOrPath, options).catch(() => undefined)
   // Most inventories need no second parse.
   if (!inventory || !/^[^#\n]*\broles['"]?\s*:/m.test(inventory.text)) return ownRoles
   const lab = inventory.parse({ roleVars: {}, anyGroup: true })
-  const [loaded] = await Promise.allSettled([loadEntries(lab)])
+  const [loaded] = await Promise.allSettled([loadEntries(lab, skipped)])
   return {
     hasCluster: hasCluster(lab),
     roles: loaded.status === 'fulfilled' ? loaded.value.map(({ role }) => role) : [],
@@ -51,10 +56,11 @@ export async function loadOwnRoles(nameOrPath: string, options: OpenOptions): Pr
   }
 }
 
-async function loadEntries(lab: LabHosts): Promise<readonly (Assignment & Pick<RoleEntry, 'stage'>)[]> {
+async function loadEntries(lab: LabHosts, skipped: readonly string[]): Promise<readonly Assignment[]> {
   const owners = new Map(builtInNames.map(name => [name, 'andamio']))
   const entries = []
-  for (const { role: written, on, stage, place } of lab.roles ?? []) {
+  for (const [index, entry] of (lab.roles ?? []).entries()) {
+    const { role: written, place } = entry
     const { role, file } = await loadRole(written, resolve(dirname(lab.file)), place)
     const owner = owners.get(role.name) ?? file
     if (owner !== file)
@@ -65,7 +71,7 @@ async function loadEntries(lab: LabHosts): Promise<readonly (Assignment & Pick<R
         next: `Change the name in ${file}.`,
       })
     owners.set(role.name, file)
-    entries.push({ role, on, stage })
+    entries.push({ ...entry, role, index, isSkipped: skipped.includes(role.name) })
   }
   return entries
 }

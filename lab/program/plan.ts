@@ -18,6 +18,8 @@ const asked = z.strictObject({
   inventory: z.string(),
   limit: z.string().optional(),
   only: z.string().optional(),
+  skip: z.string().optional(),
+  var: z.array(z.string()).optional(),
   source: z.enum(['mirror', 'upstream']).optional(),
   takeOver: z.array(z.string()),
   pruneData: z.boolean(),
@@ -37,12 +39,15 @@ const shape = z.strictObject({
 type PlanFile = z.infer<typeof shape>
 
 /** Options of the run, saved in its plan: it may be applied from another folder. */
-export function askedFor({ inventory, limit, only, source, takeOver, pruneData }: Options): Json {
+export function askedFor(options: Options): Json {
+  const { inventory, limit, only, skip, var: variables, source, takeOver, pruneData } = options
   const isPath = /[/\\]|\.ya?ml$/.test(inventory)
   return {
     inventory: isPath ? resolve(inventory) : inventory,
     ...(limit === undefined ? {} : { limit }),
     ...(only === undefined ? {} : { only }),
+    ...(skip === undefined ? {} : { skip }),
+    ...(variables === undefined ? {} : { var: [...variables] }),
     ...(source === undefined ? {} : { source }),
     takeOver: [...takeOver],
     pruneData,
@@ -95,16 +100,7 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
 }
 
 /** Options saved in the plan, for those that were not given now. */
-export function optionsOfPlan(options: Options, { asked }: PlanFile): Options {
-  const { limit, only, source, ...rest } = asked
-  return {
-    ...options,
-    ...rest,
-    ...(limit === undefined ? {} : { limit }),
-    ...(only === undefined ? {} : { only }),
-    ...(source === undefined ? {} : { source }),
-  }
-}
+export const optionsOfPlan = (options: Options, { asked }: PlanFile): Options => ({ ...options, ...asked }) as Options
 
 /** Arguments of the run that this plan belongs to. */
 export function argvOfPlan(argv: readonly string[], { asked }: PlanFile): readonly string[] {

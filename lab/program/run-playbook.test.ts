@@ -104,3 +104,16 @@ it('an interrupt ends the attempts to reach a host', async () => {
   })
   await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toThrow('interrupted')
 })
+
+it('does not wait for a host without which the run can go on', async () => {
+  const folder = writeFolder()
+  const options = optionsOf('up', { values: {}, args: [] }, { summary: '', examples: [] })
+  let waits = 0
+  const connect = connector(
+    { lab: {} as LabHosts, stateFolder: folder, cacheFolder: folder, emit: () => void waits++ },
+    { options, patienceSeconds: 30, optional: ['one'], logged: bare => bare, signal: new AbortController().signal },
+  )
+  const endpoint = sshEndpoint({ port: await findFreePort(), identityFiles: [makeKey(folder, 'key').file] })
+  await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toMatchObject({ exit: 69 })
+  expect(waits).toBe(0)
+})

@@ -8,11 +8,14 @@ import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
 import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loadInventory } from '../../engine/inventory/load.ts'
+import { parseOverride, refuseUnknownRoles } from '../../engine/inventory/overrides.ts'
+import type { VarsOptions } from '../../engine/inventory/variables.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { askPassphrase } from '../../engine/play/operator-secrets.ts'
 import type { Options } from '../../engine/play/options.ts'
 import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
 import { PlaybookError, playbookFailure } from '../../engine/play/playbook-error.ts'
+import type { AnyRole } from '../../engine/play/role.ts'
 import { backupsFact } from '../../engine/play/run.ts'
 import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-parts.ts'
 import type { Step } from '../../engine/play/step.ts'
@@ -46,15 +49,16 @@ import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
-import { loadOwnRoles } from '../inventory/own-roles.ts'
+import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providerFor, providers } from '../inventory/providers.ts'
+import { decryptVars } from '../inventory/secret-vars.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
 import { upPhases } from './phases.ts'
 import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
-import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './validation.ts'
+import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
 import * as vocabulary from './vocabulary.ts'
 import { findApp, type Round } from './watch.ts'
 
@@ -102,7 +106,8 @@ export async function runPlaybook(
     ...(about.tells ? { check: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
-  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder })
+  const skipped = splitNames(options.skip)
+  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
   const words = {
     ...vocabulary,
     ownRoles,
@@ -111,6 +116,8 @@ export async function runPlaybook(
   }
   const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
   const roles = list.flatMap(step => step.roles)
+  const overrides = options.var?.map(parseOverride) ?? []
+  const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
   const doubts: string[] = []
   const load = (known: readonly AnySystem[]) => {
     doubts.length = 0
@@ -119,17 +126,8 @@ export async function runPlaybook(
       cwd: process.cwd(),
       builtinFolder,
       namedBy: given.plan && `--plan ${given.plan}`,
-      // Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads.
-      roleVars: {
-        upstream: upstreamVars,
-        ...Object.fromEntries(
-          [...Object.values(vocabulary.roles), ...known, ...ownRoles.roles, ...roles].map(({ name, vars }) => [
-            name,
-            vars,
-          ]),
-        ),
-      },
-      setElsewhere,
+      ...varsOptions(known),
+      overrides,
       // The same for groups: `down` has no plays, and reads the same inventories.
       knownGroups: labGroups,
       // Not among the known groups, which would hide a host named etcd.
@@ -149,17 +147,21 @@ export async function runPlaybook(
   if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
   const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
   // Again, with the variables of systems that the inventory adds.
-  const lab = known.length > systems.length ? await load(known) : first
+  const loaded = known.length > systems.length ? await load(known) : first
+  const variables = varsOptions(known)
+  refuseUnknownRoles(overrides, variables.roleVars)
+  const only = selectRoles(options, roles, ownRoles.roles)
+  const played = (only ?? roles.map(({ name }) => name)).filter(name => !skipped?.includes(name))
+  const lab = await decryptVars(loaded, variables, played)
   maskPasswords(lab)
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
-  const only = onlyRoles(options.only, roles)
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
   const { patienceSeconds = 30, actsWith } = about
   const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
-  const { source, limit } = options
+  const { source, limit, skip } = options
   const inventory = options.isDefaultInventory ? undefined : options.inventory
-  const fix = commandFor({ asked: { inventory, source, limit } }, 'up')
+  const fix = commandFor({ asked: { inventory, source, limit, only: options.only, skip, var: options.var } }, 'up')
   const drift = about.tells === 'drift' ? { drift: { quiet: options.extra.quiet === true, fix } } : {}
   const reports = {
     ...options,
@@ -180,6 +182,8 @@ export async function runPlaybook(
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
   const purpose = purposeOf(name, checked)
   const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
+  const leaseOn = (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
+  const optional = ownRoles.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
   const run = (
     options: Options,
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
@@ -195,7 +199,7 @@ export async function runPlaybook(
         locate: search => locateLab(search, { ...purpose, yes: options.yes, ignored, recover }),
         command,
         ...(about.quiet ? {} : { unread }),
-        leaseOn: (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? [],
+        leaseOn,
         facts: [...labFacts, ...credentialFacts(known)],
         known: {
           [backupsFact]: ownRoles.hasCluster ? backupsOf : undefined,
@@ -207,7 +211,7 @@ export async function runPlaybook(
         },
         outdated: round?.outdated,
         provider: context => providerFor(context, known),
-        connect: (context, signal) => connector(context, { options, patienceSeconds, logged, signal, round }),
+        connect: (context, signal) => connector(context, { options, patienceSeconds, optional, logged, signal, round }),
         ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
       },
     )
@@ -217,6 +221,18 @@ export async function runPlaybook(
     act: permits => run(options, { permits }),
   }
   return performPlan(given.plan, plan, runs, text => stderr.write(text))
+}
+
+/** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
+function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {
+  const all = [...Object.values(vocabulary.roles), ...known, ...own, ...played]
+  const isBuiltIn = (name: string) => builtInNames.includes(name) || known.some(system => system.name === name)
+  return {
+    roleVars: { upstream: upstreamVars, ...Object.fromEntries(all.map(({ name, vars }) => [name, vars])) },
+    setElsewhere,
+    entryRoles: own.length === 0 ? undefined : own.map(({ name }) => name),
+    secretRoles: [...new Set(all.map(({ name }) => name))].filter(name => !isBuiltIn(name)),
+  }
 }
 
 /** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */
@@ -311,6 +327,8 @@ export interface ConnectorParts {
   readonly options: Options
   /** Seconds to retry a host that refuses or does not answer. */
   readonly patienceSeconds: number
+  /** Hosts without which the run can go on: they get one attempt, until they have answered. */
+  readonly optional?: readonly string[]
   /** Logs every command. */
   readonly logged: Wrap
   readonly signal: AbortSignal
@@ -323,7 +341,7 @@ export interface ConnectorParts {
  * mode each connection refuses commands that change something.
  */
 export function connector({ emit }: ProviderContext, parts: ConnectorParts): RunParts['connect'] {
-  const { options, patienceSeconds, logged, signal, round } = parts
+  const { options, logged, signal, round } = parts
   const loading = lazily(async () => {
     const [{ connectSsh }, { reconnecting }, { KeyRing }, { ReadOnlyConnection }] = await Promise.all([
       import('../../engine/connection/ssh.ts'),
@@ -342,6 +360,7 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
   return async (host, { endpoint }): Promise<Connection> => {
     const { connectSsh, reconnecting, keys, wrap } = await loading()
     const password = endpoint.sudoPassword === undefined ? undefined : await sudoPassword(endpoint.sudoPassword)
+    let patienceSeconds = parts.optional?.includes(host) ? 0 : parts.patienceSeconds
     const connect = () =>
       connectSsh(host, endpoint, {
         sudoPassword: password,
@@ -350,9 +369,14 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
         patienceSeconds,
         signal,
         onRetry: detail =>
+          patienceSeconds > 0 &&
           emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: patienceSeconds, seconds: 0 }),
       })
-    return wrap(await reconnecting(round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect))
+    const connection = await reconnecting(
+      round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect,
+    )
+    patienceSeconds = parts.patienceSeconds
+    return wrap(connection)
   }
 }
 

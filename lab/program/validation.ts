@@ -1,6 +1,7 @@
 // Refuses mistakes in a playbook and its flags before any host is contacted.
 import { usageError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { Options } from '../../engine/play/options.ts'
 import { calledFrom } from '../../engine/play/playbook-error.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { didYouMean } from '../../engine/suggest.ts'
@@ -46,16 +47,41 @@ export function refuseUnknownGroups(
   }
 }
 
+type Named = { readonly name: string }
+
 /** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
-export function onlyRoles(only: string | undefined, played: readonly { readonly name: string }[]) {
+export const onlyRoles = (only: string | undefined, played: readonly Named[]): readonly string[] | undefined =>
+  knownRoles('--only', only, played)
+
+/**
+ * The roles that `--only` and `--skip` leave. Undefined if the lab is still built as a whole: nothing in it depends on
+ * the inventory's `own` roles, whose plays leave out the skipped ones themselves.
+ */
+export function selectRoles(
+  { only, skip }: Pick<Options, 'only' | 'skip'>,
+  played: readonly Named[],
+  own: readonly Named[],
+): readonly string[] | undefined {
+  const [chosen, skipped] = [onlyRoles(only, played), knownRoles('--skip', skip, played)]
+  if (skipped === undefined) return chosen
+  const left = (chosen ?? played.map(({ name }) => name)).filter(name => !skipped.includes(name))
+  if (left.length === 0)
+    throw usageError({ message: '--skip leaves no role to play', place: '--skip', next: 'Skip fewer roles.' })
+  return chosen === undefined && skipped.every(name => own.some(role => role.name === name)) ? undefined : left
+}
+
+export const splitNames = (list: string | undefined): readonly string[] | undefined =>
+  list?.split(',').map(name => name.trim())
+
+function knownRoles(flag: string, list: string | undefined, played: readonly Named[]): readonly string[] | undefined {
   const known = [...new Set(played.map(({ name }) => name))]
-  const names = only?.split(',').map(name => name.trim())
+  const names = splitNames(list)
   const unknown = names?.find(name => !known.includes(name))
   if (unknown === undefined) return names
   throw usageError({
     code: 'unknown-role',
-    message: `--only: this playbook has no role ${unknown}`,
-    place: '--only',
+    message: `${flag}: this playbook has no role ${unknown}`,
+    place: flag,
     next: didYouMean(unknown, known, 'there are'),
   })
 }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { play } from '../../engine/play/play.ts'
+import { selectRoles } from './validation.ts'
 import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
 
 const words = { play: () => 'a play', hosts: () => 'hosts' }
@@ -56,4 +57,11 @@ it('refuses a role for --only that the playbook does not have', () => {
   const played = [{ name: 'base' }, { name: 'web' }]
   expect([onlyRoles(undefined, played), onlyRoles('web, base', played)]).toEqual([undefined, ['web', 'base']])
   expect(() => onlyRoles('bsae', played)).toThrow('this playbook has no role bsae')
+})
+
+it("--skip makes a run partial, unless it names only the inventory's own roles", () => {
+  const own = [{ name: 'web' }]
+  const select = (options: { only?: string; skip: string }) => selectRoles(options, [{ name: 'base' }, ...own], own)
+  expect([select({ skip: 'web' }), select({ skip: 'base' })]).toEqual([undefined, ['web']])
+  expect(select({ only: 'base,web', skip: 'web' })).toEqual(['base'])
 })

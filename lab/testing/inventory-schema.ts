@@ -22,7 +22,9 @@ const convert = (type: z.ZodType): Schema =>
       const { def } = zodSchema._zod
       if (def.type === 'pipe' && def.in._zod.def.type === 'transform' && typeof jsonSchema.type === 'string')
         Object.assign(jsonSchema, { type: [jsonSchema.type, 'string'] })
-      if (jsonSchema.properties?.vars) jsonSchema.properties.vars = { $ref: '#/definitions/vars' }
+      // The variables of an entry of `roles:` are those of one role.
+      const { properties } = jsonSchema
+      if (properties?.vars) properties.vars = properties.role ? { type: 'object' } : { $ref: '#/definitions/vars' }
     },
   })
 

@@ -1,9 +1,10 @@
 import { isIP } from 'node:net'
 import { dirname, relative, resolve } from 'node:path'
 import { groupName, hostName } from '../../engine/inventory/names.ts'
-import { isOfConnection, type Login, loginFrom } from './login.ts'
+import { type Login, loginFrom } from './login.ts'
 import { type AnsibleGroup, type AnsibleInventory, type AnsibleVars, ansibleError } from './model.ts'
 import type { AnsibleSettings } from './settings.ts'
+import { type CarriedVars, carryVars, type PlainVars } from './variables.ts'
 
 export interface ConvertedHost {
   readonly name: string
@@ -14,6 +15,9 @@ export interface ConvertedHost {
   readonly place: string
   readonly groups: readonly string[]
   readonly login: Login
+  readonly vars: PlainVars
+  /** With those of its groups, by Ansible's precedence. */
+  readonly effectiveVars: PlainVars
   readonly notes: readonly string[]
 }
 
@@ -23,11 +27,13 @@ export interface Converted {
   readonly login: Login
   /** Set if it is not ~/.ssh/config. */
   readonly sshConfig?: string
+  readonly vars: PlainVars
   readonly hosts: readonly ConvertedHost[]
   readonly groups: readonly {
     readonly name: string
     readonly original: string
     readonly children: readonly string[]
+    readonly vars: PlainVars
     readonly notes: readonly string[]
   }[]
   /** Notes about the inventory as a whole. */
@@ -60,6 +66,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     }
     sshConfigs.add(read.sshConfig)
     for (const name of read.used) used.add(name)
+    const carried = carryVars([host.vars, host.folderVars], new Set(read.used))
     const groups = own.filter(group => group.hosts.has(host.name)).map(({ name }) => groupOf.get(name) ?? name)
     return [
       {
@@ -69,23 +76,31 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
         groups: [...new Set(groups)],
         place: host.place,
         login: read.login,
-        notes: read.notes,
+        vars: carried.vars,
+        effectiveVars: carryVars([vars], new Set(read.used)).vars,
+        notes: [...read.notes, ...describeLeft(carried)],
       },
     ]
   })
   const shared = sharedNotes(hosts)
   const [sshConfig] = sshConfigs
-  const lost = (layers: readonly AnsibleVars[]) => forPlaybooks(layers, used)
+  const carry = (group: AnsibleGroup | undefined) => carryVars(group ? [group.vars, group.folderVars] : [], used)
+  const ofAll = carry(inventory.groups.get('all'))
   return {
     login: commonLogin(hosts),
     ...(sshConfigs.size === 1 && sshConfig !== undefined ? { sshConfig } : {}),
+    vars: ofAll.vars,
     hosts: hosts.map(host => ({ ...host, notes: host.notes.filter(note => !shared.has(note)) })),
-    groups: own.map(({ name, children, vars, folderVars }) => ({
-      name: groupOf.get(name) ?? name,
-      original: name,
-      children: [...children].map(child => groupOf.get(child) ?? child),
-      notes: lost([vars, folderVars]),
-    })),
+    groups: own.map(group => {
+      const carried = carry(group)
+      return {
+        name: groupOf.get(group.name) ?? group.name,
+        original: group.name,
+        children: [...group.children].map(child => groupOf.get(child) ?? child),
+        vars: carried.vars,
+        notes: describeLeft(carried),
+      }
+    }),
     notes: [
       ...inventory.skipped.map(({ place, text }) => `${place} was skipped: ${text}`),
       ...inventory.notes.map(({ place, text }) => `${place}: ${text}`),
@@ -95,11 +110,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
         : []),
       ...shared.values(),
       ...withoutUser(hosts),
-      ...lost(
-        [...inventory.hosts.values(), inventory.groups.get('all')].flatMap(one =>
-          one ? [one.vars, one.folderVars] : [],
-        ),
-      ),
+      ...describeLeft(ofAll),
     ],
   }
 }
@@ -114,12 +125,8 @@ function withoutUser(hosts: readonly ConvertedHost[]): readonly string[] {
     : [`the login user of ${which}, which Ansible leaves to ssh: here it is root, unless ~/.ssh/config names another`]
 }
 
-/** Names only: a value may be a secret. */
-function forPlaybooks(layers: readonly AnsibleVars[], used: ReadonlySet<string>): readonly string[] {
-  const all = new Set(layers.flatMap(layer => [...layer.keys()]))
-  const names = [...all].filter(name => !isOfConnection(name) && !used.has(name))
-  return names.length === 0 ? [] : [`variables of Ansible's playbooks: ${listing(names)}`]
-}
+const describeLeft = ({ left }: CarriedVars): readonly string[] =>
+  [...left].map(([reason, names]) => `${reason}: ${names.join(', ')}`)
 
 /**
  * Returns notes about several hosts, each once for all of them: otherwise a large inventory would consist mostly of

@@ -213,7 +213,9 @@ function takeJump(name: string, text: string, login: Login, notes: string[]): vo
 }
 
 function noteRest(name: string, value: Json, notes: string[]): void {
-  if (/passw|_pass$/.test(name)) notes.push(`${name}: hosts must accept a key, and sudo must not ask for a password`)
+  if (/^ansible_(become|sudo|su)_pass/.test(name))
+    notes.push(`${name}: set \`sudoPassword: ask\`, or name a secret there, as in secrets.age#sudo`)
+  else if (/passw|_pass$/.test(name)) notes.push(`${name}: hosts must accept a key`)
   else if (/^ansible_(become|sudo)$/.test(name) && !harmless.test(String(value)))
     notes.push(`${name}: the login user always becomes root`)
   else if (/^ansible_(become|sudo|su)_user$/.test(name) && value !== 'root')

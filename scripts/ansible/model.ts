@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net'
-import { type AndamioError, usageError } from '../../engine/errors.ts'
-import { expandRange } from '../../engine/inventory/names.ts'
+import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
+import { expandRange, MAX_STANDING_HOSTS } from '../../engine/inventory/names.ts'
 import type { Json } from '../../engine/report/events.ts'
 
 /** The value of a variable; null if it is encrypted. */
@@ -37,6 +37,16 @@ interface Note {
   readonly text: string
 }
 
+/** A thousand hosts, each in a hundred groups. A range lists a thousand in one short line. */
+const MAX_MENTIONS = 100 * MAX_STANDING_HOSTS
+
+/** Ends the import: it does not mean that the file has another format, or may be skipped. */
+export class TooLarge extends AndamioError {
+  constructor(place: string, message: string) {
+    super(ansibleError(place, message, 'Import a part of the hosts at a time.').failure, exitCode.usage)
+  }
+}
+
 /** Hosts and groups of an Ansible inventory, in the order of their first occurrence. */
 export class AnsibleInventory {
   readonly groups = new Map<string, AnsibleGroup>()
@@ -45,6 +55,7 @@ export class AnsibleInventory {
   readonly notes: Note[] = []
   /** Files of a folder that were not read, with the reason. */
   readonly skipped: Note[] = []
+  #mentions = 0
 
   note(place: string, text: string): void {
     this.notes.push({ place, text })
@@ -65,6 +76,7 @@ export class AnsibleInventory {
       copy.hosts.set(name, { ...host, vars: new Map(host.vars), folderVars: new Map(host.folderVars) })
     copy.notes.push(...this.notes)
     copy.skipped.push(...this.skipped)
+    copy.#mentions = this.#mentions
     return copy
   }
 
@@ -84,7 +96,9 @@ export class AnsibleInventory {
   /** As for Ansible, a port after a name counts only at the host's first occurrence. */
   host(name: string, place: string, writtenAs = name, port?: number): AnsibleHost {
     const known = this.hosts.get(name)
+    if (++this.#mentions > MAX_MENTIONS) throw new TooLarge(place, `hosts are listed more than ${MAX_MENTIONS} times`)
     if (known) return known
+    if (this.hosts.size === MAX_STANDING_HOSTS) throw new TooLarge(place, `more than ${MAX_STANDING_HOSTS} hosts`)
     const vars: AnsibleVars = new Map(port === undefined ? [] : [['ansible_port', { value: port, place }]])
     const host = { name, place, writtenAs, vars, folderVars: new Map() }
     this.hosts.set(name, host)

@@ -3,7 +3,7 @@ import { dirname, extname, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { textOfFile } from '../../engine/inventory/text-file.ts'
 import { readIni } from './ini.ts'
-import { type AnsibleGroup, type AnsibleHost, AnsibleInventory, ansibleError } from './model.ts'
+import { type AnsibleGroup, type AnsibleHost, AnsibleInventory, ansibleError, TooLarge } from './model.ts'
 import { AnsibleYaml, readYaml } from './yaml.ts'
 
 /** Entries of a folder that ansible-core 2.19 ignores (`inventory/manager.py`, `config/base.yml`). */
@@ -50,7 +50,7 @@ function readFolder(folder: string, before: AnsibleInventory): AnsibleInventory 
       else if (secretFolder.test(name)) into.skipped.push({ place: path, text: 'folders with this name hold secrets' })
       else into = readFolder(path, into)
     } catch (error) {
-      if (!(error instanceof AndamioError)) throw error
+      if (!(error instanceof AndamioError) || error instanceof TooLarge) throw error
       into.skipped.push({ place: error.failure.place ?? path, text: error.message })
     }
   }
@@ -84,7 +84,7 @@ function readInventory(file: string, before: AnsibleInventory, inFolder = false)
       read(text, file, into)
       return into
     } catch (error) {
-      if (!(error instanceof AndamioError)) throw error
+      if (!(error instanceof AndamioError) || error instanceof TooLarge) throw error
       failures.set(read, error)
     }
   }

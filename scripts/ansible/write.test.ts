@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { parseInventory } from '../../engine/inventory/parse.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { convert } from './convert.ts'
@@ -76,16 +77,43 @@ it('converts no secrets, and lists what it leaves out', () => {
   expect(text).toContain(
     '# Not carried over: the host win is left out. ansible_connection=winrm: it is not reached by SSH',
   )
-  expect(text).toContain("# Not carried over: variables of Ansible's playbooks: token\n")
   for (const note of [
-    'ansible_password: hosts must accept a key, and sudo must not ask for a password',
+    'ansible_password: hosts must accept a key',
+    'ansible_become_pass: set `sudoPassword: ask`, or name a secret there, as in secrets.age#sudo',
+    'variables that may be secret, for `andamio secrets edit`: token',
     'ansible_user: only Ansible can fill in its template',
     'ansible_port: it is encrypted',
     'ansible_port: 70000 is not a port',
     'ansible_become_user: the login user always becomes root, with sudo',
-    "variables of Ansible's playbooks: api_key",
+    'variables that may be secret, for `andamio secrets edit`: api_key',
   ])
     expect(text).toContain(`  # not carried over: ${note}\n`)
+})
+
+it("carries over plain variables, with the values that Ansible's precedence gives each host", () => {
+  const file = put(
+    'own-vars.yaml',
+    `all:
+  vars: { ntp: [a.example], url: "http://{{ inventory_hostname }}" }
+  children:
+    zone: { hosts: { w1: , w2: }, vars: { site: zone, db: "postgres://app:hunter2@db", password_login: no } }
+    app: { hosts: { w1: { users: [{ name: ann, pw: hunter2 }], tls: { port: 443 } } }, vars: { site: app } }
+`,
+  )
+  const text = made([file]).join('\n')
+  const common = { ntp: ['a.example'], site: 'zone', password_login: false }
+  expect(parseInventory('', text, { roleVars: {} }).hosts.map(({ vars }) => vars.imported)).toEqual([
+    { ...common, tls: { port: 443 } },
+    common,
+  ])
+  expect(text).toContain('  w2: { groups: [zone], address: w2 }\n')
+  expect(text).toContain('# Not carried over: variables with templates: url\n')
+  expect(text).not.toContain('hunter2')
+})
+
+it('keeps the hosts if their variables do not fit into an inventory', () => {
+  const text = made([put('nested.ini', `h a=${'['.repeat(50)}${']'.repeat(50)}\n`)]).join('\n')
+  expect(text).toMatch(/Not carried over: all your variables.*40 levels.*\n {2}h: \{ address: h \}$/s)
 })
 
 it('reads folders, and the variables beside them', () => {
@@ -191,6 +219,12 @@ it.each([
   ['head.ini', '[a b]\n', 'head.ini:1:1 [a b] is not a section: expected [group], [group:vars] or [group:children]'],
   ['word.ini', 'h a\n', 'word.ini:1:1 expected name=value after the name of the host'],
   ['quote.ini', "h a='b\n", 'quote.ini:1:1 a quote is not closed'],
+  [
+    'ranges.ini',
+    Array.from({ length: 2000 }, (_, i) => `a${i}x[1:1000]\n`).join(''),
+    'ranges.ini:2:1 more than 1000 hosts',
+  ],
+  ['repeated.ini', 'a[1:1000]\n'.repeat(2000), 'repeated.ini:101:1 hosts are listed more than 100000 times'],
   ['range.ini', 'h[3:1]\n', 'range.ini:1:1 the range runs backwards: 3 is more than 1'],
   ['list.yaml', 'web:\n  hosts: [a, b]\n', 'list.yaml:2:3 hosts of web must be a map, each name followed by a colon'],
   // Ansible: "Host pattern 64 must be a string. Enclose integers/floats in quotation marks."
@@ -233,7 +267,7 @@ lines"
 
 it('treats a deeply nested value as text', () => {
   const file = put('deep.ini', `h a=${'['.repeat(50_000)} ansible_host=192.0.2.1\n`)
-  expect(made([file])).toContain('  h: { address: 192.0.2.1 }')
+  expect(made([file]).at(-1)).toContain('  h: { address: 192.0.2.1, vars: { imported: { a: "[[[')
 })
 
 it('shows no control characters of a file', () => {

@@ -1,10 +1,13 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { AndamioError } from '../../engine/errors.ts'
 import { InventoryError, type Problem } from '../../engine/inventory/document.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { expandRange } from '../../engine/inventory/names.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import type { Converted, ConvertedHost } from './convert.ts'
 import type { Login } from './login.ts'
 import { ansibleError } from './model.ts'
+import { importedRole, type PlainVars } from './variables.ts'
 
 /** Number of problems to list; further ones are only counted. */
 const LISTED = 20
@@ -22,15 +25,46 @@ export interface WriteOptions {
  * Throws `ansible-inventory-invalid` (exit 64), with places in Ansible's files, if andamio would refuse the result.
  */
 export function write(converted: Converted, options: WriteOptions): string {
-  const text = textOf(converted, options)
-  try {
-    parseInventory('the new inventory', text, { roleVars: {} })
-  } catch (error) {
-    if (error instanceof InventoryError) throw refusal(error.problems, converted.hosts, options.from)
+  const parse = (text: string) => parseInventory('the new inventory', text, { roleVars: {} })
+  const problemsOf = (error: unknown): readonly Problem[] => {
+    if (error instanceof InventoryError) return error.problems
     throw error
   }
-  return text
+  try {
+    const text = textOf(pinVars(converted, parse(textOf(converted, options))), options)
+    parse(text)
+    return text
+  } catch (error) {
+    // The hosts are worth having even if their variables are too many or too deep.
+    const text = textOf(withoutVars(converted, problemsOf(error)[0]?.message), options)
+    try {
+      parse(text)
+      return text
+    } catch (error) {
+      throw refusal(problemsOf(error), converted.hosts, options.from)
+    }
+  }
 }
+
+/** Ansible ranks groups by other rules. Where another value would win here, the host gets Ansible's as its own. */
+function pinVars(converted: Converted, lab: LabHosts): Converted {
+  const given = new Map(lab.hosts.map(({ name, vars }) => [name, vars[importedRole] ?? {}]))
+  const hosts = converted.hosts.map(host => {
+    const differing = Object.entries(host.effectiveVars).filter(
+      ([name, value]) => !isDeepStrictEqual(given.get(host.name)?.[name], value),
+    )
+    return { ...host, vars: { ...host.vars, ...Object.fromEntries(differing) } }
+  })
+  return { ...converted, hosts }
+}
+
+const withoutVars = (converted: Converted, problem: string | undefined): Converted => ({
+  ...converted,
+  vars: {},
+  hosts: converted.hosts.map(host => ({ ...host, vars: {} })),
+  groups: converted.groups.map(group => ({ ...group, vars: {} })),
+  notes: [...converted.notes, `all your variables, with which this inventory would be refused: ${problem}`],
+})
 
 function refusal(problems: readonly Problem[], hosts: readonly ConvertedHost[], from: readonly string[]): AndamioError {
   const found = problems.map(({ path, message }) => {
@@ -53,7 +87,7 @@ const expands = (range: string | undefined, name: string): boolean =>
   range !== undefined && expandRange(range).includes(name)
 
 function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOptions): string {
-  const { login, sshConfig, hosts, groups, notes } = converted
+  const { login, sshConfig, vars, hosts, groups, notes } = converted
   const settings = { ...login, sshConfig }
   const common = Object.values(settings).some(value => value !== undefined)
     ? [`static: ${flow(settings)} # how to log in to all of them`]
@@ -62,18 +96,38 @@ function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOpt
     comment(`Made from ${from.join(', ')}, an inventory of Ansible's.`),
     ...settingsFrom.map(source => comment(`Login settings were also read from ${source}.`)),
     ...notes.map(note => comment(`Not carried over: ${note}`)),
+    ...([converted, ...hosts, ...groups].some(({ vars }) => hasAny(vars))
+      ? [comment(`Variables belong to roles: replace \`${importedRole}\` by the name of the role that has them.`)]
+      : []),
     `lab: ${lab}`,
     'provider: static',
     ...common,
     'hosts:',
     ...runs(hosts).flatMap(run => hostLines(run, login)),
     ...(groups.length > 0 ? ['groups:'] : []),
-    ...merged(groups).flatMap(({ name, original, children, notes }) => [
-      ...notes.map(note => comment(`not carried over: ${note}`, '  ')),
-      `  ${name}: ${children.length > 0 ? `{ children: [${children.join(', ')}] }` : '{}'}${named(name, original)}`,
-    ]),
+    ...merged(groups).flatMap(groupLines),
+    ...varsLines(vars, ''),
     '',
   ].join('\n')
+}
+
+function groupLines({ name, original, children, vars, notes }: Converted['groups'][number]): readonly string[] {
+  const comments = notes.map(note => comment(`not carried over: ${note}`, '  '))
+  if (!hasAny(vars))
+    return [...comments, `  ${name}: ${flow(children.length > 0 ? { children } : {})}${named(name, original)}`]
+  return [
+    ...comments,
+    `  ${name}:${named(name, original)}`,
+    ...(children.length > 0 ? [`    children: ${flow(children)}`] : []),
+    ...varsLines(vars, '    '),
+  ]
+}
+
+const hasAny = (vars: PlainVars): boolean => Object.keys(vars).length > 0
+
+function varsLines(vars: PlainVars, indent: string): readonly string[] {
+  const lines = Object.entries(vars).map(([name, value]) => `    ${scalar(name)}: ${flow(value)}`)
+  return hasAny(vars) ? ['vars:', `  ${importedRole}:`, ...lines].map(line => indent + line) : []
 }
 
 /** Groups hosts of one range in Ansible's inventory, to write them as a range again. */
@@ -89,7 +143,13 @@ function runs(hosts: readonly ConvertedHost[]): readonly (readonly ConvertedHost
   return found.flatMap(run => (run.length > 1 && rangeOf(run) === undefined ? run.map(host => [host]) : [run]))
 }
 
-const rest = ({ groups, notes, login }: ConvertedHost): unknown => ({ groups, notes, ...login, address: undefined })
+const rest = ({ groups, vars, notes, login }: ConvertedHost): unknown => ({
+  groups,
+  vars,
+  notes,
+  ...login,
+  address: undefined,
+})
 
 /** Returns name and address of several hosts as ranges; undefined if they do not form one. */
 function rangeOf(run: readonly ConvertedHost[]): { readonly name: string; readonly address: string } | undefined {
@@ -107,7 +167,7 @@ function rangeOf(run: readonly ConvertedHost[]): { readonly name: string; readon
 function hostLines(run: readonly ConvertedHost[], common: Login): readonly string[] {
   const [host] = run
   if (host === undefined) return []
-  const { groups, login, notes, original } = host
+  const { groups, login, vars, notes, original } = host
   const range = run.length > 1 ? rangeOf(run) : undefined
   const own = Object.entries({ ...login, address: range?.address ?? login.address }).filter(
     ([field, value]) => value !== undefined && !Object.hasOwn(common, field),
@@ -115,10 +175,12 @@ function hostLines(run: readonly ConvertedHost[], common: Login): readonly strin
   const name = range?.name ?? host.name
   // A range or an address already shows the original name.
   const also = range === undefined && original !== login.address ? named(name, original) : ''
-  return [
-    ...notes.map(note => comment(`not carried over: ${note}`, '  ')),
-    `  ${scalar(name)}: ${flow({ ...(groups.length > 0 ? { groups } : {}), ...Object.fromEntries(own) })}${also}`,
-  ]
+  const fields = {
+    ...(groups.length > 0 && { groups }),
+    ...Object.fromEntries(own),
+    ...(hasAny(vars) && { vars: { [importedRole]: vars } }),
+  }
+  return [...notes.map(note => comment(`not carried over: ${note}`, '  ')), `  ${scalar(name)}: ${flow(fields)}${also}`]
 }
 
 /** Merges groups that got the same name. */
@@ -130,6 +192,7 @@ function merged(groups: Converted['groups']): Converted['groups'] {
       ...group,
       original: before ? `${before.original}, ${group.original}` : group.original,
       children: [...new Set([...(before?.children ?? []), ...group.children])].filter(child => child !== group.name),
+      vars: { ...before?.vars, ...group.vars },
       notes: [...(before?.notes ?? []), ...group.notes],
     })
   }
@@ -143,11 +206,14 @@ const named = (name: string, original: string): string =>
 const comment = (text: string, indent = ''): string => `${indent}# ${legible(text)}`
 const legible = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]/gu, '\uFFFD')
 
-const flow = (fields: object): string =>
-  `{ ${Object.entries(fields)
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name}: ${Array.isArray(value) ? `[${value.map(scalar).join(', ')}]` : scalar(value)}`)
-    .join(', ')} }`
+function flow(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(flow).join(', ')}]`
+  if (value === null || typeof value !== 'object') return scalar(value)
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined)
+  return fields.length === 0
+    ? '{}'
+    : `{ ${fields.map(([name, field]) => `${scalar(name)}: ${flow(field)}`).join(', ')} }`
+}
 
 function scalar(value: unknown): string {
   if (typeof value !== 'string') return JSON.stringify(value)

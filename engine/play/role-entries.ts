@@ -1,0 +1,132 @@
+/** Plays the entries of an inventory's `roles:`, in as few plays as their `serial` and `after` allow. */
+import { isDeepStrictEqual } from 'node:util'
+import type { RoleEntry } from '../inventory/lab.ts'
+import { foldNames } from '../report/text.ts'
+import { askRoles, joinTwins, rehearseRole } from './ask-roles.ts'
+import { hidesHost, needsOf, playInBatches } from './play.ts'
+import { playList } from './play-roles.ts'
+import type { AnyRole } from './role.ts'
+import type { Run } from './run.ts'
+import { defineStep, type Step } from './step.ts'
+
+/** An entry whose role has been loaded. */
+export interface Assignment extends Omit<RoleEntry, 'role'> {
+  readonly role: AnyRole
+  /** Its position in `roles:`. */
+  readonly index: number
+  /** By `--skip`. */
+  readonly isSkipped?: boolean
+}
+
+/** Within a play, each host gets all its roles at once, so that one round trip probes them. */
+export const playAssigned = (title: string, assignments: readonly Assignment[]): Step => ({
+  title,
+  roles: assignments.map(({ role }) => role),
+  groups: ['all'],
+  needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
+  plays: splitIntoPlays(title, assignments).map(play => play.title),
+  async perform(run: Run): Promise<void> {
+    reportVainWaits(run, assignments)
+    const selected = assignments.filter(entry => isSelected(run, entry))
+    // A check changes nothing, so nothing has to wait. In one list, a resource knows what earlier ones would create.
+    const plays = run.options.check ? [{ title, entries: selected }] : splitIntoPlays(title, selected)
+    const remaining = [...plays]
+    run.unlessDone.push(() => describeUnstarted(run, remaining))
+    for (const play of plays) {
+      remaining.shift()
+      await performPlay(run, play, remaining)
+    }
+  },
+})
+
+/** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
+export const rehearse = (assignments: readonly Assignment[]): Step =>
+  defineStep({
+    title: 'Evaluate the roles',
+    offline: true,
+    async perform(run: Run): Promise<void> {
+      const selected = assignments.filter(entry => isSelected(run, entry))
+      for (const [host, roles] of rolesByHost(run, selected)) for (const role of roles) rehearseRole(run, host, role)
+    },
+  })
+
+const isSelected = ({ options }: Run, { role, isSkipped }: Assignment): boolean =>
+  !isSkipped && (options.onlyRoles?.includes(role.name) ?? true)
+
+/** `--only web` is how one deploys a single role, so a wait for another is no error. */
+function reportVainWaits(run: Run, assignments: readonly Assignment[]): void {
+  const leftOut = assignments.filter(entry => !isSelected(run, entry)).map(({ role }) => role.name)
+  for (const { role, after = [] } of assignments.filter(entry => isSelected(run, entry)))
+    for (const name of after.filter(name => leftOut.includes(name)))
+      run.emit({ type: 'notice', level: 'info', text: `${role.name} does not wait for ${name}, which is left out` })
+}
+
+interface Play {
+  readonly title: string
+  readonly entries: readonly Assignment[]
+}
+
+function splitIntoPlays(title: string, assignments: readonly Assignment[]): readonly Play[] {
+  const lists: Assignment[][] = []
+  for (const entry of assignments) {
+    const last = lists.at(-1)
+    if (last && canJoin(last, entry)) last.push(entry)
+    else lists.push([entry])
+  }
+  return lists.map(entries => ({ title: lists.length > 1 ? `${title}: ${namesOf(entries)}` : title, entries }))
+}
+
+/** Entries of one rollout share its batches: a release must not reach all hosts before the health check below it. */
+const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assignment): boolean =>
+  play.every(
+    other =>
+      !after.includes(other.role.name) &&
+      other.serial === serial &&
+      (serial === undefined || isDeepStrictEqual(new Set(other.on), new Set(on))),
+  )
+
+const namesOf = (entries: readonly Assignment[]): string =>
+  [...new Set(entries.map(({ role }) => role.name))].join(', ')
+
+async function performPlay(run: Run, { title, entries }: Play, later: readonly Play[]): Promise<void> {
+  const rolesOf = rolesByHost(run, entries)
+  if (rolesOf.size === 0) return
+  const laterRolesOf = rolesByHost(
+    run,
+    later.flatMap(play => play.entries),
+  )
+  const batches = { serial: entries[0]?.serial, forks: run.options.forks }
+  await playInBatches(run, title, [...rolesOf.keys()], batches, host =>
+    playList(run, title, host, true, async () => {
+      const wanted = await askRoles(run, host, rolesOf.get(host) ?? [])
+      // Two plays that disagree about a resource would undo each other in every run.
+      if (laterRolesOf.has(host)) joinTwins([...wanted, ...(await askRoles(run, host, laterRolesOf.get(host) ?? []))])
+      return wanted
+    }),
+  )
+}
+
+function describeUnstarted(run: Run, plays: readonly Play[]): { readonly text: string } | undefined {
+  const parts = plays.flatMap(({ entries }) => {
+    const hosts = [...new Set(entries.flatMap(entry => hostsOf(run, entry)))]
+    return hosts.length === 0 ? [] : `${namesOf(entries)} on ${foldNames(hosts)}`
+  })
+  return parts.length === 0 ? undefined : { text: `Not started: ${parts.join('; ')}` }
+}
+
+const hostsOf = (run: Run, { on }: Assignment): readonly string[] =>
+  on.flatMap(name => (hidesHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name)))
+
+/** A host that several entries give the same role with the same variables plays it once. */
+function rolesByHost(run: Run, entries: readonly Assignment[]): ReadonlyMap<string, readonly AnyRole[]> {
+  const entriesOf = new Map<string, readonly Assignment[]>()
+  for (const entry of entries)
+    for (const host of hostsOf(run, entry)) {
+      const earlier = entriesOf.get(host) ?? []
+      if (!earlier.some(({ role, vars }) => role.name === entry.role.name && isDeepStrictEqual(vars, entry.vars)))
+        entriesOf.set(host, [...earlier, entry])
+    }
+  // The run's inventory has the values with `--var` applied and secrets decrypted.
+  const withVars = ({ role, index }: Assignment) => ({ ...role, entryVars: run.lab.roles?.[index]?.vars })
+  return new Map([...entriesOf].map(([host, list]) => [host, list.map(withVars)]))
+}

@@ -1,0 +1,54 @@
+/** Decrypts the secrets that variables of an inventory name, as `{ secret: FILE.age#NAME }`. */
+import { allVarsOf, type LabHosts } from '../../engine/inventory/lab.ts'
+import {
+  type GivenVars,
+  replaceSecrets,
+  type SecretName,
+  secretsIn,
+  type VarsOptions,
+} from '../../engine/inventory/variables.ts'
+import { ageSecrets } from '../../engine/play/age-secrets.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { besideInventory } from '../../providers/static/static.ts'
+
+/**
+ * Returns the lab with a `Secret` in place of each name. Throws `secret-unreadable` only for the roles that are
+ * `played`, so that `down`, `ssh` and `--skip` need no key.
+ */
+export async function decryptVars(lab: LabHosts, options: VarsOptions, played: readonly string[]): Promise<LabHosts> {
+  const { secretRoles = [], entryRoles = [] } = options
+  const values = secretRoles.flatMap(role => allVarsOf(lab, role, entryRoles)).flatMap(vars => Object.values(vars))
+  const files = new Map<string, (name: string) => Secret>()
+  for (const { file } of values.flatMap(secretsIn))
+    if (!files.has(file)) files.set(file, await ageSecrets(besideInventory(file, lab.file)).catch(throwOnUse))
+  if (files.size === 0) return lab
+
+  const read = ({ file, name }: SecretName, role: string): Secret | undefined => {
+    try {
+      return files.get(file)?.(name)
+    } catch (error) {
+      if (played.includes(role)) throw error
+      // Another role may still read it, through `varsOf`.
+      return Object.assign(new Secret(''), { reveal: throwOnUse(error) })
+    }
+  }
+  const ofRole = (vars: GivenVars[string], role: string): GivenVars[string] =>
+    secretRoles.includes(role) ? mapValues(vars, value => replaceSecrets(value, secret => read(secret, role))) : vars
+  const roles = lab.roles?.map((entry, index) => ({
+    ...entry,
+    vars: ofRole(entry.vars ?? {}, entryRoles[index] ?? ''),
+  }))
+  return {
+    ...lab,
+    vars: mapValues(lab.vars, ofRole),
+    hosts: lab.hosts.map(host => ({ ...host, vars: mapValues(host.vars, ofRole) })),
+    ...(roles && { roles }),
+  }
+}
+
+const throwOnUse = (error: unknown) => (): never => {
+  throw error
+}
+
+const mapValues = <T>(record: Readonly<Record<string, T>>, map: (value: T, key: string) => T): Record<string, T> =>
+  Object.fromEntries(Object.entries(record).map(([key, value]) => [key, map(value, key)]))

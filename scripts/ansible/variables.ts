@@ -1,0 +1,53 @@
+/** Decides which of the user's own variables the new inventory gets. */
+import type { Json } from '../../engine/report/events.ts'
+import { isOfConnection } from './login.ts'
+import type { AnsibleVars } from './model.ts'
+
+/** Variables belong to a role here, and to none in Ansible. */
+export const importedRole = 'imported'
+
+export type PlainVars = Readonly<Record<string, Json>>
+
+export interface CarriedVars {
+  readonly vars: PlainVars
+  /** Names of the others, by the reason. Never their values. */
+  readonly left: ReadonlyMap<string, readonly string[]>
+}
+
+/** Later layers override earlier ones. `used` are those that became login settings. */
+export function carryVars(layers: readonly AnsibleVars[], used: ReadonlySet<string>): CarriedVars {
+  const vars: [string, Json][] = []
+  const left = new Map<string, string[]>()
+  for (const [name, { value, vaulted }] of new Map(layers.flatMap(layer => [...layer]))) {
+    if (isOfConnection(name) || used.has(name)) continue
+    const reason = vaulted ? secrets : findObstacle(name, value)
+    if (reason === undefined) vars.push([name, value])
+    else
+      left
+        .set(reason, left.get(reason) ?? [])
+        .get(reason)
+        ?.push(name)
+  }
+  return { vars: Object.fromEntries(vars), left }
+}
+
+const secrets = 'variables that may be secret, for `andamio secrets edit`'
+
+const secretName =
+  /pass|pwd?(?![a-z])|secret|token|key|cred|auth|priv|salt|hash|vault|psk|cookie|licen[sc]e|webhook|dsn/i
+/** A password in a URL or an option, a PEM block, or a hash of crypt(3). */
+const secretValue = /:\/\/[^/\s@]{1,200}@|(?:pass(?:word)?|pwd|token|secret|key)=|-----BEGIN |^\$\w{1,10}\$/i
+const looksRandom = (text: string): boolean =>
+  text.split(/[^A-Za-z0-9+]/).some(word => word.length >= 20 && /\d/.test(word) && /\D/.test(word))
+
+function findObstacle(name: string, value: Json): string | undefined {
+  if (name === '__proto__' || /[\0-\x08\x0b-\x1f\x7f\uFFFD]/.test(typeof value === 'string' ? name + value : name))
+    return 'variables with characters that an inventory cannot have'
+  if (typeof value === 'string' && /\{[{%#]/.test(value)) return 'variables with templates'
+  if (secretName.test(name) && value !== null && typeof value !== 'boolean') return secrets
+  if (typeof value === 'string') return secretValue.test(value) || looksRandom(value) ? secrets : undefined
+  if (value === null || typeof value !== 'object') return undefined
+  return Object.entries(value)
+    .map(([key, part]) => findObstacle('', key) ?? findObstacle(key, part))
+    .find(reason => reason !== undefined)
+}
