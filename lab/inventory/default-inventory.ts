@@ -62,6 +62,7 @@ async function usesProjectInventory({ yes }: Options): Promise<boolean> {
     'Use it now, in place of the default lab? (yes/no) '
   return agrees(question, new AbortController().signal).catch(error => {
     if (!(error instanceof RunStopped)) throw error
+    process.stderr.write('\n')
     const next = 'Run again and answer, or give --inventory.'
     throw new AndamioError({ code: 'not-confirmed', message: 'No inventory was chosen', next }, error.exit)
   })
