@@ -67,7 +67,8 @@ export function selectRoles(
   const left = (chosen ?? played.map(({ name }) => name)).filter(name => !skipped.includes(name))
   if (left.length === 0)
     throw usageError({ message: '--skip leaves no role to play', place: '--skip', next: 'Skip fewer roles.' })
-  return chosen === undefined && skipped.every(name => own.some(role => role.name === name)) ? undefined : left
+  const skipsOthers = played.some(role => skipped.includes(role.name) && !own.includes(role))
+  return chosen !== undefined || skipsOthers ? left : undefined
 }
 
 export const splitNames = (list: string | undefined): readonly string[] | undefined =>

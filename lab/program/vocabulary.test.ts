@@ -64,4 +64,6 @@ it("--skip makes a run partial, unless it names only the inventory's own roles",
   const select = (options: { only?: string; skip: string }) => selectRoles(options, [{ name: 'base' }, ...own], own)
   expect([select({ skip: 'web' }), select({ skip: 'base' })]).toEqual([undefined, ['web']])
   expect(select({ only: 'base,web', skip: 'web' })).toEqual(['base'])
+  // A playbook may also play that role itself.
+  expect(selectRoles({ skip: 'web' }, [{ name: 'base' }, { name: 'web' }], own)).toEqual(['base'])
 })
