@@ -25,6 +25,7 @@ const commands = {
   exec: 'run a command on many hosts',
   new: 'write a role to start from: new role NAME',
   test: 'test a role on a scratch host',
+  secrets: 'edit a file of encrypted secrets: secrets edit FILE',
   forward: 'forward local ports to the lab, for clients and browsers',
   kubectl: 'run kubectl on the cluster; it need not be installed',
   kubeconfig: 'fetch the kubeconfig, or --merge it into yours',
@@ -45,6 +46,7 @@ const folders = {
   mirror: 'scripts',
   new: 'scripts',
   test: 'scripts',
+  secrets: 'scripts',
   'import-ansible': 'scripts',
 }
 
@@ -55,7 +57,7 @@ const groups = {
   Access: 'kubectl kubeconfig ssh exec',
   Diagnostic: 'doctor verify drift diagnose',
   Teaching: 'demo drill',
-  Role: 'new test',
+  Role: 'new test secrets',
   Other: 'cost expired mirror import-ansible',
 }
 

@@ -15,6 +15,7 @@ const entries = {
   list: 'scripts/list-program.ts',
   mirror: 'scripts/mirror-program.ts',
   newRole: 'scripts/new-role-program.ts',
+  secrets: 'scripts/secrets-program.ts',
   testRole: 'scripts/test-role-program.ts',
 }
 /**
@@ -26,6 +27,7 @@ const entries = {
  *   list: typeof import('../../scripts/list-program.ts'),
  *   mirror: typeof import('../../scripts/mirror-program.ts'),
  *   newRole: typeof import('../../scripts/new-role-program.ts'),
+ *   secrets: typeof import('../../scripts/secrets-program.ts'),
  *   testRole: typeof import('../../scripts/test-role-program.ts'),
  * }} Parts
  */
