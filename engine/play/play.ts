@@ -30,7 +30,7 @@ export function play(title: string, options: PlayOptions): Step {
     place: calledFrom(),
     roles: roles as readonly Role<Readonly<Record<string, Var>>>[],
     groups: typeof on === 'string' ? [on] : [],
-    maintains: [{ on, roles }],
+    rolesOn: (run, target) => ((typeof on === 'string' ? run.hostsIn(on) : [on.name]).includes(target) ? roles : []),
     needs: needsOf(on, roles),
     plays: [title],
     readAhead(run: Run): void {
@@ -172,7 +172,7 @@ const together = (steps: readonly Step[], perform: Step['perform']): Step => ({
   title: steps.map(step => step.title).join(' | '),
   roles: steps.flatMap(step => step.roles),
   groups: steps.flatMap(step => step.groups),
-  maintains: steps.flatMap(step => step.maintains ?? []),
+  rolesOn: (run, target) => steps.flatMap(step => step.rolesOn?.(run, target) ?? []),
   needs: steps.flatMap(step => step.needs ?? []),
   plays: steps.flatMap(step => step.plays ?? []),
   readAhead(run: Run): void {

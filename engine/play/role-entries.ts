@@ -23,6 +23,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[]):
   title,
   roles: assignments.map(({ role }) => role),
   groups: ['all'],
+  rolesOn: (run, target) => rolesByHost(run, assignments).get(target) ?? [],
   needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
   plays: splitIntoPlays(title, assignments).map(play => play.title),
   async perform(run: Run): Promise<void> {

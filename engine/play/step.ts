@@ -1,5 +1,4 @@
 import { usageError } from '../errors.ts'
-import type { ApiTarget } from '../resource/probe.ts'
 import type { AnyRole, Role } from './role.ts'
 import type { Run } from './run.ts'
 
@@ -15,12 +14,6 @@ export interface OnApi {
   readonly group?: string
 }
 
-/** Roles, and the group, host or API that they are played on. */
-export interface RolesOn {
-  readonly on: string | ApiTarget<unknown, unknown>
-  readonly roles: readonly AnyRole[]
-}
-
 /** One entry of a playbook. */
 export interface Step {
   readonly title: string
@@ -28,8 +21,8 @@ export interface Step {
   readonly place?: string | undefined
   /** Roles that it may play, so that unknown variables are refused before any connection. */
   readonly roles: readonly Role[]
-  /** What it plays in every run, so that the health of those resources can be probed without performing it. */
-  readonly maintains?: readonly RolesOn[]
+  /** The roles that it plays on a host or API in every run, so that their health can be probed without performing it. */
+  readonly rolesOn?: ((run: Run, target: string) => readonly AnyRole[]) | undefined
   /** Groups that it names, so that unknown ones are refused before any connection. */
   readonly groups: readonly string[]
   /** Hosts that must exist for it, even if `--limit` excludes them. */

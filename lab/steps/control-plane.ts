@@ -20,7 +20,7 @@ import { nfsClient } from '../../roles/nfs-client/role.ts'
 export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => boolean, step: Step): Step => ({
   ...step,
   plays: [],
-  maintains: [],
+  rolesOn: undefined,
   readAhead: undefined,
   async perform(run: Run): Promise<void> {
     const view = run.view(sharedTarget)

@@ -24,20 +24,22 @@ export interface Outages {
 export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
   run.setFact(healthOnlyFact, true)
   for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
-  const plays = (async () => (await playsOfUp()).flatMap(step => step.maintains ?? []))()
+  const steps = (async () => playsOfUp())()
   const rolesOf = async (target: string): Promise<readonly AnyRole[]> =>
-    (await plays).flatMap(({ on, roles }) =>
-      (typeof on === 'string' ? run.hostsIn(on).includes(target) : on.name === target) ? roles : [],
-    )
+    (await steps).flatMap(step => step.rolesOn?.(run, target) ?? [])
   const causesOf = async (targets: readonly string[]): Promise<readonly Cause[]> => {
-    const found = await Promise.all(targets.map(target => probeHealth(run, target, rolesOf(target))))
+    const found = await Promise.all(targets.map(target => probeHealth(run, target, rolesOf)))
     return toCauses(run, found.flat())
   }
   const running = run.hostsIn('all').filter(host => run.found.get(host)?.is === 'running')
   return { onHosts: causesOf(running), inCluster: causesOf([cluster.name]) }
 }
 
-async function probeHealth(run: Run, target: string, roles: Promise<readonly AnyRole[]>): Promise<readonly Outage[]> {
+async function probeHealth(
+  run: Run,
+  target: string,
+  rolesOf: (target: string) => Promise<readonly AnyRole[]>,
+): Promise<readonly Outage[]> {
   const notChecked = (part: string, why: string): Outage => ({
     part,
     state: `could not be checked: ${why}`,
@@ -48,7 +50,7 @@ async function probeHealth(run: Run, target: string, roles: Promise<readonly Any
     // A host that does not answer is reported as such.
     const session = target === cluster.name ? undefined : await run.session(target).catch(() => null)
     if (session === null) return []
-    const lists = await Promise.allSettled((await roles).map(role => askRoles(run, target, [role])))
+    const lists = await Promise.allSettled((await rolesOf(target)).map(role => askRoles(run, target, [role])))
     const mistakes = lists.flatMap(list =>
       list.status === 'rejected' ? [notChecked('The inventory', failureOf(list.reason).message)] : [],
     )
