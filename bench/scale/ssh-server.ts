@@ -1,4 +1,5 @@
 import ssh2 from 'ssh2'
+import { loginEnd } from '../../engine/connection/ssh-channel.ts'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 
 /** Result of a command. */
@@ -35,10 +36,12 @@ export async function startSshServer({ hostKey, userKey, answer }: SshServerOpti
       accept().on('exec', (acceptExec, _reject, { command }) => void perform(acceptExec(), command))
     })
   })
-  const perform = async (channel: ssh2.ServerChannel, command: string): Promise<void> => {
+  const perform = async (channel: ssh2.ServerChannel, line: string): Promise<void> => {
     channel.on('error', () => undefined)
+    const command = line.replace(`echo ${loginEnd}; exec `, '')
     const { status, stdout, stderr } = await answer(command, await inputOf(channel))
     channel.stderr.write(stderr)
+    channel.write(`${loginEnd}\n`)
     channel.write(stdout)
     channel.exit(status)
     channel.end()

@@ -1,4 +1,5 @@
-import { Duplex } from 'node:stream'
+import { Duplex, Transform } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import type { Client, ClientChannel } from 'ssh2'
 import { unreachable } from './failures.ts'
 import type { Running } from './running-command.ts'
@@ -6,9 +7,13 @@ import type { Running } from './running-command.ts'
 /** No session was opened in time. The caller compares errors with this one, to check its own time limit. */
 const noSession = new Error('no session within the time left')
 
-/** Starts a command in a new session. Rejects if none is opened within `milliseconds`. */
+/** Separates the command's output from what the login has printed, such as an `echo` in .bashrc. */
+export const loginEnd = 'andamio-logged-in'
+const longestLoginText = 64 * 1024
+
+/** Starts a simple command in a new session. Rejects if none is opened within `milliseconds`. */
 export async function startOn(link: SshLink, command: string, milliseconds: number): Promise<Running> {
-  const opening = link.open(command, channel => runningOn(channel, link))
+  const opening = link.open(`echo ${loginEnd}; exec ${command}`, channel => runningOn(channel, link))
   let timer: NodeJS.Timeout | undefined
   const limit = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(noSession), milliseconds)
@@ -31,16 +36,32 @@ export const isRefusedSession = (error: unknown): boolean =>
 
 function runningOn(channel: ClientChannel, link: SshLink): Running {
   channel.on('error', ignore)
-  const ended = endOf(channel, link)
+  const stdout = channel.pipe(withoutLoginText())
+  const ended = Promise.all([endOf(channel, link), finished(stdout)]).then(([end]) => end)
   ended.catch(ignore) // a session that was opened too late is not used
   return {
     stdin: channel,
-    stdout: channel,
+    stdout,
     stderr: channel.stderr,
     ended,
     terminate: ignore, // the host enforces the time limit
     abandon: () => channel.close(),
   }
+}
+
+/** Drops everything up to the line `loginEnd`. Without that line, as after a forced command, it drops nothing. */
+function withoutLoginText(): Transform {
+  let held: Buffer | undefined = Buffer.alloc(0)
+  return new Transform({
+    transform(chunk: Buffer, _, done) {
+      if (!held) return done(null, chunk)
+      const text = Buffer.concat([held, chunk])
+      const at = text.indexOf(`${loginEnd}\n`)
+      held = at < 0 && text.length < longestLoginText ? text : undefined
+      done(null, held ? undefined : text.subarray(at < 0 ? 0 : at + loginEnd.length + 1))
+    },
+    flush: done => done(null, held),
+  })
 }
 
 function endOf(channel: ClientChannel, link: SshLink): Running['ended'] {

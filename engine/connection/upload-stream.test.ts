@@ -99,6 +99,6 @@ test('reports a full disk', async () => {
   const mounted = 'mount -t tmpfs -o size=4m none "$0" && exec "$@"'
   const full = connectLocal('here', { wrapper: ['unshare', '-m', 'sh', '-c', mounted, folder] })
   await expect(put(full, Buffer.alloc(8_000_000))).rejects.toMatchObject({
-    failure: { code: 'upload-failed', cause: expect.stringMatching(/^dd: .*No space left on device$/) },
+    failure: { code: 'upload-failed', cause: 'No space left on device' },
   })
 })

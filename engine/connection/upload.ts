@@ -136,13 +136,16 @@ function asStream([file, ...others]: readonly [UploadEntry, ...UploadEntry[]], g
 
 export function uploadFailed(result: ExecResult, host: string, path: string): AndamioError {
   const stderr = lastLines(result.stderr)
+  // tar does not name the cause of a short write.
+  const isFull = /No space left on device|Wrote only \d+ of \d+ bytes/.test(result.stderr)
+  const fix = isFull ? sh`Free some space on ${host}; df -h ${dirname(path)} shows the disk.` : 'Fix the cause above.'
   return new AndamioError({
     code: 'upload-failed',
     message: `${path} could not be written on ${host}`,
     place: `${host}:${path}`,
-    cause: stderr.at(-1) ?? `it ended with status ${result.code}`,
+    cause: isFull ? 'No space left on device' : (stderr.at(-1) ?? `it ended with status ${result.code}`),
     stderr,
-    next: 'Fix the cause above. The file at this path is unchanged.',
+    next: `${fix} The file at this path is unchanged.`,
   })
 }
 

@@ -72,7 +72,10 @@ const unfinished = (host: string, limitSeconds: number, stage: string): AndamioE
  */
 async function gatherFacts(connection: Connection): Promise<HostFacts> {
   const [answer] = await askHost(connection, [{ script: factsScript, timeoutSeconds: 20 }])
-  if (!answer) throw noFacts(connection.host, 'the answer was incomplete', '')
+  if (!answer) {
+    const { stdout, stderr } = await connection.exec('true', { reads: true, timeoutSeconds: 20 })
+    throw noFacts(connection.host, 'the answer was incomplete', `${stdout}${stderr}`)
+  }
   try {
     return readFacts(answer)
   } catch (error) {
@@ -88,6 +91,6 @@ function noFacts(host: string, cause: string, stderr: string): AndamioError {
     place: host,
     cause,
     ...(lines.length > 0 ? { stderr: lines } : {}),
-    next: `Check what its login prints: run sh -c 'uname -a' there over ssh; nothing else may appear.`,
+    next: `Check that the login user may run commands: ssh to it with the command sh -c 'uname -a'.`,
   })
 }

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Event } from './events.ts'
 import { findingsReporter } from './failures.ts'
+import { reportersFor } from './reporters.ts'
 import { Sink } from './samples/sink.ts'
 
 const at = '2026-01-12T09:00:00.000Z'
@@ -38,4 +39,19 @@ it('counts the problems found before an interrupt', () => {
   expect(verdict(looked(false), ended(130))).toBe(
     'Interrupted: not everything was checked; 1 thing would stop an up; 0 checks passed, 5.4 s.',
   )
+})
+
+it.each([false, true])('lets no output of a host become a command of GitHub Actions, with json %s', async json => {
+  const output = ['first', '::notice::second', '\u00a0::add-mask::x', 'see ##[error]third']
+  const failure = { code: 'command-failed', message: 'It failed', stderr: output }
+  const [stdout, stderr] = [new Sink(), new Sink()]
+  const options = { json, verbose: false, diff: false, profile: false }
+  for (const reporter of await reportersFor(options, { stdout, stderr, env: { GITHUB_ACTIONS: 'true' } })) {
+    reporter.on({ type: 'notice', at, level: 'info', shown: true, text: output.join('\n') })
+    reporter.on({ ...ended(70), failure } as Event)
+  }
+  const log = `${stdout.text}${stderr.text}`
+  expect(log).toContain('\\::notice::second')
+  expect(log.split('\n').filter(line => /^\s*::|##\[/.test(line))).toEqual(['::error title=command-failed::It failed'])
+  if (json) expect(JSON.parse(stdout.text.split('\n')[0] ?? '').text).toBe(output.join('\n'))
 })

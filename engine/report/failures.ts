@@ -18,10 +18,16 @@ export function failureText(
   env: Readonly<Record<string, string | undefined>>,
 ): string {
   const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
-  const lines = [...failureBlock({ where: '', failure: harmless(failure) }, look)]
-  if (env.GITHUB_ACTIONS === 'true') lines.push(annotation('error', failure))
-  return `${lines.join('\n')}\n`
+  const text = `${failureBlock({ where: '', failure: harmless(failure) }, look).join('\n')}\n`
+  return env.GITHUB_ACTIONS === 'true' ? `${escapeCommands(text)}${annotation('error', failure)}\n` : text
 }
+
+/** GitHub's runner obeys `::NAME::` after any indentation, and the older `##[NAME]` anywhere in a line. */
+const escapeCommands = (text: string): string => text.replace(/^([^\S\n]*)::/gm, '$1\\::').replaceAll('##[', '##\\[')
+
+/** For a log of GitHub Actions: nothing that is written to it, such as a host's output, becomes a workflow command. */
+export const withoutCommands = (stream: Output): Output =>
+  Object.create(stream, { write: { value: (text: string) => stream.write(escapeCommands(text)) } })
 
 const escapeData = (text: string) => text.replace(/%/g, '%25').replace(/\r/g, '%0D').replace(/\n/g, '%0A')
 const escapeProperty = (text: string) => escapeData(text).replace(/:/g, '%3A').replace(/,/g, '%2C')

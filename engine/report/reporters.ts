@@ -1,6 +1,6 @@
 import { differencesAsFailures, driftReporter } from './drift.ts'
 import type { Event, Json, Reporter } from './events.ts'
-import { failureText, findingsReporter, githubReporter, type Output } from './failures.ts'
+import { failureText, findingsReporter, githubReporter, type Output, withoutCommands } from './failures.ts'
 import { refuseUnwritable } from './file.ts'
 import { jsonReporter } from './json.ts'
 import { junitReporter } from './junit.ts'
@@ -35,7 +35,8 @@ export interface Surroundings {
 export async function reportersFor(options: ReportOptions, { stdout, stderr, env }: Surroundings): Promise<Reporter[]> {
   // Ignore EPIPE here, e.g. of `| head`: the caller decides whether the run ends.
   for (const output of [stdout, stderr]) output.on('error', () => undefined)
-  const stream = options.json ? stderr : stdout
+  const plain = options.json ? stderr : stdout
+  const stream = env.GITHUB_ACTIONS === 'true' ? withoutCommands(plain) : plain
   const tty = Boolean(stream.isTTY) && env.TERM !== 'dumb' && !env.CI
   const { verbose, diff, profile } = options
   const pretty = () => prettyReporter({ stream, tty, verbose, diff, profile, ...widthOf(stream, stderr) })

@@ -29,7 +29,7 @@ export type RunOptions = {
 
 /**
  * Runs commands and writes files on one host. Scripts run as root under `set -eu`, one at a time per host: a lock makes
- * a new run wait for commands that a killed run left behind.
+ * a new run wait for the commands of a killed run. It is released when the script ends, whatever that has started.
  */
 export interface HostShell {
   readonly host: string

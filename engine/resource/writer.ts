@@ -66,8 +66,9 @@ export class HostWriterOverSsh implements HostWriter {
     if (isLarge) await this.upload(file)
     const began = performance.now()
     const ends = this.#parts.begins?.(what)
+    const text = thenUnlock(script)
     const result = await this.#guarded<ExecResult & { readonly isInPlace?: boolean }>(guard =>
-      file && !isLarge ? this.#putAndRun(file, script, guard, options) : this.#run(script, guard, options),
+      file && !isLarge ? this.#putAndRun(file, text, guard, options) : this.#run(text, guard, options),
     ).finally(ends)
     if (file && result.isInPlace === false) throw uploadFailed(result, this.host, file.path)
     if (result.code !== 0) throw this.#failed(result, what, (performance.now() - began) / 1000)
@@ -229,16 +230,38 @@ const fenceFile = '/var/lib/andamio/fence'
 /** Time that a command waits for the lock: short, because a sent command cannot be cancelled. */
 const lockTrySeconds = 1
 
-/** Takes the lock, or names its holder and exits with a marker that no other command prints. */
+/**
+ * Takes the lock, or names its holder and exits with a marker that no other command prints. A daemon may have the file
+ * open without holding the lock.
+ */
 const takeLock = sh`exec 9>>${raw(lockFile)}
 if ! flock -w ${lockTrySeconds} 9; then
   for process in /proc/[0-9]*; do
-    if [ "$process/fd/9" -ef ${lockFile} ] && [ "$process" != "/proc/$$" ]; then
+    if [ "$process/fd/9" -ef ${lockFile} ] && grep -qs ^lock: "$process/fdinfo/9"; then
       read -r name <"$process/comm"; echo "andamio: host locked by process \${process#/proc/} ($name)" >&2; exit 75
     fi
   done
   echo 'andamio: host locked by a process that has just ended' >&2; exit 75
 fi`
+
+/** Releases the lock when only zombies are left of the process group `$0`. */
+const unlockAfterGroup = 'while grep -qs ") [^Z] [0-9]* $0 " /proc/[0-9]*/stat; do sleep 0.2; done; flock -u 9'
+
+/**
+ * Runs `script`, then releases the lock: a daemon that it has started has inherited the descriptor, and would hold the
+ * lock for ever. After a timeout, the lock stays until the command's process group has ended, which a daemon has left.
+ */
+const thenUnlock = (script: string): string => `${sh`andamio_timed_out() {
+  read -r _ _ _ _ andamio_group _ </proc/$$/stat
+  setsid sh -c ${unlockAfterGroup} "$andamio_group" </dev/null >/dev/null 2>&1 &
+  exit 143
+}
+trap andamio_timed_out TERM; set +e`}
+(
+set -e
+${script}
+)
+andamio_status=$?; flock -u 9; exit $andamio_status`
 
 /** Waits for the lock, for a limited time. It changes nothing, so the wait can be interrupted. */
 const waitForLock = { script: sh`flock -w 15 ${lockFile} true || :`, timeoutSeconds: 30 }
@@ -258,7 +281,7 @@ fi`
 
 /**
  * Shell text at the start of every command that writes, under `set -eu`. It holds the host's lock on descriptor 9, as
- * do all its foreground processes, so that the apt or kubeadm of a killed run is waited for. With a permit it also
+ * do all its processes, so that the apt or kubeadm of a killed run is waited for. With a permit it also
  * refuses commands that are too late or come from a run that another has replaced.
  */
 export const guard = (permit: HostPermit | undefined): string => takeLock + (permit ? askFence(permit) : '')

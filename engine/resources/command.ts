@@ -4,6 +4,7 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
+import { withOwnOutput } from '../shell/own-output.ts'
 import { quote } from '../shell/quote.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
@@ -52,7 +53,10 @@ export type CommandOptions = Common &
 
 type Command = Resource<string | { readonly [key: string]: string }>
 
-/** A command, with a way to see that it has run. Use it only if no other resource fits. */
+/**
+ * A command, with a way to see that it has run. Use it only if no other resource fits. A process that it leaves behind
+ * keeps running, and its output is discarded.
+ */
 export function command(options: CommandOptions): Command {
   const { id, run, env = {}, after, alters } = options
   if (id === undefined || run === undefined) throw new TypeError('a command needs the options id and run')
@@ -142,8 +146,7 @@ function definitionOf({ run, user, cwd, env = {}, stdin = '' }: Common): string 
   return sha256(JSON.stringify([run, user, cwd, names, hashes]))
 }
 
-/** Joins errors and output in the order in which they were printed. */
-const scriptOf = (options: Common): string => `(\n${inContext(options, options.run)}\n) 2>&1`
+const scriptOf = (options: Common): string => withOwnOutput(inContext(options, options.run))
 
 /** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
 function inContext({ user, cwd, env = {} }: Common, script: string): string {

@@ -91,7 +91,7 @@ git update-ref ${deployed} HEAD
 git remote set-url origin ${repository} 2>/dev/null || git remote add origin ${repository}`
       const script = sh`umask 022
 [ -d ${path} ] || { mkdir -p -- ${path}; chown -h -- ${`${user}:`} ${path}; }
-${raw(asUser(user, checkOut))} 9>&-`
+${raw(asUser(user, checkOut))}`
       await on.run(script, { what: `check out ${ref} of ${repository}`, timeoutSeconds: 1800 })
     },
   }

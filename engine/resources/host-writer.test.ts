@@ -157,6 +157,14 @@ describe('a script after a file', () => {
   })
 })
 
+it('names a full disk, and keeps the old file', async () => {
+  await root().sh('mkdir -p /mnt/full; mount -t tmpfs -o size=100k none /mnt/full; echo old >/mnt/full/f')
+  await expect(root().writer.upload({ ...file('', 'y'.repeat(300_000)), path: '/mnt/full/f' })).rejects.toMatchObject({
+    failure: { cause: 'No space left on device', next: expect.stringContaining('df -h /mnt/full') },
+  })
+  expect(await root().sh('ls -A /mnt/full; cat /mnt/full/f')).toBe('f\nold')
+})
+
 it("also holds the host's lock while a file is written", async () => {
   const connection = root().connection
   await root().sh('mkfifo /run/held')

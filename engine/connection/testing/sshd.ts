@@ -13,11 +13,12 @@ export interface Sshd {
   close(): Promise<void>
 }
 
-/** Starts a real OpenSSH server on a loopback port that accepts `user`'s key for root. */
+/** Starts a real OpenSSH server on a loopback port, which accepts `user`'s key. `wrapper` is a prefix of its command. */
 export async function startSshd(
   folder: string,
   keys: { readonly host: readonly KeyPair[]; readonly user: KeyPair },
   settings: readonly string[] = [],
+  wrapper: readonly string[] = [],
 ): Promise<Sshd> {
   mkdirSync('/run/sshd', { recursive: true }) // for sshd's privilege separation; usually its unit file creates it
   const port = await findFreePort()
@@ -39,7 +40,8 @@ export async function startSshd(
   ]
   const configFile = join(folder, `sshd_config-${port}`)
   writeFileSync(configFile, `${config.join('\n')}\n`)
-  const server = spawn('/usr/sbin/sshd', ['-D', '-e', '-f', configFile], { stdio: ['ignore', 'ignore', 'pipe'] })
+  const [program = '', ...args] = [...wrapper, '/usr/sbin/sshd', '-D', '-e', '-f', configFile]
+  const server = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let log = ''
   server.stderr.on('data', chunk => {
     log += String(chunk)

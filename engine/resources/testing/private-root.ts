@@ -57,6 +57,11 @@ class PrivateRoot {
     return new PrivateRoot(connection, writer, waits, keeper, scratch)
   }
 
+  /** Prefix for a program that has these files, but this machine's network. */
+  get withItsFiles(): readonly string[] {
+    return ['nsenter', '--target', String(this.#keeper.pid), '--mount']
+  }
+
   /** Runs a script unchanged and returns its output; fails with its stderr. */
   async sh(script: string): Promise<string> {
     const { code, stdout, stderr } = await this.connection.exec('sh -eus', { stdin: script, timeoutSeconds: 60 })

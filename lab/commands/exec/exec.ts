@@ -5,6 +5,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { exitOf, failureOf, stopIfFailed } from '../../../engine/play/stop.ts'
 import { asUser } from '../../../engine/shell/as-user.ts'
+import { withOwnOutput } from '../../../engine/shell/own-output.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 
 interface Result {
@@ -29,7 +30,7 @@ export function exec(
   if (!/^[1-9]\d{0,5}$/.test(timeout))
     throw usageError({ message: `--timeout ${timeout}: expected a whole number of seconds` })
   const line = words.length === 1 ? words.join('') : words.map(quote).join(' ')
-  const script = `exec 2>&1\n${user === undefined ? line : asUser(user, `set +eu\n${line}`)}`
+  const script = withOwnOutput(user === undefined ? `exec sh -c ${quote(line)}` : asUser(user, `set +eu\n${line}`))
   return defineStep({
     title: 'Run a command',
     async perform(run: Run): Promise<void> {
@@ -75,7 +76,8 @@ async function runOn(run: Run, host: string, script: string, timeoutSeconds: num
       signal: run.signal,
     })
     const truncated = stdout.length < maxOutputBytes ? '' : ', last MiB of the output'
-    return { host, code, status: `${signal ?? `exit ${code}`}${truncated}`, output: stdout.toString('utf8') }
+    const output = stdout.toString('utf8').replace(/\n$/, '')
+    return { host, code, status: `${signal ?? `exit ${code}`}${truncated}`, output }
   } catch (error) {
     run.signal.throwIfAborted()
     const failure = failureOf(error)
