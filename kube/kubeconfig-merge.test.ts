@@ -82,6 +82,23 @@ test.each([
   expect(read('config')).toBe(text)
 })
 
+test.runIf(needs('kubectl')).each([
+  ['a final ---', `${configOf('work')}---\n`, 'utf8'],
+  ['a second document', `${configOf('work')}---\n${configOf('ignored')}`, 'utf8'],
+  ['repeated keys, as after cat', configOf('ignored') + configOf('work'), 'utf8'],
+  ['UTF-16', `\ufeff${configOf('work').replaceAll('\n', '\r\n')}`, 'utf16le'],
+  ['a merge key', configOf('work').replace('- name: work', '- <<: { name: work }'), 'utf8'],
+] as const)('merges into a file with %s, as kubectl reads it, and keeps the rest', async (_, text, encoding) => {
+  const kubectl = async (args: string) => (await promisify(execFile)('kubectl', ['config', ...args.split(' ')])).stdout
+  writeFileSync(path('config'), text, encoding)
+  expect(await labIn('state').add()).toMatchObject({ previous: 'work' })
+  expect(await kubectl('get-contexts -o name')).toBe('andamio-lab\nwork\n')
+  expect(await kubectl('view --minify')).toContain('127.0.0.1:2')
+  await labIn('state').remove(path('config'))
+  const expected = text.replace('\ufeff', '').replaceAll('\r', '')
+  expect(read('config')).toBe(expected.replace('current-context: work', 'current-context: andamio-lab'))
+})
+
 test("respects kubectl's lock", async () => {
   writeFileSync(path('config.lock'), '')
   await expect(labIn('state').add()).rejects.toMatchObject({

@@ -5,7 +5,7 @@ import { access, chown, constants, mkdir, rm, writeFile } from 'node:fs/promises
 import { homedir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { type Document, isSeq, parse, parseDocument } from 'yaml'
+import { type Document, isSeq, parse, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { AndamioError, usageError } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
@@ -137,20 +137,55 @@ function append(document: Document, list: List, entry: object): void {
   else document.set(list, document.createNode([entry]))
 }
 
-function read(path: string): { readonly text: string; readonly document: Document; readonly config: Config } {
+const largestMiB = 16
+
+interface KubeconfigFile {
+  readonly text: string
+  readonly document: Document
+  readonly config: Config
+  /** The text of further YAML documents, which kubectl ignores. */
+  readonly rest: string
+}
+
+/** Accepts what kubectl does: also UTF-16, merge keys, and repeated keys, of which the last one counts. */
+function read(path: string): KubeconfigFile {
   try {
-    const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined
-    if (exists && !statSync(path).isFile()) throw new Error('it is not a regular file')
-    const text = exists ? readFileSync(path, 'utf8') : ''
-    const document = parseDocument(text.trim() === '' ? 'apiVersion: v1\nkind: Config\n' : text)
-    // The parser's message would quote the line, which may hold a token.
+    const stats = lstatSync(path, { throwIfNoEntry: false }) && statSync(path)
+    if (stats && !stats.isFile()) throw new Error('it is not a regular file')
+    if (stats && stats.size > largestMiB * 2 ** 20) throw new Error(`it is larger than ${largestMiB} MiB`)
+    const bytes = stats ? readFileSync(path) : Buffer.alloc(0)
+    const text = new TextDecoder({ fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]).decode(bytes)
+    const source = text.trim() === '' ? 'apiVersion: v1\nkind: Config\n' : text
+    const document = parseDocument(source, { uniqueKeys: false, merge: true, prettyErrors: false })
+    const second = document.errors.find(({ code }) => code === 'MULTIPLE_DOCS')
+    document.errors = document.errors.filter(error => error !== second)
+    // The parser's message may quote a token.
     const [error] = document.errors
-    if (error) throw new Error(`line ${error.linePos?.[0].line} is not valid YAML`)
+    if (error) throw new Error(`line ${text.slice(0, error.pos[0]).split('\n').length} is not valid YAML`)
     const config = schema.safeParse(document.toJS() ?? {}).data
     if (!config) throw new Error('it is not a kubeconfig')
-    return { text, document, config }
+    return { text, document, config, rest: second ? text.slice(second.pos[0]) : '' }
   } catch (error) {
     throw unusable(path, error)
+  }
+}
+
+/** Takes out the keys that a later one repeats, so that an edit finds the one that counts. The result puts them back. */
+function hideRepeatedKeys(document: Document): () => void {
+  const restores: (() => void)[] = []
+  visit(document, {
+    Map(_, map) {
+      const { items } = map
+      const counting = new Set(new Map(items.map(pair => [String(pair.key), pair])).values())
+      if (counting.size === items.length) return
+      map.items = items.filter(pair => counting.has(pair))
+      restores.push(() => {
+        map.items = [...new Set([...items, ...map.items])]
+      })
+    },
+  })
+  return () => {
+    for (const restore of restores) restore()
   }
 }
 
@@ -173,15 +208,18 @@ async function edit(path: string, change: (document: Document, config: Config) =
       throw unusable(path, error, error.code === 'EEXIST' ? `If no kubectl is running, remove ${lock}.` : undefined)
     })
   try {
-    const { text, document, config } = read(path)
+    const { text, document, config, rest } = read(path)
     if (text.startsWith('# Written by andamio'))
       throw unusable(path, new Error('it belongs to one lab, and is overwritten'), 'Run `unset KUBECONFIG` first.')
+    const restoreKeys = hideRepeatedKeys(document)
     change(document, config)
+    restoreKeys()
     const before = statSync(path, { throwIfNoEntry: false })
     const target = before ? realpathSync(path) : path
     if (before) await access(target, constants.W_OK)
     const yaml = { lineWidth: 0, indentSeq: /^(clusters|contexts):\r?\n +- /m.test(text) }
-    await writePrivateFile(target, /^\s*\{/.test(text) ? JSON.stringify(document, null, 2) : document.toString(yaml))
+    const edited = /^\s*\{/.test(text) ? `${JSON.stringify(document, null, 2)}\n` : document.toString(yaml)
+    await writePrivateFile(target, edited + rest)
     if (before && process.getuid?.() === 0) await chown(target, before.uid, before.gid)
   } catch (error) {
     throw error instanceof AndamioError ? error : unusable(path, error)

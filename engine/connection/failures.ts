@@ -29,6 +29,12 @@ export function commandTimeout(
   })
 }
 
+/** Advice if sudo has refused because of `requiretty`: our sessions have no terminal. */
+export const adviseOnTerminal = (stderr: string, host: string, user: string): string | undefined =>
+  stderr.includes('must have a tty')
+    ? `Log in as root, or add the line "Defaults:${user} !requiretty" to /etc/sudoers.d on ${host}.`
+    : undefined
+
 export function noSudo(host: string, user: string, stderr: string): AndamioError {
   return new AndamioError(
     {
@@ -36,7 +42,9 @@ export function noSudo(host: string, user: string, stderr: string): AndamioError
       message: `${user} may not become root on ${host} without a password`,
       place: host,
       cause: stderr.trim().split('\n').at(0) ?? 'sudo refused',
-      next: `Set sudoPassword in the inventory (docs/guides/static.md), log in as root, or give ${user} the rule "${user} ALL=(ALL) NOPASSWD: ALL" in /etc/sudoers.d on ${host}.`,
+      next:
+        adviseOnTerminal(stderr, host, user) ??
+        `Set sudoPassword in the inventory (docs/guides/static.md), log in as root, or give ${user} the rule "${user} ALL=(ALL) NOPASSWD: ALL" in /etc/sudoers.d on ${host}.`,
     },
     exitCode.unreachable,
   )

@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
-import { lastLines, unlessAborted } from './failures.ts'
+import { adviseOnTerminal, lastLines, unlessAborted } from './failures.ts'
 import type { Running } from './running-command.ts'
 
 const answerSeconds = 30
@@ -84,7 +84,9 @@ export class PasswordSudo {
         message: `sudo on ${this.#host} did not let ${this.#user} become root`,
         place: this.#host,
         cause,
-        next: `Check sudoPassword in the inventory, and that ${this.#user} may run any command with sudo.`,
+        next:
+          adviseOnTerminal(cause, this.#host, this.#user) ??
+          `Check sudoPassword in the inventory, and that ${this.#user} may run any command with sudo.`,
       },
       exitCode.unreachable,
     )

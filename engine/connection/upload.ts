@@ -138,7 +138,7 @@ export function uploadFailed(result: ExecResult, host: string, path: string): An
   const stderr = lastLines(result.stderr)
   // tar does not name the cause of a short write.
   const isFull = /No space left on device|Wrote only \d+ of \d+ bytes/.test(result.stderr)
-  const fix = isFull ? sh`Free some space on ${host}; df -h ${dirname(path)} shows the disk.` : 'Fix the cause above.'
+  const fix = isFull ? `Free some space: df -h ${quote(dirname(path))} shows the disk.` : 'Fix the cause above.'
   return new AndamioError({
     code: 'upload-failed',
     message: `${path} could not be written on ${host}`,

@@ -1,4 +1,4 @@
-/** What a command leaves behind and what a login prints, with a real sshd: as root, and as a user with sudo. */
+/** What a command leaves behind, and odd logins, with a real sshd: as root, and as a user with sudo. */
 import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
@@ -145,4 +145,12 @@ sed -i -E '/^(root|ana):/s,[^:]*$,/srv/t/shell,' /etc/passwd`)
       failure: { code: 'no-facts', stderr: ['Please log in as ubuntu.'] },
     })
   })
+})
+
+it('a sudo that requires a terminal is named, with the line that lifts it (ansible#13487)', async () => {
+  const run = async () => runCommand(await connect('ana'), 'id -u')
+  await root().sh('echo Defaults requiretty >/etc/sudoers.d/tty')
+  const { failure } = await run().catch(error => error)
+  await root().sh(sh`echo ${/"(.*)"/.exec(failure.next)?.[1] ?? ''} >>/etc/sudoers.d/tty`)
+  expect(await run()).toBe('0')
 })

@@ -1,8 +1,9 @@
 import type { Json } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Absent, absent, type Present, present, type Resource } from '../resource/resource.ts'
+import { asUser } from '../shell/as-user.ts'
 import type { Secret } from '../shell/secret.ts'
-import { sh } from '../shell/sh.ts'
+import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, type Wish } from './content.ts'
 import { checkName, checkPath } from './names.ts'
 import type { Lack } from './obstacles.ts'
@@ -41,12 +42,26 @@ const accounts = <S extends UserState | GroupState>(
       ...[heading('passwd'), sh`cat /etc/passwd || exit`, heading('group'), sh`cat /etc/group || exit`],
       ...[heading('missing'), prerequisitesScript(needed.filter(key => key.startsWith('group '))), ':'],
       ...needed.filter(key => key.startsWith('password ')).map(storedHashScript),
+      ...(needed.includes('processes') ? [heading('processes'), processesScript] : []),
     ].join('\n'),
   parse,
 })
 
 const storedHashScript = (key: string): string =>
   `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length).replaceAll('.', '[.]')}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
+
+/** Like usermod and userdel, it ignores processes with another root directory, such as those of containers. */
+const processesScript = sh`set --; for process in /proc/[0-9]*; do [ ! "$process/root" -ef / ] || set -- "$@" "$process/status"; done
+grep -sE '^(Name|Uid):' "$@" /dev/null; :`
+
+/** The obstacle of a process that runs as the user. */
+function findProcess(output: string, name: string, uid: string): readonly Lack[] {
+  const processes = section(output, 'processes').matchAll(
+    /^\/proc\/(\d+)\/status:Name:\t(.*)\n.*:Uid:\t(\d+\t\d+\t\d+)/gm,
+  )
+  const [, pid, program] = [...processes].find(([, , , uids]) => uids?.split('\t').includes(uid)) ?? []
+  return pid ? [{ kind: 'idle-user', id: name, detail: `process ${pid} (${program})` }] : []
+}
 
 interface Entry {
   readonly name: string
@@ -75,13 +90,18 @@ const groupProbe = (
     return { ...(gid === undefined ? absent : present({ gid: Number(gid) })), ...(lacks.length > 0 && { lacks }) }
   })
 
-/** Also reports which of the groups in `needed` the host does not have, and for a missing user the `namesakeGid`. */
-const userProbe = (
-  name: string,
-  needed: readonly string[] = [],
-  password?: Password,
-  declaredUid?: number,
-): HostProbe<UserState> => {
+interface UserQuestions {
+  /** Groups that the host must have. */
+  readonly needed?: readonly string[]
+  readonly password?: Password | undefined
+  readonly uid?: number | undefined
+  /** Whether the change from this state needs a user without processes. */
+  readonly needsIdle?: ((state: UserState) => boolean) | undefined
+}
+
+/** For a missing user, it also reports the `namesakeGid`. */
+const userProbe = (name: string, questions: UserQuestions): HostProbe<UserState> => {
+  const { needed = [], password, uid: declaredUid, needsIdle } = questions
   const keys = needed.map(group => `group ${group}`)
   const parse: HostProbe<UserState>['parse'] = output => {
     const found = entries(output, 'passwd').find(entry => entry.name === name)
@@ -93,14 +113,15 @@ const userProbe = (
     const missing = lacks.length > 0 && { lacks }
     const namesakeGid = groups.find(entry => entry.name === name)?.fields[1]
     if (!found) return { ...absent, ...missing, ...(namesakeGid && { namesakeGid }) }
-    const [, uid, gid = '', comment, home = '', shell = ''] = found.fields
+    const [, uid = '', gid = '', comment, home = '', shell = ''] = found.fields
     const group = groups.find(entry => entry.fields[1] === gid)?.name ?? gid
     const further = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
     const state = { uid: Number(uid), group, home, shell, groups: further.sort(), ...(comment && { comment }) }
     const login = password && { hasPassword: password.matches(section(output, `password ${name}`)) }
-    return { ...present({ ...state, ...login }), ...missing }
+    const busy = needsIdle?.(state) ? findProcess(output, name, uid) : []
+    return { ...present({ ...state, ...login }), ...missing, ...(busy.length > 0 && { lacks: [...lacks, ...busy] }) }
   }
-  return accounts(parse, password ? [...keys, `password ${name}`] : keys)
+  return accounts(parse, [...keys, ...(password ? [`password ${name}`] : []), ...(needsIdle ? ['processes'] : [])])
 }
 
 export interface GroupOptions {
@@ -120,6 +141,10 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     id: name,
     probe: groupProbe(name, output => takenId(entries(output, 'group'), name, 'gid', gid)),
     refuse: (is, will) => prerequisiteMissing(`group ${name}`, is.lacks, will),
+    warnings: (is, changes) =>
+      is.is === 'present' && changes.length > 0
+        ? [`The files of the group ${name} keep the gid ${is.state.gid}. Give them the new one with permissions().`]
+        : [],
     diff: is => {
       if (is.is === 'absent') return compare({ gid: gid ?? 'chosen by the host' }, {})
       return gid === undefined ? [] : compare({ gid }, is.state)
@@ -152,15 +177,18 @@ export function groupAbsent(name: string): Resource<GroupState> {
   }
 }
 
-/** GID_MIN of login.defs(5). */
-const firstUserGid = 1000
+/** UID_MIN and GID_MIN of login.defs(5). */
+const firstUserId = 1000
 
 export interface UserOptions {
   readonly name: string
   readonly uid?: number
   /** Name of the primary group, which must exist; default: the one with the user's name, created if it is missing. */
   readonly group?: string
-  /** Created with the user, unless it is a system user. Default `/home/NAME`. */
+  /**
+   * Default `/home/NAME`. Created, unless it is a system user. After a change, files stay in the old home, and a home
+   * that is created gets a copy of the authorized keys.
+   */
   readonly home?: string
   /** Default `/usr/sbin/nologin` for a system user, else `/bin/sh`. */
   readonly shell?: string
@@ -176,7 +204,10 @@ export interface UserOptions {
   readonly system?: boolean
 }
 
-/** A user account; without a password, it can log in only with a key. Settings that are not given stay as they are. */
+/**
+ * A user account; without a password, it can log in only with a key. Settings that are not given stay as they are.
+ * Its uid and home cannot change while it has processes.
+ */
 export function user(options: UserOptions): Resource<UserState> {
   const { name, uid, group, home, shell, comment, groups = [], system = false } = options
   if (comment !== undefined) checkName('comment without a colon', comment, /^[^:\n]+$/)
@@ -206,12 +237,20 @@ export function user(options: UserOptions): Resource<UserState> {
   return {
     kind: 'user',
     id: name,
-    probe: userProbe(name, [...(group === undefined ? [] : [group]), ...groups], password, uid),
-    // On Ubuntu, the group admin may use sudo.
-    warnings: is =>
-      !system && group === undefined && 'namesakeGid' in is && Number(is.namesakeGid) < firstUserGid
+    probe: userProbe(name, {
+      needed: [...(group === undefined ? [] : [group]), ...groups],
+      password,
+      uid,
+      needsIdle:
+        (uid ?? home) === undefined ? undefined : state => differs(uid, state.uid) || differs(home, state.home),
+    }),
+    warnings: is => {
+      if (is.is === 'present') return changeWarnings(options, is.state)
+      // On Ubuntu, the group admin may use sudo.
+      return !system && group === undefined && 'namesakeGid' in is && Number(is.namesakeGid) < firstUserId
         ? [`The user ${name} gets the rights of the system group ${name}. To avoid that, declare another group.`]
-        : [],
+        : []
+    },
     diff: is => {
       const after = newPassword(is)?.digest()
       const before = is.is === 'present' ? 'different' : null
@@ -226,9 +265,7 @@ export function user(options: UserOptions): Resource<UserState> {
         ...(group !== undefined ? [] : 'namesakeGid' in is ? ['--gid', name] : ['--user-group']),
         ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
       ]
-      const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
-      const script =
-        is.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : sh`usermod ${settings} ${more} -- ${name}`
+      const script = is.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : modifyScript(options, is.state)
       if (changes(is).length > 0)
         await on.run(script, { what: `${is.is === 'absent' ? 'add' : 'change'} user ${name}` })
       const hash = newPassword(is)?.hash().reveal()
@@ -236,6 +273,56 @@ export function user(options: UserOptions): Resource<UserState> {
         await on.run('chpasswd --encrypted', { what: `set the password of ${name}`, stdin: `${name}:${hash}\n` })
     },
   }
+}
+
+const differs = <T>(declared: T | undefined, found: T): declared is T => declared !== undefined && declared !== found
+
+const getsHome = ({ system }: UserOptions, { uid }: UserState): boolean => !system && uid >= firstUserId
+
+/** Names only what differs: some versions of usermod refuse a busy user for the flag alone. */
+function modifyScript(options: UserOptions, found: UserState): string {
+  const { name, home, groups = [] } = options
+  const changed = (key: 'uid' | 'group' | 'home' | 'shell' | 'comment') =>
+    options[key] === found[key] ? undefined : options[key]
+  const settings = flags({
+    '--uid': changed('uid'),
+    '--gid': changed('group'),
+    '--home': changed('home'),
+    '--shell': changed('shell'),
+    '--comment': changed('comment'),
+  })
+  const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
+  const usermod = sh`usermod ${settings} ${more} -- ${name}`
+  return differs(home, found.home) && getsHome(options, found)
+    ? `${newHomeScript(name, home, found.home)}\n${usermod}`
+    : usermod
+}
+
+/** The keys are copied as the user, who could otherwise lead root to any file by a link. */
+function newHomeScript(name: string, home: string, old: string): string {
+  const copyKeys = sh`[ -r .ssh/authorized_keys ] || exit 0
+umask 077; mkdir ${`${home}/.ssh`}; cp .ssh/authorized_keys ${`${home}/.ssh/`}`
+  return sh`if [ ! -e ${home} ]; then
+  (umask 022; mkdir -p -m "$(stat -Lc %a -- ${old} 2>/dev/null || echo 700)" -- ${home})
+  chown -h -- ${`${name}:`} ${home}
+  ${raw(asUser(name, copyKeys))}
+fi`
+}
+
+/** What usermod changes or leaves out on its own. */
+function changeWarnings(options: UserOptions, found: UserState): readonly string[] {
+  const { name, uid, group, home } = options
+  const ids = [
+    ...(differs(uid, found.uid) ? [`uid ${found.uid}`] : []),
+    ...(differs(group, found.group) ? [`group ${found.group}`] : []),
+  ].join(' and ')
+  const newHome = getsHome(options, found) ? 'is created, with a copy of the authorized keys' : 'is not created'
+  return [
+    ...(ids ? [`Files in the home of ${name} get the new owner; those elsewhere keep the ${ids}.`] : []),
+    ...(differs(home, found.home)
+      ? [`The files of ${name} stay in ${found.home}. If ${home} is missing, it ${newHome}.`]
+      : []),
+  ]
 }
 
 function passwordOf({ password, passwordHash }: UserOptions): Password | undefined {
@@ -253,14 +340,15 @@ export interface UserAbsentOptions {
 }
 
 // The first signature lets it be given to `map`.
-/** Removes a user. By default its files stay, including its home. */
+/** Removes a user who has no processes. By default its files stay, including its home. */
 export function userAbsent(name: string): Resource<UserState>
 export function userAbsent(name: string, options?: UserAbsentOptions): Resource<UserState>
 export function userAbsent(name: string, { removeHome = false }: UserAbsentOptions = {}): Resource<UserState> {
   return {
     kind: 'user',
     id: checkAccount(name),
-    probe: userProbe(name),
+    probe: userProbe(name, { needsIdle: () => true }),
+    refuse: (is, will) => prerequisiteMissing(`user ${name}`, is.lacks, will),
     wish: { removeHome },
     diff: is => {
       if (is.is === 'absent') return []

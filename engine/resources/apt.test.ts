@@ -1,4 +1,4 @@
-import { beforeAll, expect, test, vi } from 'vitest'
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { Late } from '../resource/late.ts'
 import { type AnyResource, absent, present } from '../resource/resource.ts'
 import { aptGet } from './apt-get.ts'
@@ -147,6 +147,15 @@ test('the work of a killed dpkg is finished', async () => {
   expect(wish.diff(is, { change: () => false })).toEqual([{ attribute: 'andamio-tool', before, after: 'installed' }])
   await wish.apply(root().writer, is)
   expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
+})
+
+test('a package that was only unpacked is configured, though its script leaves a daemon (ansible#3421, ansible#7452)', async () => {
+  await root().sh(`mkdir -p /srv/daemon/DEBIAN; cd /srv/daemon
+sed 's/andamio-base/andamio-daemon/' ../andamio-base/DEBIAN/control >DEBIAN/control
+printf '#!/bin/sh\\nwhile [ -d /srv/daemon ]; do sleep 0.05; done &\\n' >DEBIAN/postinst; chmod 755 DEBIAN/postinst
+dpkg-deb --root-owner-group --build . ../daemon.deb; dpkg --unpack ../daemon.deb`)
+  onTestFinished(async () => void (await root().sh('rm -r /srv/daemon; dpkg --purge andamio-daemon')))
+  await obeysLaws(root(), { wish: aptPackages(['andamio-daemon']) })
 })
 
 test('packages that an installation would remove are named by the check, and by a run without `replaces`', async () => {

@@ -102,6 +102,10 @@ function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): rea
 const locateScript = sh`file=$(realpath -m "$HOME/.ssh/authorized_keys")
 [ -O "$file" ] && [ -w "\${file%/*}" ] || file=$(realpath -m "$HOME/.ssh")/authorized_keys`
 
+/** Prints `! HOME` if the user has none, and cannot create it. */
+const readScript = sh`[ -d "$HOME" ] || [ "$(id -u)" = 0 ] || [ -w "\${HOME%/*}/" ] || { printf '! %s' "$HOME"; exit 0; }
+${raw(locateScript)}; [ ! -e "$file" ] || { base64 -w 0 "$file"; printf ' %s' "$file"; }`
+
 const writeScript = sh`umask 077; mkdir -p "$HOME/.ssh"; ${raw(locateScript)}
 read -r expected
 ${raw(keepAttributes)}
@@ -115,11 +119,12 @@ const keysProbe = (user: string): HostProbe<AuthorizedKeysState> => ({
   of: 'host',
   keys: [],
   script: () => sh`getent passwd ${user} >/dev/null || exit 0
-found=$( ${raw(asUser(user, `${locateScript}; [ ! -e "$file" ] || { base64 -w 0 "$file"; printf ' %s' "$file"; }`))} ) || exit
-[ -n "$found" ] || exit 0
+found=$( ${raw(asUser(user, readScript))} ) || exit
+case $found in (''|!*) printf %s "$found"; exit 0 ;; esac
 printf '%s\n' "$found"; export real="\${found#* }"
 [ -r "$real" ] && { [ -w "$real" ] || ${raw(asUser(user, '[ ! -w "$real" ]'))}; } || exit 0${raw(batchScript('"$real"'))}`,
   parse: output => {
+    if (output.startsWith('! ')) return { ...absent, lacks: [{ kind: 'directory', id: output.slice(2) }] }
     const [, content, path = '', rest = ''] = /^(\S+) (.*)\n?([\s\S]*)/.exec(output) ?? []
     if (!content) return absent
     const file = rest === '' ? null : readPath(rest, path)

@@ -5,11 +5,11 @@ import { absent } from '../resource/resource.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { directory } from './directory.ts'
 import { directoryAbsent } from './directory-absent.ts'
-import { fileAbsent } from './file.ts'
+import { file, fileAbsent } from './file.ts'
 import { folder } from './folder.ts'
 import { answerOf, obeysLaws } from './testing/laws.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
-import { refusalOf, runAsPredicted } from './testing/run-list.ts'
+import { refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
 const root = usePrivateRoot()
 const nothing = { change: () => false }
@@ -89,4 +89,17 @@ test('hundreds of files are probed in batches, whatever their names', async () =
 
 test('a missing local folder is an error before anything is changed', () => {
   expect(() => folder({ path: '/srv/site', from: join(from, 'none') })).toThrow('ENOENT')
+})
+
+test("in a user's role, defaults warn if they clear a setgid bit or ignore it", async () => {
+  await root().sh('install -d -m 2755 -g adm /srv/team')
+  const list = [
+    directory({ path: '/srv/team', owner: 'root:adm' }),
+    file({ path: '/srv/team/default', content: '' }),
+    file({ path: '/srv/team/declared', content: '', owner: 'root' }),
+  ].map(resource => ({ ...resource, site: {} }))
+  expect((await runList(root(), list, true)).warnings).toEqual([
+    expect.stringContaining('clears the setuid, setgid and sticky bits of /srv/team: 2755 -> 0755'),
+    expect.stringContaining('/srv/team/default gets the default group root, although its folder passes on adm'),
+  ])
 })

@@ -1,7 +1,7 @@
 import type { Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { adaptToHost, type FollowOption, type PreserveOption, widenedAccess } from './existing.ts'
+import { adaptToHost, defaultWarnings, type FollowOption, type PreserveOption } from './existing.ts'
 import { findDanglingLink, followKeys, hasObstacle, pathProbe } from './file.ts'
 import { findFileBlocker, obstaclesAt, occupied, ownerAs, stateOf } from './file-part.ts'
 import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
@@ -43,7 +43,7 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
       )
     },
     warnings(is) {
-      return this.site && options.mode === undefined ? widenedAccess(path, is, mode) : []
+      return this.site ? defaultWarnings(options, is, mode) : []
     },
     puts: is => ((is.is === 'present' && is.state.type !== 'directory') || hasObstacle(path, is) ? undefined : entry),
     apply: on => on.makeDirectory(entry),

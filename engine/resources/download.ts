@@ -5,7 +5,7 @@ import type { HostProbe } from '../resource/probe.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, withoutHashes } from './content.ts'
-import { adaptToHost, type PreserveOption, widenedAccess } from './existing.ts'
+import { adaptToHost, defaultWarnings, type PreserveOption } from './existing.ts'
 import { checkDownload, type Download, fetchAndRun, stageScript } from './fetch.ts'
 import { pathProbe } from './file.ts'
 import { attributesOf, findFileBlocker, replacementWarnings, stateOf } from './file-part.ts'
@@ -50,7 +50,7 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
     },
     refuse: (is, will) => findFileBlocker(path, is, will, hasContent(is)),
     warnings: is => [
-      ...(options.mode === undefined ? widenedAccess(path, is, mode) : []),
+      ...defaultWarnings(options, is, mode),
       ...(hasContent(is) ? [] : replacementWarnings(path, stateOf(is))),
     ],
     apply: async (on, is) => {
@@ -110,10 +110,7 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     warnings: (is, changes) =>
       changes.length === 0
         ? []
-        : [
-            ...(mode === undefined ? widenedAccess(path, is, stateOf(is)?.sourceMode) : []),
-            ...replacementWarnings(path, stateOf(is)),
-          ],
+        : [...defaultWarnings(options, is, stateOf(is)?.sourceMode), ...replacementWarnings(path, stateOf(is))],
     apply: async on => {
       const script = sh`${raw(stageScript(dirname(path)))}
 file=$stage/copy; cp --preserve=mode -- ${from} "$file"

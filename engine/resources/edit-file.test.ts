@@ -92,3 +92,18 @@ test('a new section gets a warning if its name looks misspelled', async () => {
   expect(await warningsFor('cahce')).toEqual([expect.stringContaining('Did you mean [cache]?')])
   expect([await warningsFor('cache'), await warningsFor('web')]).toEqual([[], []])
 })
+
+test.each([
+  ['a comment below it', 'Login yes\n#Login yes\n', false, 'conf:1 also matches', 'Login no\n#Login yes'],
+  ['a section', 'Login yes\nMatch User a\nLogin yes\n', true, 'conf:1 is removed', 'Login no\nMatch User a'],
+])('warns if the first match is passed over for %s, and first replaces it', async (_, text, unique, warning, after) => {
+  await given(`printf '${text}' >conf`)
+  const edit = { line: 'Login no', match: /^#?Login /, unique }
+  const warningsOf = async (more: object, check = true) =>
+    (await runList(root(), [editFile({ path, edits: [{ ...edit, ...more }] })], check)).warnings
+  expect(await warningsOf({})).toEqual([expect.stringContaining(warning)])
+  expect(await warningsOf({ first: false })).toEqual([])
+  expect(await warningsOf({ first: true }, false)).toEqual([])
+  expect(await root().sh(`cat ${path}`)).toBe(after)
+  expect(await warningsOf({ first: true })).toEqual([])
+})

@@ -13,7 +13,7 @@ import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
 import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
 import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
-import { applyEdit, changeOf, type Edit, isInsertion, textOf } from './text-edits.ts'
+import { applyEdit, changeOf, type Edit, findEarlierMatch, isInsertion, textOf } from './text-edits.ts'
 
 export interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string
@@ -90,10 +90,11 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
         : prerequisiteMissing(is.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
     warnings: (is, changes) => {
-      if (changes.length === 0) return []
-      const { text, problem } = planEdits(options, is)
+      const { text, problem, warnings = [] } = planEdits(options, is)
+      if (changes.length === 0) return warnings
       const hasKeys = !problem && edits.every(edit => 'key' in edit)
       return [
+        ...warnings,
         ...(hasKeys ? findMisspelledSections(path, readText(options, is), text) : []),
         ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),
       ]
@@ -142,6 +143,7 @@ interface EditPlan {
   readonly text: string
   readonly changes: readonly Change[]
   readonly problem?: string
+  readonly warnings?: readonly string[]
 }
 
 const isLate = (edit: Edit): boolean => known(textOf(edit)) === undefined
@@ -150,16 +152,18 @@ function planEdits(options: EditFileOptions, is: Found): EditPlan {
   const { edits } = options
   try {
     let text = readText(options, is)
+    const warnings: string[] = []
     const changes = edits.flatMap((edit, index) => {
       const previous = text
+      warnings.push(...findEarlierMatch(options.path, text, edit))
       if (!isLate(edit)) text = applyEdit(text, edit)
       return isLate(edit) || text !== previous ? changeOf(edit, index) : []
     })
-    if (changes.length === 0) return { text, changes }
+    if (changes.length === 0) return { text, changes, warnings }
     // Also finds two edits that undo each other.
     const unstable = edits.findIndex(edit => !isLate(edit) && applyEdit(text, edit) !== text)
     if (unstable >= 0) throw new EditError(`edit ${unstable + 1} would change the result again on every run`)
-    return { text, changes }
+    return { text, changes, warnings }
   } catch (error) {
     if (!(error instanceof EditError)) throw error
     return { text: '', changes: edits.map(changeOf), problem: error.message }

@@ -79,17 +79,22 @@ function overridesFor(options: Options, is: Present<Json> | Absent, will?: WillC
   }
 }
 
-/** Warns if a mode that the role has not declared gives the group or others a right that they do not have now. */
-export function widenedAccess(
-  path: string,
+/** Warns of what a mode or an owner that the role has not declared takes from the host. `mode` is the default. */
+export function defaultWarnings(
+  options: Partial<Options>,
   is: Present<PathState> | Absent,
-  mode: string | undefined,
+  mode?: string,
 ): readonly string[] {
-  if (mode === undefined || is.is === 'absent' || is.state.type === 'symlink') return []
-  const gained = Number.parseInt(mode, 8) & ~Number.parseInt(is.state.mode, 8) & 0o077
-  return gained === 0
-    ? []
-    : [
-        `The default mode opens ${path} to more users: ${is.state.mode} -> ${mode}. Declare its mode, or preserve: true.`,
-      ]
+  const { path } = options
+  if (is.is === 'absent')
+    return 'folderGroup' in is && options.owner === undefined
+      ? [`${path} gets the default group root, although its folder passes on ${is.folderGroup}. Declare its owner.`]
+      : []
+  if (options.mode !== undefined || mode === undefined || is.state.type === 'symlink') return []
+  const [before, after] = [Number.parseInt(is.state.mode, 8), Number.parseInt(mode, 8)]
+  const effect =
+    after & ~before & 0o077
+      ? `opens ${path} to more users`
+      : before & ~after & 0o7000 && `clears the setuid, setgid and sticky bits of ${path}`
+  return effect ? [`The default mode ${effect}: ${is.state.mode} -> ${mode}. Declare its mode, or preserve: true.`] : []
 }

@@ -14,7 +14,7 @@ import {
 import { raw, sh } from '../shell/sh.ts'
 import { type Content, removal } from './content.ts'
 import { cronWarnings } from './cron-syntax.ts'
-import { adaptToHost, type FollowOption, type PreserveOption, widenedAccess } from './existing.ts'
+import { adaptToHost, defaultWarnings, type FollowOption, type PreserveOption } from './existing.ts'
 import {
   type FilePart,
   fileChanges,
@@ -70,7 +70,9 @@ export function pathProbe(path: string, owner = 'root:root', others: readonly st
       const folder = dirname(resolved ?? path)
       const asked = [`trusted-path ${folder}`, `writable ${folder}`, ...keys.slice(1)]
       const lacks = lackedBy(output, [`! ${folder}`, ...asked.map(key => `? ${key}`)])
-      const answer = found ? present(resolved ? { ...found, resolved } : found) : absent
+      const folderGroup = readMark(output, `? setgid ${folder}`) ?? 'root'
+      const missing = folderGroup === 'root' ? absent : { ...absent, folderGroup }
+      const answer = found ? present(resolved ? { ...found, resolved } : found) : missing
       return lacks.length > 0 ? { lacks, ...answer } : answer
     },
   }
@@ -89,6 +91,7 @@ function pathsScript(keys: readonly string[]): string {
 for path in ${[...new Set(paths.map(path => dirname(path)))]}; do
 ${raw(readOnlyScript)}
 ${raw(untrustedLinkScript)}
+[ ! -g "$path" ] || printf '? setgid %s\t%s\n' "$path" "$(stat -Lc %G -- "$path")"
 done
 ${raw(followedPaths(keys).map(targetScript).join('\n'))}
 ${raw(prerequisitesScript(keys.filter(key => !/^(\/|follow )/.test(key))))}`
@@ -127,7 +130,7 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
       return [
         ...cronWarnings(part),
         // The lab's own roles mean their default modes.
-        ...(this.site && options.mode === undefined ? widenedAccess(path, is, part.mode) : []),
+        ...(this.site ? defaultWarnings({ ...options, path }, is, part.mode) : []),
         ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),
       ]
     },

@@ -32,6 +32,12 @@ export const obstacles: Readonly<Record<string, (subject: string, lack: Lack) =>
     message: `${subject} cannot have the ${id}, which belongs to ${detail}`,
     next: 'Choose another number, or leave it out.',
   }),
+  'idle-user': (subject, { id, detail }) => ({
+    code: 'account-conflict',
+    message: `${subject} has processes, so it cannot be removed or get another uid or home`,
+    cause: `${detail} runs as ${id}`,
+    next: `Before it, stop their service with systemdUnit({ running: false }), or log ${id} out.`,
+  }),
   'unused-group': (subject, { detail }) => ({
     code: 'account-conflict',
     message: `${subject} cannot be removed, because it is the primary group of ${detail}`,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { user } from './accounts.ts'
 import { file, fileAbsent } from './file.ts'
-import { permissions } from './permissions.ts'
+import { type PermissionsOptions, permissions } from './permissions.ts'
 import { obeysLaws } from './testing/laws.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
@@ -37,4 +37,19 @@ test('a tree into which the run writes is unknown in check mode, and is read aga
   ]
   expect((await runList(root(), list, true)).outcomes[2]).toBe('permissions /srv/app: unknown')
   expect((await runList(root(), list)).outcomes[2]).toBe('permissions /srv/app: changed')
+})
+
+test('a new owner warns of the setuid and setgid bits that chown clears, unless the mode is declared', async () => {
+  await root().sh(
+    'mkdir -m 2755 /srv/bin; cd /srv/bin; touch plain; for m in 4755 2755; do install -m $m plain $m; done',
+  )
+  const warningsOf = async (options: PermissionsOptions) =>
+    (await runList(root(), [permissions(options)], true)).warnings
+  const tree = { path: '/srv/bin', owner: 'daemon', recursive: true }
+  expect(await warningsOf(tree)).toEqual([expect.stringContaining('bits of 2 files in /srv/bin')])
+  const kept = { path: '/srv/bin/4755', owner: 'daemon', mode: '4755' }
+  expect(await warningsOf(kept)).toEqual([])
+  await runAsPredicted(root(), permissions(kept))
+  await runAsPredicted(root(), permissions(tree))
+  expect(await root().sh('cd /srv/bin; stat -c %a . 2755 4755')).toBe('2755\n755\n4755')
 })

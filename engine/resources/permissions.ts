@@ -1,4 +1,5 @@
 import { dirname } from 'node:path/posix'
+import { counted } from '../report/text.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
@@ -34,7 +35,10 @@ interface Rule {
   readonly command: readonly string[]
 }
 
-/** The owner or mode of something whose content is not managed. Symbolic links are never followed. */
+/**
+ * The owner or mode of something whose content is not managed. Symbolic links are never followed. A new owner
+ * clears a file's capabilities, and its setuid and setgid bits.
+ */
 export const permissions = (options: PermissionsOptions): Resource<PermissionsState> =>
   adaptToHost(options, permissionsOf)
 
@@ -48,7 +52,7 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
     kind: 'permissions',
     id: path,
     after: [{ kind: 'file', id: path }, ...after],
-    probe: withPrerequisites(permissionsProbe(path, find, rules), [
+    probe: withPrerequisites(permissionsProbe(path, find, [...rules, ...clearedBits(options, rules)]), [
       ...accounts,
       `trusted-path ${dirname(path)}`,
       ...(recursive ? [] : [`writable ${path}`]),
@@ -60,6 +64,13 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
         if (!found) return []
         return { attribute, before: found.entries > 1 ? `${found.entries} entries differ` : found.value, after }
       })
+    },
+    warnings: is => {
+      const files = is.is === 'present' && is.state.setid?.entries
+      const where = recursive ? `${counted(files || 0, 'file')} in ${path}` : path
+      return files
+        ? [`The new owner clears the setuid and setgid bits of ${where}. To keep them, declare the mode.`]
+        : []
     },
     unsure: (is, will) =>
       recursive && is.is === 'present' && Object.keys(is.state).length === 0
@@ -92,6 +103,16 @@ function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): read
   return rules
 }
 
+/** `among` is a test that needs no account. */
+type Search = Pick<Rule, 'attribute' | 'test' | 'format'> & { readonly among?: string }
+
+/** Finds the files whose mode is not declared, and is changed by chown. */
+function clearedBits({ recursive, mode, fileMode }: PermissionsOptions, [owner]: readonly Rule[]): readonly Search[] {
+  if (owner?.attribute !== 'owner' || (recursive ? fileMode : mode) !== undefined) return []
+  const hasBits = "-type f '(' -perm -4000 -o -perm -2010 ')'"
+  return [{ attribute: 'setid', among: hasBits, test: owner.test, format: '%04m' }]
+}
+
 function ownerRule(owner: string, isGroupImplied: boolean): Rule {
   const [user = '', group = ''] = owner.split(':')
   const implied = sh`"$(getent group ${group} >/dev/null && echo ${group} || id -g -- ${user} 2>/dev/null)"`
@@ -109,12 +130,12 @@ const modeRule = (attribute: string, mode: string, type: readonly string[]): Rul
 })
 
 /** find rejects the test for an account that does not exist yet; then every entry differs. */
-const listScript = (find: string, { attribute, test, format }: Rule): string => sh`set -- ${raw(test)}
+const listScript = (find: string, { attribute, among = '', test, format }: Search): string => sh`set -- ${raw(test)}
 find / -maxdepth 0 "$@" >/dev/null 2>&1 || set --
-values=$(${raw(find)} -ignore_readdir_race "$@" -printf ${`${format}\\n`}) || exit
+values=$(${raw(find)} -ignore_readdir_race ${raw(among)} "$@" -printf ${`${format}\\n`}) || exit
 set -- $values; [ $# = 0 ] || echo ${attribute} $# "$1"`
 
-const permissionsProbe = (path: string, find: string, rules: readonly Rule[]): HostProbe<PermissionsState> => ({
+const permissionsProbe = (path: string, find: string, rules: readonly Search[]): HostProbe<PermissionsState> => ({
   of: 'host',
   keys: [],
   timeoutSeconds: 120,

@@ -60,6 +60,7 @@ export function mayBring(earlier: Ref, thing: Ref): boolean {
 }
 
 function mayClear(earlier: Ref, { kind, id, detail }: Lack): boolean {
+  if (kind === 'idle-user') return !['file', 'directory', 'user', 'group', 'authorized-keys'].includes(earlier.kind)
   if (earlier.kind === 'user' || earlier.kind === 'group') return earlier.id === detail
   const kinds = kind === 'trusted-path' ? ['file', 'directory', 'permissions'] : ['mount']
   return earlier.kind === 'command' || (kinds.includes(earlier.kind) && isWithin(id, earlier.id))

@@ -12,6 +12,11 @@ export interface LineEdit {
   readonly line: Eventual<string | Secret>
   /** The line replaces the last one that matches: `/^#?Port /`. If none does, it is inserted. */
   readonly match?: RegExp
+  /**
+   * Replaces the first match instead, which is the one that sshd uses. Without this option, there is a warning if that
+   * may be what is meant.
+   */
+  readonly first?: boolean
   /** Removes all other lines that match. */
   readonly unique?: boolean
   /** Inserts after the last line that matches. Default, and if none matches: at the end. */
@@ -122,11 +127,31 @@ function matches(line: string, pattern: string | RegExp | undefined): boolean {
 function setLine(lines: readonly string[], desired: string, edit: LineEdit): readonly string[] {
   if (/[\r\n]/.test(desired)) throw new EditError('a line contains a line break; use a block for several lines')
   const isCandidate = (line: string) => matches(line, desired) || matches(line, edit.match)
+  const at = edit.first ? lines.findIndex(isCandidate) : lines.findLastIndex(isCandidate)
+  if (at < 0) return insert(lines, `${desired}\n`, edit)
+  const old = lines[at] ?? ''
+  const edited = lines.with(at, desired + old.slice(withoutEnd(old).length))
+  return edit.unique ? edited.filter((line, index) => index === at || !isCandidate(line)) : edited
+}
+
+/** Warns if an edit of `text` leaves an earlier setting in force, or keeps only that of a later section. */
+export function findEarlierMatch(path: string, text: string, edit: Edit): readonly string[] {
+  if (!('line' in edit) || !edit.match || edit.first !== undefined || known(edit.line) === undefined) return []
+  const desired = String(bytes(edit.line))
+  const lines = text.split(/\r?\n/)
+  const isCandidate = (line: string) => line === desired || matches(line, edit.match)
   const last = lines.findLastIndex(isCandidate)
-  if (last < 0) return insert(lines, `${desired}\n`, edit)
-  const old = lines[last] ?? ''
-  const edited = lines.with(last, desired + old.slice(withoutEnd(old).length))
-  return edit.unique ? edited.filter((line, index) => index === last || !isCandidate(line)) : edited
+  const active = lines.findIndex(line => isCandidate(line) && !/^\s*(#|;|\/\/|$)/.test(line))
+  if (active < 0 || active === last) return []
+  const [place, advice] = [
+    `${path}:${active + 1}`,
+    'To change the first match, set first: true; to keep this, first: false.',
+  ]
+  if (!edit.unique)
+    return lines[active] === desired ? [] : [`${place} also matches ${edit.match}, and stays as it is. ${advice}`]
+  return lines.slice(active, last).some(line => /^\s*(Match\s|Host\s|\[)/i.test(line))
+    ? [`${place} is removed, and only a line in a later section matches ${edit.match}. ${advice}`]
+    : []
 }
 
 function setBlock(lines: readonly string[], body: string, edit: BlockEdit): readonly string[] {

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join, resolve } from 'node:path'
-import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { findProxy } from '../../engine/connection/proxy.ts'
+import { sshArguments } from '../../engine/connection/ssh-options.ts'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loopback, type SocketAddress } from '../../engine/play/ports.ts'
@@ -86,40 +86,6 @@ async function statusOf(ssh: ChildProcess): Promise<number> {
     })
   }
 }
-
-/** Timeout for each host on the way to send its host key. */
-const patienceSeconds = 30
-
-/**
- * Arguments with which the system's ssh uses our keys and verifies host keys. ProxyJump would apply neither to jump
- * hosts, so each of those is a nested ProxyCommand. The endpoint already contains what the user's ssh_config says.
- */
-function sshArguments(endpoint: SshEndpoint): readonly string[] {
-  const { address, port, user, identityFiles, identitiesOnly, agentSocket, hostKeyAlias, jump } = endpoint
-  const knownHosts = [endpoint.knownHostsFile, ...(endpoint.otherKnownHosts ?? [])]
-  const bastion = jump.at(-1)
-  const options = [
-    ...identityFiles.map(file => `IdentityFile="${literal(file)}"`),
-    `UserKnownHostsFile=${knownHosts.map(file => `"${literal(file)}"`).join(' ')}`,
-    'StrictHostKeyChecking=yes',
-    `ConnectTimeout=${patienceSeconds}`,
-    ...(identitiesOnly ? ['IdentitiesOnly=yes'] : []),
-    ...(agentSocket ? [`IdentityAgent="${literal(agentSocket)}"`] : []),
-    ...(hostKeyAlias ? [`HostKeyAlias=${hostKeyAlias}`] : []),
-    ...(bastion ? [`ProxyCommand=${tunnelThrough({ ...bastion, jump: jump.slice(0, -1) })}`] : ['ProxyJump=none']),
-  ]
-  return [...options.flatMap(option => ['-o', option]), '-p', String(port), '--', `${user}@${address}`]
-}
-
-/** Quotes a command for sh inside ProxyCommand, where ssh first replaces the next host's address and `%%`. */
-function tunnelThrough(bastion: SshEndpoint): string {
-  return ['ssh', '-W', '[%h]:%p', ...sshArguments(bastion).map(literal)].map(escaped).join(' ')
-}
-
-/** Quotes without single quotes: ssh pairs these itself, and unlike the shell if they are nested. */
-const escaped = (word: string): string => word.replace(/[^\w@%+=:,./-]/g, '\\$&')
-
-const literal = (text: string): string => text.replaceAll('%', '%%')
 
 /** For a kubeconfig that names this address. */
 export const withApiAt = (reach: Reach, { host, port }: SocketAddress): Reach => ({
