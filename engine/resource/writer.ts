@@ -281,8 +281,8 @@ fi`
 
 /**
  * Shell text at the start of every command that writes, under `set -eu`. It holds the host's lock on descriptor 9, as
- * do all its processes, so that the apt or kubeadm of a killed run is waited for. With a permit it also
- * refuses commands that are too late or come from a run that another has replaced.
+ * do all its processes, so that the apt or kubeadm of a killed run is waited for. With a permit it also refuses commands
+ * that are too late or come from a run that another has replaced.
  */
 export const guard = (permit: HostPermit | undefined): string => takeLock + (permit ? askFence(permit) : '')
 

@@ -9,14 +9,14 @@ import { connectSsh } from '../connection/ssh.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { makeKey } from '../connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../connection/testing/sshd.ts'
-import { factsAfterFirstBoot } from '../play/first-boot.ts'
+import { absent } from '../resource/resource.ts'
+import { HostWriterOverSsh } from '../resource/writer.ts'
 import { command } from '../resources/command.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
-import { absent } from './resource.ts'
-import { HostWriterOverSsh } from './writer.ts'
+import { factsAfterFirstBoot } from './first-boot.ts'
 
 suiteNeeds('/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
