@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { HostShell } from '../resource/host-shell.ts'
+import { withOwnOutput } from '../shell/own-output.ts'
 import { raw, sh } from '../shell/sh.ts'
 
 /** Unattended upgrades hold the lock for minutes on a first boot. */
@@ -133,7 +134,7 @@ const held = [
 async function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
   const ends = performance.now() + limitSeconds * 1000
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
-  const script = `${environment}\nset +e; output=$(${command} 2>&1); printf '%s\\n%s\\n' "$?" "$output"`
+  const script = `${environment}\nset +e; output=$( ${withOwnOutput(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
   for (;;) {
     const answer = await on.run(script, { what, timeoutSeconds: 1800 })
     const [code = '', ...lines] = answer.split('\n')

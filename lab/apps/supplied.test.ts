@@ -45,7 +45,7 @@ describe('an env file', () => {
 
   test.each([
     'B="hunter2',
-    'hunter2',
+    'my hunter2',
     'B="a"hunter2',
     'B=hunter2\xf1',
   ])('%j is refused by its line, unquoted', async line => {

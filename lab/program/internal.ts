@@ -1,3 +1,4 @@
 // Steps of the shipped playbooks that are not promised to users. A new step goes here.
 
+export { sshConfig } from '../commands/ssh-config/ssh-config.ts'
 export { restorePhases } from './phases.ts'

@@ -22,6 +22,7 @@ const commands = {
   logs: "follow the logs of an app's pods",
   restart: 'replace all pods of a system or app',
   ssh: 'open a shell on a host',
+  'ssh-config': 'print an ssh_config or an Ansible inventory for the hosts',
   exec: 'run a command on many hosts',
   new: 'write a role to start from: new role NAME',
   test: 'test a role on a scratch host',
@@ -54,7 +55,7 @@ const folders = {
 const groups = {
   Lab: 'init up status list stop down backup restore',
   Application: 'logs restart forward dashboard',
-  Access: 'kubectl kubeconfig ssh exec',
+  Access: 'kubectl kubeconfig ssh ssh-config exec',
   Diagnostic: 'doctor verify drift diagnose',
   Teaching: 'demo drill',
   Role: 'new test secrets',
