@@ -15,4 +15,8 @@ const about = {
 }
 
 // Nodes unmount their shared volumes as they shut down, so the NFS server must outlive them.
-await playbook('stop', about, ({ stopHosts, noSupply }) => [stopHosts({ last: 'storage' }), noSupply()])
+await playbook('stop', about, ({ internal, stopHosts, noSupply }) => [
+  internal.askToStopNodes(),
+  stopHosts({ last: 'storage' }),
+  noSupply(),
+])

@@ -42,16 +42,21 @@ export function hosts(): Step {
   })
 }
 
-/** `down` removes a host's key with it. The data is gone already, so there is nothing to consent to. */
+/** The host is missing, although it was not removed by `down`, which removes its key with it. */
+export const hasVanished = (run: Run, host: string): boolean =>
+  run.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
+
+/** The data is gone already, so there is nothing to consent to. */
 async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<void> {
-  const layout = labLayout(run.stateFolder)
-  const vanished = hosts.filter(
-    host => run.found.get(host)?.is === 'absent' && existsSync(layout.host(host).knownHosts),
-  )
+  const vanished = hosts.filter(host => hasVanished(run, host))
   if (vanished.length === 0 || run.options.playbook === 'restore') return
+  const restore = adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')
+  const advice = hasHosts(run)
+    ? `A restore also replaces the newer data of the other hosts, so see first what it would cost. ${restore} --check`
+    : restore
   run.remind(
     `Missing, although an earlier run began to create them: ${vanished.join(', ')}. They start with empty disks. ` +
-      `Did they have data? ${adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')}`,
+      `Did they have data? ${advice}`,
   )
 }
 
@@ -106,7 +111,7 @@ function reportStopped(run: Run): void {
   const cost = provider.billableLeftovers?.()
   if (cost) emit({ type: 'notice', level: 'info', ...cost })
   const text = hasHosts(run)
-    ? `All data is kept. To start again: ${commandFor(lab, 'up')}`
+    ? `${run.isPartial ? 'The disks are' : 'All data is'} kept. To start again: ${commandFor(lab, 'up')}`
     : `The lab ${lab.name} has no hosts at ${provider.name}. If you meant another lab, give its --inventory.`
   emit({ type: 'notice', level: 'info', text })
 }

@@ -23,6 +23,8 @@ export interface Question {
   readonly byName?: boolean
   /** How to keep the data. */
   readonly next?: string
+  /** For what the user must always be able to do: a protected lab asks or warns like any other. */
+  readonly ignoresProtection?: boolean
 }
 
 /** While this file exists the lab is protected, whichever inventory a command is given. */
@@ -34,8 +36,8 @@ type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'sign
 export class LossGate {
   /** Set once the user has answered a playbook's own question, which covers losses that need no flag. */
   isConfirmed = false
-  /** Set by the step that removes the protection file, which stays in check mode. */
-  isUnprotected = false
+  /** Set by a command that stores the inventory's `protect`, which then counts at once, also in check mode. */
+  storesProtection = false
   /** The backup that the user asks for is in no saved plan. */
   isBackingUp = false
 
@@ -75,8 +77,11 @@ export class LossGate {
 
   async #decide(losses: readonly HostLoss[], question: Question): Promise<void> {
     const { options, lab, stateFolder } = this.#run
-    if (lab.protect || (!this.isUnprotected && existsSync(protectionFile(stateFolder)))) {
-      const failure = labProtected(this.#run, losses, question)
+    const isLifted = this.storesProtection && lab.protect === false
+    const isProtected = lab.protect || (!isLifted && existsSync(protectionFile(stateFolder)))
+    if (isProtected && !question.ignoresProtection) {
+      const rerun = this.storesProtection ? 'this command again.' : commandFor(lab, 'up')
+      const failure = labProtected(this.#run, losses, question, rerun)
       if (!options.check) throw usageError(failure)
       if (this.#passed.size === 0) this.#run.remind(`${failure.message}: without --check, this is refused.`)
     }
@@ -150,13 +155,13 @@ const listLosses = (losses: readonly HostLoss[], { reason }: Question, newest?: 
     newest && `Newest backup: ${newest.summary}.`,
   )
 
-const labProtected = ({ lab }: GatedRun, losses: readonly HostLoss[], question: Question): Failure => ({
+const labProtected = ({ lab }: GatedRun, losses: readonly HostLoss[], question: Question, rerun: string): Failure => ({
   code: 'lab-protected',
   message: `The lab ${lab.name} is protected`,
   place: lab.file,
   cause: listLosses(losses, question),
   next: lines(
     question.next ?? 'Check that this is the inventory that you meant.',
-    `To accept the loss, set protect: false in the inventory, then run: ${commandFor(lab, 'up')}`,
+    `To accept the loss, set protect: false in the inventory, then run ${rerun}`,
   ),
 })

@@ -281,6 +281,7 @@ export class Run implements RunCore {
         limited: this.#leavesHostsOut,
         takeOver: this.options.takeOver?.includes(host) ?? false,
         pruneData: this.options.pruneData ?? false,
+        inventory: this.lab.asked?.inventory,
       },
       lab: {
         name: this.lab.name,

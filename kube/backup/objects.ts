@@ -3,25 +3,14 @@
 import { resolve } from 'node:path/posix'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { builtIn } from '../api/kinds.ts'
-import { type AnyObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type KubeObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { isKubernetesManager, isMadeByKubernetes } from '../manifest/ownership.ts'
+import { isDataFolder } from '../nodes/data.ts'
 
 const listVolumes = (api: ClusterReader) => api.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
-
-/** Folders of the operating system, of Kubernetes and of andamio, which pods mount for other reasons than to keep data. */
-const systemFolders: readonly string[] = [
-  ...['/bin', '/boot', '/dev', '/etc', '/lib', '/opt/cni', '/proc', '/run', '/sbin', '/sys', '/usr'],
-  ...['backups', 'log', 'run'].map(name => `/var/${name}`),
-  ...['andamio', 'cni', 'containerd', 'dpkg', 'etcd', 'kubelet'].map(name => `/var/lib/${name}`),
-]
-
-/** Whether a restore could replace this folder of a node without harm to the node. */
-export const isDataFolder = (path: string): boolean =>
-  path === resolve('/', path) &&
-  path !== '/' &&
-  !systemFolders.some(folder => isWithin(path, folder) || isWithin(folder, path))
 
 /**
  * The PersistentVolumes, and the hostPath folders that pods write to, which are in none of these `places`: folders of
@@ -74,21 +63,30 @@ const bookkeeping = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningReques
 
 interface Times {
   readonly creationTimestamp?: string
-  readonly managedFields?: readonly { readonly time?: string; readonly subresource?: string }[]
+  readonly managedFields?: readonly {
+    readonly manager: string
+    readonly time?: string
+    readonly subresource?: string
+  }[]
 }
 
-/** Objects that were created or edited since `time`, as `Secret shop/db`. Without those that a controller owns. */
+/** Objects that were created or edited since `time`, as `Secret shop/db`. Without those of Kubernetes itself. */
 export async function editedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
   const kinds = [...builtIn, ...(await api.otherKinds())].filter(({ kind }) => !bookkeeping.includes(kind))
   const objects = await Promise.all(kinds.map(kind => api.listMetadata(kind, {})))
   function isNewer({ creationTimestamp, managedFields = [] }: Times): boolean {
-    const edits = managedFields.filter(({ subresource }) => subresource !== 'status').map(({ time }) => time)
+    const edits = managedFields
+      .filter(({ manager, subresource }) => subresource !== 'status' && !isKubernetesManager(manager))
+      .map(({ time }) => time)
     // These times are rounded down to seconds.
     return [creationTimestamp, ...edits].some(edit => Date.parse(edit ?? '') + 1000 > time.getTime())
   }
+  // The claims that a StatefulSet has made hold the user's files.
+  const isOfUser = (object: KubeObject): boolean =>
+    !object.metadata.ownerReferences?.length && (object.kind === 'PersistentVolumeClaim' || !isMadeByKubernetes(object))
   return objects
     .flat()
-    .filter(({ metadata }) => !metadata.ownerReferences?.length && isNewer(metadata))
+    .filter(object => isOfUser(object) && isNewer(object.metadata))
     .map(({ kind, metadata: { namespace, name } }) => `${kind} ${namespace ? `${namespace}/` : ''}${name}`)
 }
 

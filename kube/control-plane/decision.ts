@@ -150,6 +150,23 @@ function findMovedData(lab: Observed['lab'], findings: Findings): Failure | unde
   }
 }
 
+/** No cluster is founded while `nodes` of the lab's earlier one are left, unless the user gives up each of them. */
+export function findOrphanedNodes(
+  lab: Observed['lab'],
+  controlPlanes: readonly string[],
+  nodes: readonly string[],
+  takeOver: readonly string[],
+): Failure | undefined {
+  if (nodes.every(node => takeOver.includes(node))) return undefined
+  return {
+    code: 'etcd-data-lost',
+    message: `The cluster's data is gone from ${controlPlanes.join(', ')}`,
+    place: controlPlanes.join(', '),
+    cause: `Its nodes are still there: ${nodes.join(', ')}. No new cluster was founded.`,
+    next: `Put the disk back if you have moved it.\n${adviseRestoreOrRestart(lab)}`,
+  }
+}
+
 /** For a control plane without members: the hosts that have a cluster's keys without its data, or the reverse. */
 function findRemains(
   lab: Observed['lab'],

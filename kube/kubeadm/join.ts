@@ -116,7 +116,7 @@ const hasPods = (worker: Worker): boolean => worker.node !== null && !isOther(wo
 const lossesOf = (worker: Worker): Pick<Change, 'loses'> =>
   hasPods(worker) && worker.node?.losses?.length ? { loses: worker.node.losses } : {}
 
-const lostNode = {
+export const lostNode = {
   what: 'its node of another cluster',
   detail: 'with its pods and any member of etcd',
   consent: 'take-over',

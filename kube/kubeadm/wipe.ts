@@ -53,7 +53,7 @@ export const lostCluster = {
 } as const
 
 /** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
-const foreignScript = (lab: string): string => sh`
+export const foreignScript = (lab: string): string => sh`
 if [ -e ${kubeletConf} ] && ! grep -qxF ${`  name: ${lab}`} ${kubeletConf} &&
   ! grep -qsE ${`${labLabel}=${lab}([ ,"]|$)`} /var/lib/kubelet/kubeadm-flags.env; then echo foreign; fi`
 

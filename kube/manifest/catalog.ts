@@ -63,6 +63,8 @@ const groupKindOf = (kind: KindRef): string => `${groupOf(kind)}/${kind.kind}`
 
 export class Catalog {
   readonly lab: string
+  /** As given by `--inventory`, for the commands in advice. */
+  readonly inventory: string | undefined
   readonly bundles: readonly Bundle[]
   readonly objects: readonly Declared[]
   readonly mistakes: Failure[]
@@ -77,8 +79,9 @@ export class Catalog {
   readonly #volumes: ReadonlyMap<string, readonly Declared[]>
   readonly #autoscaled: ReadonlySet<string | undefined>
 
-  constructor(lab: string, bundles: readonly Bundle[]) {
+  constructor(lab: string, bundles: readonly Bundle[], inventory?: string) {
     this.lab = lab
+    this.inventory = inventory
     this.bundles = bundles
     this.mistakes = bundles.flatMap(({ mistakes = [] }) => mistakes)
     this.notes = bundles.flatMap(({ notes = [] }) => notes)

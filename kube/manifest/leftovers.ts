@@ -35,13 +35,26 @@ export interface Leftovers {
   readonly provisioner: readonly AnyObject[]
   /** Warnings about objects that stay because data would go with them. */
   readonly kept: readonly string[]
+  /** The objects that the files declare, and workloads that stay for the sake of their data. */
+  readonly staying: readonly AnyObject[]
+  /** All claims. */
+  readonly claims: readonly AnyObject[]
   /** All PersistentVolumes. */
   readonly volumes: readonly AnyObject[]
   /** The objects among which those that go have their dependents. */
   readonly others: readonly KubeObject[]
 }
 
-export const noLeftovers: Leftovers = { objects: [], reclaimed: [], provisioner: [], kept: [], volumes: [], others: [] }
+export const noLeftovers: Leftovers = {
+  objects: [],
+  reclaimed: [],
+  provisioner: [],
+  kept: [],
+  staying: [],
+  claims: [],
+  volumes: [],
+  others: [],
+}
 
 const identify = (object: KubeObject): string => keyOf(refOf(object))
 
@@ -103,6 +116,8 @@ export async function findLeftovers(
     reclaimed: hasProvisioner ? goingVolumes.filter(needsProvisioner) : [],
     provisioner: keepsProvisioner ? [] : rest.filter(isProvisioner),
     kept: owners.map(({ owner, owned }) => describeKept(owner, owned, data)),
+    staying: [...catalog.objects.map(({ object }) => object), ...owners.map(({ owner }) => owner)],
+    claims,
     volumes,
     others,
   }
@@ -120,8 +135,15 @@ const describeKept = (owner: AnyObject, owned: readonly KubeObject[], isInUse: b
 
 const provisionerOf = ({ metadata }: KubeObject) => metadata.annotations?.['pv.kubernetes.io/provisioned-by']
 
-export const isReclaimed = (volume: AnyObject): boolean =>
-  provisionerOf(volume) !== undefined && stringsAt(volume, 'spec.persistentVolumeReclaimPolicy')[0] === 'Delete'
+const policyOf = (volume: AnyObject): string | undefined => stringsAt(volume, 'spec.persistentVolumeReclaimPolicy')[0]
+
+const isReclaimed = (volume: AnyObject): boolean => provisionerOf(volume) !== undefined && policyOf(volume) === 'Delete'
+
+/** Kubernetes empties its folder when its claim goes. */
+export const isRecycled = (volume: AnyObject): boolean => policyOf(volume) === 'Recycle'
+
+/** Whether the files go with the volume's claim. */
+export const losesFiles = (volume: AnyObject): boolean => isReclaimed(volume) || isRecycled(volume)
 
 async function readWhole(reader: ClusterReader, objects: readonly KubeObject[]): Promise<readonly AnyObject[]> {
   const found = await Promise.all(objects.map(object => reader.find(refOf(object))))

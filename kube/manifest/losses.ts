@@ -1,19 +1,21 @@
 /** What is lost when objects are pruned or updated, in the user's terms. */
-import { resolve } from 'node:path/posix'
-import { isDeepStrictEqual } from 'node:util'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import type { HostLoss, Loss } from '../../engine/report/events.ts'
 import { cluster } from '../api/cluster.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
 import { type AnyObject, type KubeObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { showLocation } from '../nodes/data.ts'
+import { showLocation, volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
 import { claimKind, dataOf, deletesClaims, dependentsOf } from './dependents.ts'
 import type { Difference } from './differences.ts'
-import { isReclaimed, type Leftovers } from './leftovers.ts'
-import { holdsData, isProvided, isSupplied, labelOf, ownerOf } from './ownership.ts'
+import { manifestsRoot } from './folders.ts'
+import { type Leftovers, losesFiles } from './leftovers.ts'
+import { holdsData, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
-import { isClaimOf, podSpecOf, stringsAt, valuesAt } from './references.ts'
+import { findAbandoned, findOutgrown, isSameStore, type Mount, mountsOf, type Store, storesOf } from './readers.ts'
+import { isClaimOf, stringsAt } from './references.ts'
 
 /** On a workload: the names of its emptyDir volumes that hold data and not scratch files, separated by commas. */
 const dataVolumesAnnotation = 'andamio.dev/data-volumes'
@@ -28,19 +30,27 @@ const lossOf = (what: string, detail = '', consent: Loss['consent'] = 'none'): H
 })
 
 export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Catalog): readonly HostLoss[] {
-  const { objects, others } = leftovers
-  const unlisted = dataOf(object, others).filter(data => !objects.some(listed => show(listed) === show(data)))
+  const { objects, staying, others, claims, volumes } = leftovers
+  const isListed = (data: KubeObject): boolean => objects.some(listed => show(listed) === show(data))
+  const unlisted = dataOf(object, others).filter(data => !isListed(data))
   const along = unlisted.map(data => lossOf(show(data), `which depends on ${show(object)}`, 'prune-data'))
   if (holdsData(object)) return [...dataLosses(object, leftovers), ...along]
 
   const owner = labelOf(object) ?? ''
-  const isRemoved = !catalog.bundles.some(({ name }) => ownerOf(catalog.lab, name) === owner)
   const app = owner.slice(catalog.lab.length + 1)
+  // A bundled system comes and goes with what requires it. Only its data counts.
+  const isRemovedApp =
+    !catalog.bundles.some(({ name }) => ownerOf(catalog.lab, name) === owner) && !existsSync(join(manifestsRoot, app))
   const hasOperator = isCustom(object) && stringsAt(object, 'metadata.finalizers').length > 0
+  // A claim that is deleted is a loss of its own.
+  const deleted = claims.filter(claim => isListed(claim) || claim.metadata.deletionTimestamp).map(storeOfClaim)
+  const mounts = mountsOf(object).filter(({ store }) => !deleted.some(claim => isSameStore(claim, store)))
   return [
-    ...(isRemoved ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
+    ...(isRemovedApp ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
     ...(hasOperator ? [lossOf(show(object), 'with whatever its operator deletes')] : []),
     ...podDataLosses(object),
+    ...accessLosses(mounts, staying),
+    ...terminatingClaimLosses([object], claims, volumes),
     ...along,
   ]
 }
@@ -53,10 +63,8 @@ function dataLosses(object: AnyObject, { volumes, others }: Leftovers): readonly
       return foreign.length > 0 ? [lossOf(show(object), `with ${foreign.join(', ')} (not created by andamio)`)] : []
     }
     case 'PersistentVolumeClaim': {
-      const volume = volumes.find(({ metadata }) => metadata.name === fieldAt(object, ['spec', 'volumeName']))
-      const files =
-        volume && `${isReclaimed(volume) ? 'with its files' : 'whose files stay'} in ${showLocation(volume)}`
-      return [lossOf(show(object), files, 'prune-data')]
+      const volume = volumeOf(object, volumes)
+      return [lossOf(show(object), volume && describeFiles(volume), 'prune-data')]
     }
     // Files go with the claim or not at all.
     case 'PersistentVolume':
@@ -66,42 +74,58 @@ function dataLosses(object: AnyObject, { volumes, others }: Leftovers): readonly
   }
 }
 
-function isMadeByHand(object: KubeObject): boolean {
-  const { ownerReferences = [], managedFields = [] } = object.metadata
-  const isOfKubernetes = managedFields.length > 0 && managedFields.every(({ manager }) => manager.startsWith('kube-'))
-  const isBookkeeping = isOfKubernetes || isProvided(refOf(object)) || kindOf(object) === 'Lease'
-  return labelOf(object) === undefined && ownerReferences.length === 0 && !isBookkeeping
+const isMadeByHand = (object: KubeObject): boolean =>
+  labelOf(object) === undefined && !object.metadata.ownerReferences?.length && !isMadeByKubernetes(object)
+
+const volumeOf = (claim: AnyObject, volumes: readonly AnyObject[]): AnyObject | undefined =>
+  volumes.find(({ metadata }) => metadata.name === fieldAt(claim, ['spec', 'volumeName']))
+
+const describeFiles = (volume: AnyObject): string =>
+  `${losesFiles(volume) ? 'with its files' : 'whose files stay'} in ${showLocation(volume)}`
+
+const storeOfClaim = ({ metadata: { name, namespace = 'default' } }: AnyObject): Store => ({
+  type: 'claim',
+  name,
+  namespace,
+})
+
+/** The stores that lose their reader. `workloads` are all that the lab will have. */
+function accessLosses(before: readonly Mount[], workloads: readonly AnyObject[]): readonly HostLoss[] {
+  if (before.length === 0) return []
+  const after = workloads.flatMap(mountsOf)
+  const losses = findAbandoned(before, after).map(({ workload, store, path }) => {
+    const isMounted = after.some(mount => mount.workload === workload && isSameStore(mount.store, store))
+    const files = `whose files stay in ${store.type === 'claim' ? 'its volume' : 'that folder'}`
+    const what = `the access of ${workload} to ${store.type} ${store.name}`
+    return lossOf(what, isMounted ? `${files}, but no longer at ${path}` : files)
+  })
+  return [...new Map(losses.map(loss => [loss.what, loss])).values()]
 }
 
-/** By the volume's name: `emptyDir`, `claim db`, or undefined for a volume that stores nothing. */
-function storesOf(workload: AnyObject): ReadonlyMap<string, string | undefined> {
-  return new Map(
-    valuesAt(podSpecOf(workload), 'volumes').map(volume => {
-      const [name = '', claim] = stringsAt(volume, 'name', 'persistentVolumeClaim.claimName')
-      return [name, fieldAt(volume, ['emptyDir']) ? 'emptyDir' : claim && `claim ${claim}`]
-    }),
-  )
+/** After `kubectl delete pvc`, a claim stays until its pods end. So replacing these pods or workloads deletes it. */
+function terminatingClaimLosses(
+  users: readonly AnyObject[],
+  claims: readonly AnyObject[],
+  volumes: readonly AnyObject[],
+): readonly HostLoss[] {
+  const used = users.flatMap(user => [...storesOf(user).values()])
+  return claims.flatMap(claim => {
+    if (!claim.metadata.deletionTimestamp || !used.some(store => isSameStore(store, storeOfClaim(claim)))) return []
+    const volume = volumeOf(claim, volumes)
+    if (!volume || !losesFiles(volume)) return []
+    return lossOf(show(claim), `which is being deleted and goes with its last pod, ${describeFiles(volume)}`)
+  })
 }
 
-type Mount = Readonly<Record<'container' | 'volume' | 'path', string>>
-
-const mountsOf = (workload: AnyObject): readonly Mount[] =>
-  ['initContainers', 'containers']
-    .flatMap(list => valuesAt(podSpecOf(workload), list))
-    .flatMap(container =>
-      valuesAt(container, 'volumeMounts').map(mount => ({
-        container: stringsAt(container, 'name').join(),
-        volume: stringsAt(mount, 'name').join(),
-        path: resolve('/', ...stringsAt(mount, 'mountPath')),
-      })),
-    )
-
-/** The names of the volumes that stand for this one after an update: its own, and any that takes over a mount path. */
-function findSuccessors(name: string, live: AnyObject, desired: AnyObject): readonly string[] {
-  const onlyIn = (one: AnyObject, other: AnyObject) =>
-    mountsOf(one).filter(mount => !mountsOf(other).some(same => isDeepStrictEqual(mount, same)))
-  const vacated = onlyIn(live, desired).flatMap(({ volume, path }) => (volume === name ? path : []))
-  return [name, ...onlyIn(desired, live).flatMap(({ volume, path }) => (vacated.includes(path) ? volume : []))]
+/** The same from the cluster, which is only asked if they use a claim. */
+export async function findTerminatingClaimLosses(
+  reader: ClusterReader,
+  users: readonly KubeObject[],
+): Promise<readonly HostLoss[]> {
+  const workloads = users as readonly AnyObject[]
+  if (!workloads.some(user => [...storesOf(user).values()].some(({ type }) => type === 'claim'))) return []
+  const claims = (await reader.list(claimKind)).filter(({ metadata }) => metadata.deletionTimestamp)
+  return claims.length === 0 ? [] : terminatingClaimLosses(workloads, claims, await reader.list(volumeKind))
 }
 
 const dataVolumesOf = ({ metadata }: AnyObject): readonly string[] =>
@@ -111,49 +135,77 @@ const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['s
 
 /** The emptyDir volumes with data, which go when the workload's pods are replaced. */
 export function podDataLosses(live: AnyObject, names: readonly string[] = dataVolumesOf(live)): readonly HostLoss[] {
-  const lost = [...storesOf(live)].filter(([name, store]) => store === 'emptyDir' && names.includes(name))
+  const lost = [...storesOf(live)].filter(([name, { type }]) => type === 'emptyDir' && names.includes(name))
   if (replicasOf(live) === 0) return []
   return lost.map(([name]) => lossOf(`the volume "${name}" of ${show(live)}`, 'an emptyDir that goes with its pod'))
 }
 
-/** A rollout takes every emptyDir. It counts if it is marked as data, if a claim takes its place, or in a replacement. */
+const isScaledDown = (live: AnyObject, next: AnyObject, changes: readonly Difference[]): boolean =>
+  changes.some(({ attribute }) => attribute === 'spec.replicas') && replicasOf(next) < replicasOf(live)
+
+/** Whether an update ends pods: by a rollout, a replacement, or fewer replicas. */
+export const endsPods = (live: AnyObject, next: AnyObject, changes: readonly Difference[]): boolean =>
+  isScaledDown(live, next, changes) || changes.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute))
+
+/**
+ * What is lost if `live` becomes `next`, beside the `others` that the lab declares. A rollout takes every emptyDir. It
+ * counts if it is marked as data, if a lasting store takes its place, or in a replacement.
+ */
 export async function findUpdateLosses(
   reader: ClusterReader,
   live: AnyObject,
-  desired: AnyObject,
+  next: AnyObject,
   changes: readonly Difference[],
+  others: readonly AnyObject[] = [],
 ): Promise<readonly HostLoss[]> {
-  if (isSupplied(desired)) return passwordLosses(live, changes)
-  const isScaledDown =
-    changes.some(({ attribute }) => attribute === 'spec.replicas') && replicasOf(desired) < replicasOf(live)
-  if (!isScaledDown && !changes.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute))) return []
+  if (isSupplied(next)) return passwordLosses(live, next, changes)
+  const access = accessLosses(mountsOf(live), [next, ...others])
+  if (!endsPods(live, next, changes)) return access
   const isReplaced =
     kindOf(live) !== 'Job' && changes.some(({ before, after }) => before === 'applied' && after === 'replaced')
-  const [before, after] = [storesOf(live), storesOf(desired)]
-  const moved = [...before].filter(([name, store]) =>
-    findSuccessors(name, live, desired).some(other => after.has(other) && after.get(other) !== store),
-  )
-  const names = isReplaced ? before.keys() : moved.map(([name]) => name)
-  const hidden = moved.filter(([, store]) => store?.startsWith('claim') && ![...after.values()].includes(store))
+  const names = isReplaced ? storesOf(live).keys() : findOutgrown(live, next)
+  const deletes = isScaledDown(live, next, changes) && deletesClaims(next, 'whenScaled')
   return [
-    ...podDataLosses(live, [...names, ...dataVolumesOf(live), ...dataVolumesOf(desired)]),
-    ...hidden.map(([, claim]) => lossOf(`the access of ${show(live)} to ${claim}`, 'whose files stay in its volume')),
-    ...(isScaledDown && deletesClaims(desired, 'whenScaled') ? await findScaleLosses(reader, desired) : []),
+    ...podDataLosses(live, [...names, ...dataVolumesOf(live), ...dataVolumesOf(next)]),
+    ...access,
+    ...(deletes ? await findScaleLosses(reader, next) : []),
   ]
 }
 
 /** After a fresh clone, the cluster may have the only copy of the password with which a database was initialized. */
-function passwordLosses(live: AnyObject, changes: readonly Difference[]): readonly HostLoss[] {
-  const keys = Object.entries(live.data ?? {}).flatMap(([key, value]) =>
-    value && /pass|pwd|secret|key/i.test(key) && changes.some(({ attribute }) => attribute === `data.${key}`)
-      ? key
-      : [],
-  )
+function passwordLosses(live: AnyObject, next: AnyObject, changes: readonly Difference[]): readonly HostLoss[] {
+  const read = (object: AnyObject, key: string): string =>
+    Buffer.from(String(fieldAt(object, ['data', key]) ?? ''), object.kind === 'Secret' ? 'base64' : 'utf8').toString()
+  const keys = Object.keys(live.data ?? {}).filter(key => {
+    const before = read(live, key)
+    if (before === '' || !changes.some(({ attribute }) => attribute === `data.${key}`)) return false
+    const kept = passwordsIn(read(next, key))
+    return namesPassword(key) || passwordsIn(before).some(password => !kept.includes(password))
+  })
   if (keys.length === 0) return []
   return [
     lossOf(`the old value of ${keys.join(', ')} in ${show(live)}`, 'which a database or encrypted data may still need'),
   ]
 }
+
+/** `DB_PASS`, `PGPASSWORD`, `secretKeyBase`; but not `BYPASS_CACHE`, `PASSWORD_FILE`, or a key that can be issued again. */
+function namesPassword(key: string): boolean {
+  const words = key.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase()
+  if (/^tls\.key$|[_.-](url|uri|file|path|dir|name|id|length|prefix|enabled)$/.test(words)) return false
+  return words
+    .split(/[^a-z]+/)
+    .some(word =>
+      /^keys?$|(?<!by|com)pass$|passw|passphrase|pwd|secrets?$|(api|app|access|master|secret|private|encryption)key/.test(
+        word,
+      ),
+    )
+}
+
+/** Those of `postgres://ana:PASSWORD@db` and of `Server=db;Password=PASSWORD`. */
+const passwordsIn = (text: string): readonly string[] =>
+  [...text.matchAll(/:\/\/[^\s:/@]*:([^\s/]+)@|(?:password|pwd)=([^\s;&]+)/gi)].flatMap(
+    ([, url, pair]) => url ?? pair ?? [],
+  )
 
 async function findScaleLosses(reader: ClusterReader, set: AnyObject): Promise<readonly HostLoss[]> {
   const end = Number(fieldAt(set, ['spec', 'ordinals', 'start']) ?? 0) + replicasOf(set)

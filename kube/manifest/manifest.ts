@@ -1,4 +1,5 @@
 import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { Failure, Loss } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, present, type Resource, type WillChange } from '../../engine/resource/resource.ts'
@@ -18,10 +19,10 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
 import type { Catalog, Declared } from './catalog.ts'
-import { claimKind, dataOf, listPossibleDependents } from './dependents.ts'
+import { claimKind, dataOf, deletesClaims, listPossibleDependents } from './dependents.ts'
 import { type Desired, readDesired } from './desired.ts'
 import { type Difference, differences, textOf } from './differences.ts'
-import { findUpdateLosses } from './losses.ts'
+import { endsPods, findTerminatingClaimLosses, findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
 import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, setPath } from './ownership.ts'
 import { deleteAll } from './prune.ts'
@@ -29,6 +30,7 @@ import { fieldAt, isMapping } from './read/reading.ts'
 import { managesCrds } from './references.ts'
 import { isAwaited, statusOf } from './status.ts'
 import {
+  describeUnchangedClaims,
   findPortHolders,
   findStaleFields,
   findStalePullPolicies,
@@ -45,6 +47,7 @@ type Comparison = {
   readonly texts?: { readonly before: string; readonly after: string }
   /** It has to be deleted and created again. */
   readonly replace?: true
+  readonly warnings?: readonly string[]
   /** Why it cannot be applied. */
   readonly refusal?: Readonly<Record<'code' | 'message' | 'cause' | 'next', string>>
 }
@@ -76,19 +79,22 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     const [live, desired] = seen
     if (!live) return desired instanceof Late || !needsValidation ? absent : validate(reader, desired.object)
     if (!belongsTo(catalog.lab, live) && !isProvided(ref))
-      return present(declared.implicit ? unchanged : notOurs(declared, live))
+      return present(declared.implicit ? unchanged : notOurs(catalog, declared, live))
     if (desired instanceof Late) {
       const differs = [{ attribute: 'object', before: 'applied', after: { late: desired.what } }]
-      return present(await withLosses(reader, live, declared.object, { differs }))
+      return present(await withLosses(reader, catalog, live, declared.object, { differs }))
     }
 
     const next = isApplied(live, desired.object) ? live : await tryApply(reader, catalog.lab, desired.object)
     // A controller's change between the read and the dry run would count as ours.
     const isOutdated = !(next instanceof Error) && next.metadata.resourceVersion !== live.metadata.resourceVersion
     if (isOutdated && reads < mostReads) return read(reader, reads + 1)
-    const comparison = await compare(reader, live, desired.object, next, file)
+    const comparison = await compare(reader, catalog, live, desired.object, next, file)
     const ending = !wasWritten && !comparison.refusal && !comparison.replace && endingOf(live)
-    return present(await withLosses(reader, live, desired.object, ending ? replacing(comparison, ending) : comparison))
+    const update = ending ? replacing(comparison, ending) : comparison
+    // An apply keeps the fields of other managers, such as a volume that was added by hand.
+    const result = update.replace || next instanceof Error ? desired.object : next
+    return present(await withLosses(reader, catalog, live, result, update))
   }
 
   async function validate(reader: ClusterReader, object: AnyObject): Promise<Answer<Comparison>> {
@@ -119,6 +125,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
       const refusal = is.is === 'present' ? is.state.refusal : undefined
       return refusal && !mayBeAccepted(refusal, will) ? { ...refusal, place } : undefined
     },
+    warnings: is => (is.is === 'present' ? (is.state.warnings ?? []) : []),
     texts(is) {
       if (is.is === 'present') {
         const [first] = is.state.differs
@@ -169,6 +176,7 @@ const lacksDefaultAccount = (error: unknown): boolean =>
 
 async function compare(
   reader: ClusterReader,
+  catalog: Catalog,
   live: AnyObject,
   desired: AnyObject,
   next: AnyObject | AndamioError,
@@ -211,38 +219,59 @@ async function compare(
   if (next.fields.length > 0 && next.fields.every(field => stale.some(path => path.join('.') === field)))
     return comparison
   if (isReplaceable(live)) return replacing(comparison, 'applied')
-  return refused(next, adviceForData(live))
+  return refused(next, adviceForData(catalog, live))
 }
 
-function adviceForData(live: AnyObject): string {
-  const command = `kubectl delete ${kubectlName(refOf(live))}`
+function adviceForData(catalog: Catalog, live: AnyObject): string {
+  if (deletesClaims(live, 'whenDeleted'))
+    return `${adviseOrphaning(catalog, live)}\nIts claims then stay as they are: a claim template applies only to new ones.`
+  const command = kubectl(catalog, 'delete', refOf(live))
   return fieldAt(live, ['spec', 'persistentVolumeReclaimPolicy']) === 'Retain'
     ? `It may hold data, so it is not replaced. Undo the change. Or leave its files in ${showLocation(live)}: delete the workloads that use it, its claim, then: ${command}`
     : `It may hold data, so it is not replaced. Undo the change, or delete it with its data: ${command}`
 }
 
+const adviseOrphaning = (catalog: Catalog, live: AnyObject): string =>
+  `Undo the change, or delete it without what it owns, and run up again: ${kubectl(catalog, 'delete --cascade=orphan', refOf(live))}`
+
 /** Adds what the update loses. A replacement is refused if Kubernetes would delete a claim along with the object. */
 async function withLosses(
   reader: ClusterReader,
+  catalog: Catalog,
   live: AnyObject,
-  desired: AnyObject,
+  next: AnyObject,
   comparison: Comparison,
 ): Promise<Comparison> {
-  const [first, ...rest] = comparison.differs
-  if (!first || (comparison.refusal && !comparison.replace)) return comparison
-  if (comparison.replace && !live.metadata.deletionTimestamp) {
-    const owned = dataOf(live, await listPossibleDependents(reader, [live], await reader.list(claimKind)))
-    if (owned.length > 0) return { ...comparison, refusal: ownsData(live, owned.map(refOf)) }
+  const { differs, refusal, replace } = comparison
+  const [first, ...rest] = differs
+  if (!first || (refusal && !replace)) return comparison
+  const claims = replace && !live.metadata.deletionTimestamp ? await reader.list(claimKind) : undefined
+  const owned = claims ? dataOf(live, await listPossibleDependents(reader, [live], claims)) : []
+  if (owned.length > 0) return { ...comparison, refusal: ownsData(catalog, live, owned.map(refOf)) }
+
+  const own = catalog.find(refOf(live))
+  const others = catalog.objects.flatMap(declared => (declared === own ? [] : declared.object))
+  const loses = [
+    ...(await findUpdateLosses(reader, live, next, differs, others)),
+    ...(endsPods(live, next, differs) ? await findTerminatingClaimLosses(reader, [live]) : []),
+  ]
+  const warnings = describeUnchangedClaims(next, claims ?? [])
+  return {
+    ...comparison,
+    ...(loses.length > 0 && { differs: [{ ...first, loses }, ...rest] }),
+    ...(warnings.length > 0 && { warnings }),
   }
-  const loses = await findUpdateLosses(reader, live, desired, comparison.differs)
-  return loses.length === 0 ? comparison : { ...comparison, differs: [{ ...first, loses }, ...rest] }
 }
 
-const ownsData = (live: AnyObject, owned: readonly ObjectRef[]): NonNullable<Comparison['refusal']> => ({
+const ownsData = (
+  catalog: Catalog,
+  live: AnyObject,
+  owned: readonly ObjectRef[],
+): NonNullable<Comparison['refusal']> => ({
   code: 'manifest-refused',
   message: `${showRef(refOf(live))} would have to be replaced`,
   cause: `It owns ${owned.map(showRef).join(', ')}.`,
-  next: `Undo the change, or delete it without what it owns: kubectl delete --cascade=orphan ${kubectlName(refOf(live))}`,
+  next: adviseOrphaning(catalog, live),
 })
 
 /** Why an object that equals its manifest would never become ready. */
@@ -305,10 +334,11 @@ async function write(on: ClusterWriter, object: AnyObject, place: string): Promi
   if ((await attempt()) !== true) await on.until(`the API to accept ${showRef(refOf(object))}`, settleSeconds, attempt)
 }
 
-const kubectlName = ({ kind, name, namespace }: ObjectRef): string =>
-  `${kind} ${name}${namespace ? ` -n ${namespace}` : ''}`
+/** A bare kubectl would act on the user's current context, which may be another cluster. */
+const kubectl = ({ inventory }: Catalog, verb: string, { kind, name, namespace }: ObjectRef): string =>
+  `${commandFor({ asked: { inventory } }, 'kubectl')} ${verb} ${kind} ${name}${namespace ? ` -n ${namespace}` : ''}`
 
-function notOurs({ ref, object }: Declared, live: AnyObject): Comparison {
+function notOurs(catalog: Catalog, { ref, object }: Declared, live: AnyObject): Comparison {
   const [found = null, owner = null] = [labelOf(live), labelOf(object)]
   return {
     differs: [{ attribute: 'owner', before: found, after: owner }],
@@ -316,7 +346,7 @@ function notOurs({ ref, object }: Declared, live: AnyObject): Comparison {
       code: 'manifest-not-ours',
       message: `${showRef(ref)} exists already and is not managed by this lab`,
       cause: found === null ? 'It does not have our label.' : `It belongs to ${found}.`,
-      next: `Rename it in the manifest, or transfer it with: kubectl label --overwrite ${kubectlName(ref)} ${ownerLabel}=${owner}`,
+      next: `Rename it in the manifest, or transfer it with: ${kubectl(catalog, 'label --overwrite', ref)} ${ownerLabel}=${owner}`,
     },
   }
 }

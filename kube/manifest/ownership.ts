@@ -2,7 +2,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Json } from '../../engine/report/events.ts'
 import { kindOf } from '../api/kinds.ts'
-import type { AnyObject, FieldSet, KubeObject, ManagedFields, ObjectRef } from '../api/objects.ts'
+import {
+  type AnyObject,
+  type FieldSet,
+  type KubeObject,
+  type ManagedFields,
+  type ObjectRef,
+  refOf,
+} from '../api/objects.ts'
 import { fieldManager } from '../api/reader.ts'
 import { fieldAt, isMapping } from './read/reading.ts'
 
@@ -21,6 +28,18 @@ export const belongsTo = (lab: string, object: KubeObject): boolean => labelOf(o
 export function isProvided(ref: ObjectRef): boolean {
   if (kindOf(ref) === 'ServiceAccount') return ref.name === 'default'
   return kindOf(ref) === 'Namespace' && ['default', 'kube-system', 'kube-public', 'kube-node-lease'].includes(ref.name)
+}
+
+/** The field managers of the control plane, the kubelet and kubeadm. */
+export const isKubernetesManager = (manager: string): boolean =>
+  /^(kube-|kubeadm$|kubelet$|api-priority-and-fairness-)/.test(manager)
+
+/** Such as the ConfigMap kube-root-ca.crt. An object without any field, as most ServiceAccounts are, has no manager. */
+export function isMadeByKubernetes(object: KubeObject): boolean {
+  const { namespace, managedFields = [] } = object.metadata
+  if (kindOf(object) === 'Lease') return true
+  if (managedFields.length === 0) return isProvided(refOf(object)) || namespace === 'kube-system'
+  return managedFields.every(({ manager }) => isKubernetesManager(manager))
 }
 
 /** Marks a Secret whose values were generated at the first install, and exist nowhere else. */

@@ -9,7 +9,7 @@ import type { ClusterWriter } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
 import { claimKind } from './dependents.ts'
-import { findLeftovers, noLeftovers, type PruneOptions } from './leftovers.ts'
+import { findLeftovers, isRecycled, noLeftovers, type PruneOptions } from './leftovers.ts'
 import { pruneLosses } from './losses.ts'
 import { apiExtensions } from './order.ts'
 import { labelOf, ownerLabel } from './ownership.ts'
@@ -101,7 +101,7 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
     objects.map(async object => {
       if (kindOf(object) === 'StatefulSet') await labelClaims(on, object)
       if (!object.metadata.deletionTimestamp) await on.delete(refOf(object), object.metadata.uid)
-      if (kindOf(object) === 'PersistentVolume')
+      if (kindOf(object) === 'PersistentVolume' && !isRecycled(object))
         on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${showLocation(object)}`)
     }),
   )

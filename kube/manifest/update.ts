@@ -1,7 +1,7 @@
 /** Where server-side apply alone does not lead from the live object to what a fresh install would create. */
 import { nodePortsOf } from '../api/errors.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
-import { type AnyObject, keyOf, refOf } from '../api/objects.ts'
+import { type AnyObject, keyOf, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { deletesClaims } from './dependents.ts'
@@ -9,8 +9,9 @@ import { configAnnotation } from './desired.ts'
 import type { Difference } from './differences.ts'
 import { withField } from './normalize.ts'
 import { appliedKeys, holdsData, isOurApply, managersOf, type SetPath, setPath, wasApplied } from './ownership.ts'
+import { parseQuantity } from './quantity.ts'
 import { fieldAt } from './read/reading.ts'
-import { containerLists, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
+import { containerLists, isClaimOf, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
 
 /**
  * Fields that the server derived from others that change now. Nobody owns them, so an apply would keep them: the old
@@ -77,6 +78,27 @@ export function needsReplacing(live: AnyObject, desired: AnyObject, changes: rea
     default:
       return false
   }
+}
+
+/** A claim template applies only to new claims. One warning for each existing claim of another size or class. */
+export function describeUnchangedClaims(set: AnyObject, claims: readonly AnyObject[]): readonly string[] {
+  const sizeOf = (claim: unknown) => fieldAt(claim, ['spec', 'resources', 'requests', 'storage'])
+  const classOf = (claim: unknown) => fieldAt(claim, ['spec', 'storageClassName'])
+  return claims.flatMap(claim => {
+    const template = valuesAt(set, 'spec.volumeClaimTemplates').find(
+      one => claim.metadata.name.replace(/-\d+$/, '') === `${stringsAt(one, 'metadata.name')}-${set.metadata.name}`,
+    )
+    if (!template || !isClaimOf(set, refOf(claim))) return []
+    const kept = [
+      parseQuantity(sizeOf(claim)) !== parseQuantity(sizeOf(template)) && `size ${sizeOf(claim)}`,
+      classOf(template) !== undefined && classOf(claim) !== classOf(template) && `class "${classOf(claim) ?? ''}"`,
+    ].filter(Boolean)
+    if (kept.length === 0) return []
+    return (
+      `${showRef(refOf(claim))} keeps its ${kept.join(' and its ')}: the template of ${showRef(refOf(set))} applies ` +
+      'only to new claims. To get a new one, save its files, then delete the claim and its pod.'
+    )
+  })
 }
 
 /** The Service with other NodePorts; undefined leaves the choice to the cluster. */

@@ -1,9 +1,24 @@
 /** Where the cluster keeps files on its hosts: in PersistentVolumes, and in pods. */
+import { resolve } from 'node:path/posix'
 import type { HostLoss, Loss } from '../../engine/report/events.ts'
+import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { cluster } from '../api/cluster.ts'
 import { type KubeObject, type PersistentVolume, type Pod, showRef } from '../api/objects.ts'
 
 export const volumeKind = { apiVersion: 'v1', kind: 'PersistentVolume' }
+
+/** Folders of the operating system, of Kubernetes and of andamio, which pods mount for other reasons than to keep data. */
+const systemFolders: readonly string[] = [
+  ...['/bin', '/boot', '/dev', '/etc', '/lib', '/opt/cni', '/proc', '/run', '/sbin', '/sys', '/usr'],
+  ...['backups', 'log', 'run'].map(name => `/var/${name}`),
+  ...['andamio', 'cni', 'containerd', 'dpkg', 'etcd', 'kubelet'].map(name => `/var/lib/${name}`),
+]
+
+/** Whether a restore could replace this folder of a node without harm to the node. */
+export const isDataFolder = (path: string): boolean =>
+  path === resolve('/', path) &&
+  path !== '/' &&
+  !systemFolders.some(folder => isWithin(path, folder) || isWithin(folder, path))
 
 export interface VolumeLocation {
   /** Names of nodes, or the address of an NFS server. Empty if the volume is tied to none. */
@@ -33,13 +48,21 @@ export const showVolume = ({ metadata, spec: { claimRef } }: PersistentVolume): 
 
 export const controllerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ controller }) => controller)
 
+/** The object that the user wrote: a Deployment, and not the ReplicaSet that Kubernetes has made of it. */
+function showWorkload(pod: Pod): string {
+  const owner = { ...pod.metadata, kind: 'Pod', ...controllerOf(pod) }
+  const suffix = `-${pod.metadata.labels?.['pod-template-hash']}`
+  const isOfDeployment = owner.kind === 'ReplicaSet' && owner.name.endsWith(suffix)
+  return showRef(isOfDeployment ? { ...owner, kind: 'Deployment', name: owner.name.slice(0, -suffix.length) } : owner)
+}
+
 /** One loss for each controller, not for each pod: an evicted pod may be evicted again under another name. */
 export function emptyDirLosses(pods: readonly Pod[], consent: Loss['consent']): readonly HostLoss[] {
   const nodesByOwner = new Map<string, Set<string>>()
   for (const pod of pods) {
     const { nodeName, volumes } = pod.spec
     if (!nodeName || !volumes?.some(({ emptyDir }) => emptyDir)) continue
-    const owner = showRef({ ...pod.metadata, kind: 'Pod', ...controllerOf(pod) })
+    const owner = showWorkload(pod)
     nodesByOwner.set(owner, (nodesByOwner.get(owner) ?? new Set<string>()).add(nodeName))
   }
   return [...nodesByOwner].map(([owner, nodes]) => ({

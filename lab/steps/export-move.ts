@@ -25,6 +25,8 @@ export const fillsExportFact = defineFact<boolean>('restore fills the export')
 /** Undefined outside a restore. */
 const fillsExport = (run: Run): boolean | undefined => run.view(cluster.name).lab.fact(fillsExportFact).value
 
+export const isRestore = (run: Run): boolean => fillsExport(run) !== undefined
+
 /** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
 export const needExportedData = (): Step =>
   defineStep({
@@ -97,6 +99,10 @@ async function hasFiles(run: Run, host: string, path: string): Promise<boolean |
 /** Tells a storage host that has vanished from one that was never completed, also while the cluster is stopped. */
 const exportMarker = (run: Run, host: string): string => join(labLayout(run.stateFolder).host(host).folder, 'export')
 
+/** Whether an `up` has completed a cluster, by the records of this machine. */
+export const hadCluster = (run: Run): boolean =>
+  (run.lab.groups.get('storage') ?? []).some(host => existsSync(exportMarker(run, host)))
+
 /** Existing hosts have no folder, and no provider that could find them missing. */
 export function recordExport(run: Run): void {
   for (const marker of (run.lab.groups.get('storage') ?? []).map(host => exportMarker(run, host)))
@@ -114,8 +120,7 @@ export async function refuseLostExport(run: Run): Promise<void> {
   const { lab, found } = run
   const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
   const host = lab.groups.get('storage')?.find(host => isAbsent(host) && existsSync(exportMarker(run, host)))
-  const isRestore = fillsExport(run) !== undefined
-  const hasCluster = isRestore || lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
+  const hasCluster = isRestore(run) || lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
   if (host === undefined || !hasCluster || !run.takesPart(host) || fillsExport(run)) return
   throw new AndamioError({
     code: 'export-lost',

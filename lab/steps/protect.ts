@@ -17,6 +17,7 @@ export const storeProtection = (): Step =>
     title,
     async perform(run: Run): Promise<void> {
       const { name, protect } = run.lab
+      run.gate.storesProtection = true
       if (protect === undefined) return
       const file = protectionFile(run.stateFolder)
       const resource: Resource<true, undefined> = {
@@ -29,6 +30,5 @@ export const storeProtection = (): Step =>
       }
       await playList(run, title, sharedTarget, false, async () => [{ resource, role: '' }])
       stopIfFailed(run)
-      run.gate.isUnprotected = !protect
     },
   })

@@ -11,6 +11,8 @@ import { findDrainLosses, onlyNodes, strayNodes } from '../../kube/kubeadm/only-
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { recordExport, refuseEmptyExport, refuseLostExport } from './export-move.ts'
 import { findDiskLosses } from './host-data.ts'
+import { noteNewExport, replaceStaleMounts } from './stale-mounts.ts'
+import { refuseLostControlPlane } from './survey.ts'
 
 const title = 'Remove what has left the inventory'
 
@@ -24,6 +26,8 @@ export function askToRetire(): Step {
     title: 'Ask before what has left the inventory is removed',
     async perform(run: Run): Promise<void> {
       await refuseLostExport(run)
+      await refuseLostControlPlane(run)
+      noteNewExport(run)
       const leaving = [...new Set([...retiredHosts(run), ...(await earlyStrays(run))])]
       if (leaving.length === 0) return
       run.setFact(leavingNodesFact, 'kept')
@@ -53,6 +57,7 @@ export function retire(after?: Step): Step {
         )
         await refuseEmptyExport(run)
         recordExport(run)
+        await replaceStaleMounts(run, title)
         const hosts = retiredHosts(run)
         if (nodes.length + hosts.length > 0) await confirm(run, [...new Set([...nodes, ...hosts])])
         if (nodes.length > 0) await removeNodes(run)

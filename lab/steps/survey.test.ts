@@ -1,10 +1,15 @@
 // From the files of a host to the refusal of `up`. kube/control-plane/decision.test.ts has all combinations.
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
+import type { Run } from '../../engine/play/run.ts'
+import { labOf, runningHere, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
+import { present } from '../../engine/resource/resource.ts'
 import { write } from '../../engine/testing/files.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { recordOf } from '../../kube/kubeadm/render.ts'
+import { foreignScript } from '../../kube/kubeadm/wipe.ts'
 import { FakeLab } from '../testing/fake-lab.ts'
 import { surveyControlPlane } from './survey.ts'
 
@@ -53,4 +58,47 @@ test("keys without etcd's data stop the run, which names the newest backup", asy
       next: expect.stringMatching(/restore\S* \/monday.tar.age --no-volumes\n.*--take-over cp$/),
     },
   })
+})
+
+interface BlankControlPlane {
+  readonly worker: 'joined' | 'blank' | 'foreign'
+  readonly takeOver?: readonly string[]
+  readonly protect?: boolean
+}
+
+/** The answers are those of `evidenceScript` and `foreignScript`. */
+async function surveyBlank({ worker, takeOver = [], protect = false }: BlankControlPlane): Promise<string> {
+  const groups = { 'control-plane': ['cp'], workers: ['worker1'], cluster: ['cp', 'worker1'] }
+  const run: Run = createRun({
+    options: { takeOver, yes: true },
+    lab: { ...labOf(groups.cluster, groups), protect },
+    provider: {
+      ...strictProvider({ cp: runningHere, worker1: runningHere }),
+      destroy: () => ({ shared: [], hosts: new Map() }),
+    },
+  })
+  await run.find()
+  const reach = run.reach()
+  async function readOn(host: string, script: string) {
+    if (script === foreignScript('test')) return present(worker === 'foreign' ? 'foreign' : '')
+    return present(host === 'cp' || worker === 'blank' ? '' : `exists:${paths.kubeletConf}`)
+  }
+  run.reach = () => ({ ...reach, readOn })
+  return surveyControlPlane()
+    .perform(run)
+    .then(
+      () => 'founds',
+      error => error.failure.code,
+    )
+}
+
+test.each<[BlankControlPlane, string]>([
+  [{ worker: 'joined' }, 'etcd-data-lost'],
+  [{ worker: 'joined', takeOver: ['cp'] }, 'etcd-data-lost'],
+  [{ worker: 'joined', takeOver: ['worker1'] }, 'founds'],
+  [{ worker: 'joined', takeOver: ['cp', 'worker1'], protect: true }, 'lab-protected'],
+  [{ worker: 'blank', protect: true }, 'founds'],
+  [{ worker: 'foreign' }, 'founds'],
+])('a blank control plane with %j: %s', async (lab, expected) => {
+  expect(await surveyBlank(lab)).toBe(expected)
 })

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
-import { retiredHosts, sharedTarget } from '../../engine/play/hosts.ts'
+import { hasVanished, retiredHosts, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -8,6 +8,7 @@ import { type Answer, present, unknown } from '../../engine/resource/resource.ts
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import {
   decide,
+  findOrphanedNodes,
   findUnlisted,
   type Observed,
   planEtcdQuery,
@@ -16,6 +17,7 @@ import {
 import {
   describeHealth,
   type EtcdMember,
+  etcdHostsOf,
   externalEtcdHostsOf,
   hasQuorum,
   readMembers,
@@ -31,8 +33,11 @@ import {
   surveyFact,
 } from '../../kube/control-plane/survey.ts'
 import { findForeignMember, staysStacked } from '../../kube/control-plane/topology.ts'
+import { lostNode } from '../../kube/kubeadm/join.ts'
+import { foreignScript } from '../../kube/kubeadm/wipe.ts'
 import { readerOf } from '../../kube/nodes/target.ts'
 import { findMissingPin } from '../../kube/upgrade/plan.ts'
+import { hadCluster, isRestore } from './export-move.ts'
 import { agreesToRepair } from './manual-changes.ts'
 import { publishServiceSubnet } from './service-subnet.ts'
 
@@ -63,7 +68,8 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
     ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
   )
   if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
-  if (survey.members.length === 0) throwIf(await controlPlaneLeft(run))
+  const workers = survey.members.length === 0 ? await readEvidence(run, workersOf(run)) : new Map()
+  throwIf(controlPlaneLeft(run, workers))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
   await publishServiceSubnet(run, observed, survey)
   run.setFact(surveyFact, survey)
@@ -71,6 +77,7 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
   if (!isEarlier) throwIf(repairBlocker)
   else if (!(await agreesToRepair(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
+  if (survey.isNew) await refuseSecondCluster(run, await findOwnNodes(run, workers))
 }
 
 export function throwIf(failure: Failure | undefined): void {
@@ -133,12 +140,8 @@ const needsAllHosts: Failure = {
 }
 
 /** A new cluster must not be founded while the lab's control plane is on a host that has left the group. */
-async function controlPlaneLeft(run: Run): Promise<Failure | undefined> {
-  const controlPlanes = run.lab.groups.get(controlPlaneGroup) ?? []
-  const workers = (run.lab.groups.get('workers') ?? []).filter(
-    host => !controlPlanes.includes(host) && !run.options.takeOver?.includes(host),
-  )
-  const found = answeredIn(await readEvidence(run, workers))
+function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
+  const found = answeredIn(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
   const demoted = found.filter(worker => isComplete(run.lab.name, worker)).map(({ host }) => host)
   const left = [...demoted, ...(found.some(({ hasKubelet }) => hasKubelet) ? retiredHosts(run) : [])]
   if (left.length === 0) return undefined
@@ -148,4 +151,35 @@ async function controlPlaneLeft(run: Run): Promise<Failure | undefined> {
     cause: 'Founding a second cluster would lose the first.',
     next: 'Move a control plane in two runs: add two hosts to the group, then remove the others.',
   }
+}
+
+/** The workers that have joined a cluster of this lab, as far as they answer. */
+async function findOwnNodes(run: Run, workers: Findings): Promise<readonly string[]> {
+  const joined = answeredIn(workers).filter(({ hasKubelet }) => hasKubelet)
+  const answers = await Promise.all(joined.map(({ host }) => run.reach().readOn(host, foreignScript(run.lab.name))))
+  const isForeign = (answer?: Answer<string>): boolean => answer?.is === 'present' && answer.state === 'foreign'
+  return joined.filter((_, index) => !isForeign(answers[index])).map(({ host }) => host)
+}
+
+function workersOf({ lab: { groups } }: Run): readonly string[] {
+  return (groups.get('workers') ?? []).filter(host => !groups.get(controlPlaneGroup)?.includes(host))
+}
+
+/** Asks for the nodes that are taken over now, so that a refusal leaves no second cluster behind. */
+async function refuseSecondCluster(run: Run, nodes: readonly string[]): Promise<void> {
+  if (nodes.length === 0) return
+  const lab = { ...run.lab, backup: await run.gate.newestBackup() }
+  throwIf(findOrphanedNodes(lab, run.lab.groups.get(controlPlaneGroup) ?? [], nodes, run.options.takeOver ?? []))
+  await run.consent(nodes.map(host => ({ ...lostNode, host })))
+}
+
+/** Throws `etcd-data-lost` before a vanished control plane is created again, so that its disk can still be put back. */
+export async function refuseLostControlPlane(run: Run): Promise<void> {
+  const hosts = [...(run.lab.groups.get(controlPlaneGroup) ?? []), ...etcdHostsOf(run.reach())]
+  const isLost = hosts.some(host => run.takesPart(host)) && hosts.every(host => hasVanished(run, host))
+  // The survey finds out whether a retired host has the cluster.
+  if (!isLost || isRestore(run) || retiredHosts(run).length > 0) return
+  const stopped = hadCluster(run) ? workersOf(run).filter(host => run.found.get(host)?.is === 'stopped') : []
+  const running = await findOwnNodes(run, await readEvidence(run, workersOf(run)))
+  await refuseSecondCluster(run, [...running, ...stopped])
 }

@@ -1,6 +1,6 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
-import { isDataFolder } from '../../kube/backup/objects.ts'
+import { isDataFolder } from '../../kube/nodes/data.ts'
 import { type Storage, systemsOf } from '../../kube/systems/system.ts'
 
 export const localStorage = defineRole({

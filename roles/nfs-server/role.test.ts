@@ -1,5 +1,9 @@
+import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { present } from '../../engine/resource/resource.ts'
+import { writeProgram } from '../../engine/testing/files.ts'
+import { needs } from '../../engine/testing/needs.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
 import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
 import { nfsServer, nfsServerNarrowed } from './role.ts'
 
@@ -56,4 +60,22 @@ test('a leaving node keeps access to the export until it is drained', () => {
   expect(clients(nfsServer, { 'nodes that leave': 'kept' })).toEqual([...nodes, '10.55.0.99'])
   expect(clients(nfsServerNarrowed, {})).toEqual(nodes)
   expect(clients(nfsServer, {})).toEqual(nodes)
+})
+
+test.runIf(needs('linux')).each([
+  ['/home', true],
+  ['/home/ana', true],
+  ['/var', true],
+  ['/home/share', false],
+  ['/home/ana/share', false],
+  ['/var/lib/share', false],
+] as const)('an export in %s locks out the login ana, or the system: %s', (path, isRefused) => {
+  const bin = writeFolder()
+  // The format of passwd(5).
+  writeProgram(bin, 'getent', 'echo "$2:x:1000:1000::/home/$2:/bin/sh"')
+  const [first] = resourcesOf(nfsServer, { host: 'nfs', vars: { path } })
+  const script = first?.kind === 'assertion' && first.probe.of === 'host' ? first.probe.script({} as never) : ''
+  const env = { SUDO_USER: 'ana', PATH: `${bin}:${process.env.PATH}` }
+  const found = execFileSync('sh', ['-ec', script], { env, encoding: 'utf8' }).trim()
+  expect(found !== '').toBe(isRefused)
 })

@@ -1,10 +1,14 @@
 import { defineFact } from '../../engine/play/fact.ts'
 import { addressesOf, defineRole } from '../../engine/play/role.ts'
+import type { Resource } from '../../engine/resource/resource.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
+import { assertion } from '../../engine/resources/assertion.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
 import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
+import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 
 /** Set while nodes leave the lab: they keep the export until they are drained. */
@@ -30,6 +34,7 @@ export const nfsServer = defineRole({
     )
     const settings = file({ path: '/etc/nfs.conf.d/andamio.conf', content: `[mountd]\nport=${mountdPort}\n` })
     return [
+      ...(mayLockOut(path) ? [locksNobodyOut(path)] : []),
       // Before the package, so that the server's first start already uses this port.
       directory({ path: '/etc/nfs.conf.d' }),
       settings,
@@ -57,6 +62,26 @@ export const nfsServerNarrowed = defineRole({
     return [nfsExport({ path, to: nodes, options: exportOptions(uid), others: 'kept until now' })]
   },
 })
+
+const systemFolders = ['/boot', '/dev', '/etc', '/run', '/usr/bin', '/var/lib', '/var/log']
+
+/** Other paths get no assertion, which a plan could not answer for a host that does not exist yet. */
+const mayLockOut = (path: string): boolean =>
+  /^\/(root|home(\/[^/]+)?)(\/\.ssh)?$/.test(path) || systemFolders.some(folder => isWithin(folder, path))
+
+/** The export is closed to all users but its owner, so sshd could no longer read a login's keys in it. */
+const locksNobodyOut = (path: string): Resource<string> =>
+  assertion({
+    id: `the export ${path} contains neither the login's keys nor the system`,
+    script: sh`
+export=$(realpath -m -- ${path})
+home=$(getent passwd "\${SUDO_USER:-$(id -un)}" | cut -d : -f 6)
+for folder in "$home/.ssh" ${systemFolders}; do
+  case "$(realpath -m -- "$folder")/" in "$export"/*) echo "$folder"; break ;; esac
+done`,
+    expect: '',
+    next: "Set nfs-server's path to a folder of its own, such as /srv/nfs-share.",
+  })
 
 const exportOptions = (uid: number): readonly string[] => [
   'rw',

@@ -2,9 +2,9 @@ import { defineSystem } from '../../kube/systems/system.ts'
 import { volumesFromClaims } from './checks.ts'
 
 /** Folder of the NFS export for the volumes of the class `nfs`. */
-const folder = 'volumes'
+export const sharedFolder = 'volumes'
 /** Folder of each node for those of the class `local`. */
-const localFolder = '/srv/volumes'
+export const localFolder = '/srv/volumes'
 
 export default defineSystem({
   name: 'volumes',
@@ -17,8 +17,8 @@ export default defineSystem({
     return {
       images: ['volumes', 'toolbox'],
       manifests: ['volumes'],
-      data: { nfs, folder, localFolder },
-      ...(nfs ? { storage: { shared: folder } } : {}),
+      data: { nfs, folder: sharedFolder, localFolder },
+      ...(nfs ? { storage: { shared: sharedFolder } } : {}),
     }
   },
   checks: () => [volumesFromClaims],

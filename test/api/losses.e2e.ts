@@ -1,5 +1,5 @@
 /** What pruning, updates, restarts and the removal of hosts destroy, on a real control plane with its garbage collector. */
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test, vi } from 'vitest'
 import { connectLocal } from '../../engine/connection/local.ts'
@@ -15,6 +15,7 @@ import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { type AnyObject, type Pod, refOf } from '../../kube/api/objects.ts'
+import { editedSince } from '../../kube/backup/objects.ts'
 import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import {
   claim,
@@ -31,11 +32,14 @@ import {
   workload,
 } from '../../kube/manifest/testing/objects.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
+import { findNewerVolumes, remindOfMismatches } from '../../lab/commands/backup/restore-volumes.ts'
 import { confirmDown } from '../../lab/commands/down/down.ts'
 import { deletePods } from '../../lab/commands/restart/restart.ts'
 import { systems } from '../../lab/inventory/lab-systems.ts'
 import { refuseEmptyExport } from '../../lab/steps/export-move.ts'
+import { askToStopNodes } from '../../lab/steps/pod-data.ts'
 import { askToRetire } from '../../lab/steps/retire.ts'
+import { noteNewExport, replaceStaleMounts } from '../../lab/steps/stale-mounts.ts'
 import { Cluster, type Lab, resourcesOf } from '../support/manifests/cluster.ts'
 import { podsOf, shop, uidOf } from '../support/manifests/trial.ts'
 
@@ -52,6 +56,8 @@ interface Setting extends Partial<RunOptions> {
   readonly lab?: Partial<LabHosts>
   /** Hosts that exist, although the inventory does not list them. */
   readonly retired?: Readonly<Record<string, Found>>
+  /** Beside or in place of cp and nfs. */
+  readonly found?: Readonly<Record<string, Found>>
 }
 
 const running = (address: string): Found => ({ is: 'running', address, endpoint: sshEndpoint({ address }) })
@@ -59,7 +65,7 @@ const running = (address: string): Found => ({ is: 'running', address, endpoint:
 /** Runs `work` with the real gate. This machine is every host. Returns the run's notices and error codes. */
 async function perform(
   work: (run: Run) => Promise<void>,
-  { lab, retired = {}, ...options }: Setting = {},
+  { lab, retired = {}, found, ...options }: Setting = {},
 ): Promise<readonly string[]> {
   const log: string[] = []
   const hosts = { cp: running('127.0.0.1'), nfs: running('127.0.0.2') }
@@ -68,7 +74,8 @@ async function perform(
     lab: { ...labOf(['cp', 'nfs'], { 'control-plane': ['cp'], storage: ['nfs'] }), name: 'demo', ...lab },
     provider: {
       ...strictProvider({}),
-      find: async also => new Map(Object.entries({ ...hosts, ...(also && retired) })),
+      stop: () => new Map(),
+      find: async also => new Map(Object.entries({ ...hosts, ...found, ...(also && retired) })),
       destroy: () => ({ shared: [], hosts: new Map(Object.keys({ ...hosts, ...retired }).map(host => [host, []])) }),
     },
     stateFolder: folder,
@@ -83,7 +90,7 @@ async function perform(
   await run.find()
   await work(run).catch((error: unknown) => error instanceof RunStopped || log.push(failureOf(error).code))
   await run.close()
-  return log
+  return [...log, ...run.reminders]
 }
 
 function up(lab: Lab, setting: Setting = {}): Promise<readonly string[]> {
@@ -178,7 +185,9 @@ test("another variant, a rollout and a restart name the file manager's files", a
   expect(await up(variant('advanced2'), { check: true })).toEqual(files)
 
   const [pods, restart] = [await podsOf(cluster, server), deletePods('file-manager').perform]
-  expect(await perform(restart, { lab: basic, check: true })).toEqual([expect.stringContaining('emptyDir volumes')])
+  expect(await perform(restart, { lab: basic, check: true })).toEqual([
+    expect.stringContaining('emptyDir volumes of Deployment default/server-deployment,'),
+  ])
   expect(await perform(restart, { lab: { ...basic, protect: true }, yes: true })).toEqual(['lab-protected'])
   expect(await podsOf(cluster, server)).toBe(pods)
 
@@ -208,6 +217,92 @@ test('a restart starts no second pod on a claim while the first one terminates',
     await restart
   }
   await expect.poll(readServer, patient).toMatchObject({ status: { availableReplicas: 1 } })
+})
+
+const withVolumes = { vars: { volumes: { installed: true } } }
+
+function database({
+  template = 'data',
+  storage = '10Mi',
+  image = 'db:1',
+  storageClassName = 'local',
+  spec = {},
+} = {}): Lab {
+  const claims = [
+    { metadata: { name: template }, spec: { ...claimSpec, storageClassName, resources: { requests: { storage } } } },
+  ]
+  const container = { image, volumeMounts: [{ name: template, mountPath: '/data' }] }
+  return {
+    ...shop(workload('StatefulSet', 'db', { container, spec: { volumeClaimTemplates: claims, ...spec } })),
+    ...withVolumes,
+  }
+}
+
+const protectedLab: Setting = { lab: { protect: true }, yes: true }
+
+test('a protected database does not start empty, and a larger claim template names the claims that stay small', async () => {
+  await cluster.up(withVolumes)
+  await cluster.up(database())
+  expect(await up(database({ template: 'renamed' }), protectedLab)).toEqual(['lab-protected'])
+  expect(await up({ ...shop(configMap('rest')), ...withVolumes }, protectedLab)).toEqual(['lab-protected'])
+  expect(await up(database({ image: 'db:2' }), protectedLab)).toEqual([])
+  expect((await up(database({ storage: '20Mi' }), protectedLab)).join()).toContain('data-db-0 keeps its size 10Mi')
+})
+
+test('a StatefulSet that deletes its claims is advised to leave them behind', async () => {
+  const spec = { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } }
+  await cluster.up(withVolumes)
+  await cluster.up(database({ spec }))
+  await expect(cluster.up(database({ spec, storage: '20Mi' }))).rejects.toMatchObject({
+    failure: { next: expect.stringMatching(/kubectl\.mjs delete --cascade=orphan StatefulSet db -n default/) },
+  })
+})
+
+test('a rollout and a restart name a claim that only its pod still keeps', async () => {
+  await cluster.up(withVolumes)
+  await cluster.up(database())
+  await api.delete({ ...refOf(claim('data-db-0')), namespace: 'default' })
+  const named = [expect.stringMatching(/PersistentVolumeClaim default\/data-db-0, which is being deleted/)]
+  expect(await up(database({ image: 'db:2' }), { check: true })).toEqual(named)
+  const restart = async (run: Run): Promise<void> => {
+    run.setFact(systemsFact, [...systems, ...(database().systems ?? [])])
+    await deletePods('shop').perform(run)
+  }
+  expect(await perform(restart, { check: true })).toEqual(named)
+})
+
+test('stopping a node names its bare pods and marked emptyDirs, and is not refused', async () => {
+  const pod = { nodeName: 'worker1', volumes: [{ name: 'uploads', emptyDir: {} }] }
+  const marked = withMetadata(deployment('web', { pod }), { annotations: { 'andamio.dev/data-volumes': 'uploads' } })
+  await cluster.up(
+    shop(marked, deployment('scratch', { pod }), objectOf('v1', 'Pod', 'bare', { spec: podSpec({ pod }) })),
+  )
+  const nodes = ['cp', 'worker1', 'worker2']
+  const stop = (...selected: string[]) =>
+    perform(askToStopNodes().perform, {
+      lab: { ...labOf(nodes, { 'control-plane': ['cp'], cluster: nodes }), selected, protect: true },
+      found: { worker1: running('127.0.0.3'), worker2: running('127.0.0.4') },
+    })
+  expect(await stop('worker1')).toEqual([
+    expect.stringContaining('May destroy on cluster: Pod default/bare'),
+    expect.stringContaining('the volume "uploads" of Deployment default/web'),
+  ])
+  expect([await stop('worker2'), await stop(...nodes)]).toEqual([[], []])
+  typeAnswers('no')
+  expect(await stop('worker1')).toEqual(['not-confirmed'])
+})
+
+test("a restore lists the user's objects, and not those of Kubernetes", async () => {
+  await cluster.up(withVolumes)
+  await cluster.up(database())
+  await api.create(withMetadata(objectOf('v1', 'ConfigMap', 'thesis'), { namespace: 'default' }))
+  const edited = await editedSince(api, new Date(0))
+  await api.delete({ ...refOf(configMap('thesis')), namespace: 'default' })
+  const own = ['StatefulSet default/db', 'PersistentVolumeClaim default/data-db-0', 'ConfigMap default/thesis']
+  expect(edited).toEqual(expect.arrayContaining(own))
+  expect(
+    edited.filter(name => /kube-root-ca|system:|\/default$|\/kubernetes$|FlowSchema|-controller$/.test(name)),
+  ).toEqual([])
 })
 
 function writeFolder(name: string): string {
@@ -273,4 +368,46 @@ test('the export does not move to an empty folder or host, and down names what i
   const questions = typeAnswers('yes')
   expect(await perform(confirmDown().perform, { lab: { selected: ['nfs'] } })).toEqual(['not-confirmed'])
   expect(questions[0]).toMatch(/^This removes nfs from the lab demo\..*claim shop\/files \(3 MB\)/s)
+})
+
+const provisioned = (name: string, path: string): AnyObject =>
+  withMetadata(volume(name, { nfs: { server: '127.0.0.2', path } }), {
+    annotations: { 'pv.kubernetes.io/provisioned-by': 'andamio.dev/nfs' },
+  })
+
+function exporting(path: string): Partial<LabHosts> {
+  return { hosts: labOf(['cp', 'nfs']).hosts.map(host => ({ ...host, vars: { 'nfs-server': { path, uid: 0 } } })) }
+}
+
+test('a restore without volumes names the volumes and the folders that do not match', async () => {
+  const path = writeFolder('restored')
+  const folderOf = (name: string): string => join(path, 'volumes', `shop_${name}_pvc-1`)
+  for (const name of ['kept', 'newer']) mkdirSync(folderOf(name), { recursive: true })
+  for (const name of ['kept', 'deleted']) await api.create(provisioned(name, folderOf(name)))
+  expect(await perform(remindOfMismatches, { lab: exporting(path) })).toEqual([
+    expect.stringMatching(/_deleted_pvc-1 is gone.* claim shop\/deleted/),
+    expect.stringMatching(/_newer_pvc-1, which were those of claim shop\/newer/),
+  ])
+  const plan = (since: Date) => perform(async run => run.consent(await findNewerVolumes(run, since)), { check: true })
+  expect(await plan(new Date(0))).toContainEqual(expect.stringMatching(/claim shop\/kept, .* stay in .*_kept_pvc-1/))
+  expect(await plan(new Date(Date.now() + 2000))).toEqual([])
+})
+
+test('a new storage host gets the folders of its volumes, and the pods with its mounts are replaced once', async () => {
+  const path = writeFolder('new export')
+  const lab = exporting(path)
+  const user = deployment('user', { pod: { volumes: [{ name: 'share', nfs: { server: '127.0.0.2', path } }] } })
+  const other = deployment('other')
+  await api.create(provisioned('lost', join(path, 'lost')))
+  await cluster.up(shop(user, other))
+  const before = [await podsOf(cluster, user), await podsOf(cluster, other)]
+  const replace = () => perform(run => replaceStaleMounts(run, 'replace'), { lab })
+
+  await perform(async run => noteNewExport(run), { lab, found: { nfs: { is: 'absent' } } })
+  expect(await replace()).toEqual([])
+  await cluster.up(shop(user, other))
+  const after = [await podsOf(cluster, user), await podsOf(cluster, other)]
+  expect([after[0] === before[0], after[1] === before[1], existsSync(join(path, 'lost'))]).toEqual([false, true, true])
+  await replace()
+  expect(await podsOf(cluster, user)).toBe(after[0])
 })

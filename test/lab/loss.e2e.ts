@@ -58,3 +58,26 @@ test('up stops for a vanished storage host, and the backup that it names is rest
   expect(await lab.on('nfs', 'cat /mnt/nfs-share/thesis.txt')).toContain('thesis')
   await lab.succeed('up', '--check')
 })
+
+test('up founds no second cluster when the disk of the control plane is gone, and a restore keeps newer files', async () => {
+  lab.discard()
+  const file = join(lab.folder, `${Date.now()}.tar.age`)
+  await lab.extend({ protect: true })
+  await lab.succeed('up')
+  await lab.succeed('backup', '--out', file)
+  await lab.on('nfs', 'echo newer >/mnt/nfs-share/thesis.txt')
+  await lab.killHost('cp')
+  rmSync(labLayout(lab.stateFolder).host('cp').disk)
+  const { end } = await lab.run('up', '--yes')
+  expect(end?.failure).toMatchObject({ code: 'etcd-data-lost', next: expect.stringContaining('--no-volumes') })
+  await lab.extend({ protect: false })
+  await lab.succeed('restore', file, '--no-volumes', '--yes')
+  expect(await lab.on('nfs', 'cat /mnt/nfs-share/thesis.txt')).toContain('newer')
+})
+
+test('pods can use the export again after the storage host was given up', async () => {
+  lab.discard()
+  await lab.succeed('down', '--limit', 'nfs', '--yes')
+  await lab.succeed('up')
+  await lab.succeed('verify')
+})

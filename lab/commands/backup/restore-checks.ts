@@ -29,6 +29,7 @@ import { keepServiceSubnet } from '../../steps/service-subnet.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
 import { isEmptyBackup, newestBackup } from './history.ts'
 import { contains, exportOf, measure, needSpace, sectionOf, type Volume, volumeFolders } from './parts.ts'
+import { findNewerVolumes } from './restore-volumes.ts'
 
 export interface RestoreOptions {
   readonly file: string
@@ -161,7 +162,9 @@ export async function findLosses(run: Run, { backup, time, volumes, isEmpty }: R
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
     return diskBytes === undefined ? [] : [{ ...loss, detail }]
   })
-  const [detail, ...ofVolumes] = await Promise.all([describeObjects(run, isEmpty ? new Date(0) : since), ...files])
+  const objectsSince = isEmpty ? new Date(0) : since
+  const newer = volumes.length === 0 ? findNewerVolumes(run, objectsSince) : []
+  const [detail, ...ofVolumes] = await Promise.all([describeObjects(run, objectsSince), newer, ...files])
   const origin = isAnother ? 'another cluster' : 'an empty etcd'
   const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
   return [{ host: cluster.name, what, detail, consent: 'yes' }, ...ofVolumes.flat()]

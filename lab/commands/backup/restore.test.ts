@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdir, truncate, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
@@ -101,6 +101,21 @@ it('--no-volumes restores a backup with volumes of hosts that have left', async 
 it('--no-volumes names the volumes that will start empty', async () => {
   await write()
   expect((await run('restore', at('backup'), '--check', '--no-volumes')).stdout).toContain('start empty: nfs:/mnt')
+})
+
+it.each([
+  ['', true],
+  ['protect: false', false],
+])('a lab that is stored as protected, with "%s" in its inventory, refuses: %s', async (line, isRefused) => {
+  await write()
+  const host = at(`state/andamio/${lab.lab}/hosts/worker1`)
+  await mkdir(host, { recursive: true })
+  await writeFile(join(host, 'disk.img'), '')
+  await writeFile(at(`state/andamio/${lab.lab}/protected`), '')
+  await appendFile(lab.file, `\n${line}\n`)
+  const { stdout } = await run('restore', at('backup'), '--check')
+  expect(stdout).toContain('all later changes')
+  expect(stdout.includes('is protected')).toBe(isRefused)
 })
 
 it('warns of the backup of an empty etcd', async () => {

@@ -30,6 +30,7 @@ import { recordBackup } from './history.ts'
 import { addressOf, exportOf, playTasks, type Task } from './parts.ts'
 import { checkHosts, findLosses, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
 import { chooseEncryption, type Encryption } from './restore-encryption.ts'
+import { remindOfMismatches } from './restore-volumes.ts'
 
 const titles = {
   state: "Restore the lab's state",
@@ -59,6 +60,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
   }
   return {
     begin: step([titles.state], async run => {
+      run.gate.storesProtection = true
       plan = await openRestore(run, options)
       await checkSkippedVolumes(run, plan)
       await checkHosts(run, plan)
@@ -82,8 +84,9 @@ export function restore(options: RestoreOptions): RestoreSteps {
     }),
     afterControlPlane: step([titles.adapt], async run => {
       await adaptCluster(run, plan, founder)
-      if (run.options.check) run.emit({ type: 'notice', level: 'info', text: notInPlan })
-      else await rm(restoreMarker(run))
+      if (run.options.check) return run.emit({ type: 'notice', level: 'info', text: notInPlan })
+      await rm(restoreMarker(run))
+      if (plan.volumes.length === 0) await remindOfMismatches(run)
     }),
   }
 }

@@ -1,10 +1,11 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { stateFolder } from '../../../engine/play/folders.ts'
 import { hosts, noHosts } from '../../../engine/play/hosts.ts'
 import { protectionFile } from '../../../engine/play/loss-gate.ts'
+import type { Step } from '../../../engine/play/step.ts'
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { recoverOrphans } from '../../program/run-playbook.ts'
@@ -99,5 +100,36 @@ describe('a storage host that has vanished', () => {
     expect(await build()).toBeUndefined()
     await machine.run('down', lab, [confirmDown(), stepOf(() => lose('nfs'))])
     expect(await build()).toBeUndefined()
+  })
+})
+
+describe('in a stopped lab with a worker', () => {
+  let lab: LabHosts
+  const diskOf = (host: string): string => join(stateFolder('test'), 'hosts', host, 'disk.img')
+  const build = (...first: readonly Step[]) =>
+    machine.run('up', lab, [...first, askToRetire(), hosts(), stepOf(recordExport)])
+
+  beforeEach(async () => {
+    const one = machine.lab('local')
+    const all = ['cp', 'worker1', 'nfs']
+    const groups = { all, 'control-plane': ['cp'], workers: ['worker1'], cluster: ['cp', 'worker1'], storage: ['nfs'] }
+    const sized = one.hosts.flatMap(cp => all.map(name => ({ ...cp, name })))
+    lab = { ...one, groups: new Map(Object.entries(groups)), selected: all, hosts: sized }
+    await build()
+  })
+
+  test('a vanished control plane is created again by a restore, and not by up', async () => {
+    rmSync(diskOf('cp'))
+    expect((await build()).failure).toMatchObject({
+      code: 'etcd-data-lost',
+      next: expect.stringMatching(/disk back.*\n.*--no-volumes\n.*--take-over cp --take-over worker1$/),
+    })
+    expect(existsSync(diskOf('cp'))).toBe(false)
+    expect((await build(stepOf(run => run.setFact(fillsExportFact, false)))).exit).toBe(0)
+  })
+
+  test('a vanished worker gets no advice that replaces the files of the others', async () => {
+    rmSync(diskOf('worker1'))
+    expect(await build()).toMatchObject({ exit: 0, warnings: [expect.stringMatching(/restore\S* FILE --check$/)] })
   })
 })

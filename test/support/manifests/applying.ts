@@ -178,7 +178,11 @@ export const changing: Cases = {
   async 'a claim is not replaced'(cluster) {
     await cluster.up(shop(claim('data')))
     const changed = { ...shop(claim('data', { accessModes: ['ReadWriteMany'] })), pruneData: true }
-    await expectFailure(cluster.up(changed), 'manifest-refused', /kubectl delete PersistentVolumeClaim data -n default/)
+    await expectFailure(
+      cluster.up(changed),
+      'manifest-refused',
+      /kubectl\S* delete PersistentVolumeClaim data -n default/,
+    )
   },
 
   async 'an autoscaler keeps its replicas until it is removed'(cluster) {

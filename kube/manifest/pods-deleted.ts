@@ -1,0 +1,78 @@
+import type { Loss } from '../../engine/report/events.ts'
+import { present, type Resource } from '../../engine/resource/resource.ts'
+import { cluster } from '../api/cluster.ts'
+import { type Pod, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
+import { findTerminatingClaimLosses } from './losses.ts'
+import { fieldAt } from './read/reading.ts'
+import { valuesAt } from './references.ts'
+
+const limitSeconds = 300
+
+/** The pods that were there before this run. */
+type OldPods = { readonly names: readonly string[]; readonly loses: readonly Loss[] }
+
+/** Deletes the pods that `list` finds at first, and waits until they have ended. */
+export function podsDeleted(
+  id: string,
+  list: (reader: ClusterReader) => Promise<readonly Pod[]>,
+): Resource<OldPods, ClusterWriter> {
+  let old: readonly Pod[] | undefined
+  async function leftOf(reader: ClusterReader): Promise<readonly Pod[]> {
+    const now = await list(reader)
+    old ??= now
+    const uids = new Set(old.map(({ metadata }) => metadata.uid))
+    return now.filter(({ metadata }) => uids.has(metadata.uid))
+  }
+  return {
+    kind: 'pods-deleted',
+    id,
+    probe: {
+      of: 'api',
+      target: cluster,
+      async read(reader: ClusterReader) {
+        const left = await leftOf(reader)
+        const loses = [...emptyDirLosses(left, 'none'), ...(await findTerminatingClaimLosses(reader, left))]
+        return present({ names: left.map(({ metadata }) => metadata.name), loses })
+      },
+    },
+    diff(is) {
+      if (is.is === 'absent') return []
+      const { names, loses } = is.state
+      return names.map((attribute, index) => ({
+        attribute,
+        before: 'running',
+        after: null,
+        deletes: true,
+        ...(index === 0 && loses.length > 0 && { loses }),
+      }))
+    },
+    async apply(on) {
+      for (const pod of await leftOf(on)) await deletePod(on, pod)
+      await on.until('the old pods to end', limitSeconds, async () => {
+        const left = await leftOf(on)
+        return left.length === 0 || left.map(({ metadata }) => metadata.name).join(', ')
+      })
+    },
+  }
+}
+
+/**
+ * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one claim. Deleted in the
+ * foreground, it waits for its pods, and only then does its Deployment create it again.
+ */
+async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
+  const owner = controllerOf(pod)
+  const { namespace = 'default', uid } = pod.metadata
+  if (owner?.kind === 'ReplicaSet' && valuesAt(pod, 'spec.volumes.persistentVolumeClaim').length > 0) {
+    const set = { apiVersion: 'apps/v1', kind: owner.kind, namespace, name: owner.name }
+    const deployment = await on.get({ ...set, kind: 'Deployment', name: owner.name.replace(/-\w+$/, '') })
+    const [replicas, updated] = ['replicas', 'updatedReplicas'].map(field => fieldAt(deployment, ['status', field]))
+    // Only the ReplicaSet of a finished rollout comes back.
+    if (replicas === 1 && updated === 1 && !fieldAt(deployment, ['spec', 'paused']))
+      return on.delete(set, undefined, 'Foreground')
+  }
+  await on.delete(refOf(pod), uid)
+}

@@ -1,0 +1,73 @@
+// A restore without volumes brings back the PersistentVolumes of one moment, and leaves the folders of another.
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path/posix'
+import type { Run } from '../../../engine/play/run.ts'
+import type { HostLoss } from '../../../engine/report/events.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import type { PersistentVolume } from '../../../kube/api/objects.ts'
+import { stringsAt } from '../../../kube/manifest/references.ts'
+import { locateVolume, showLocation, showVolume } from '../../../kube/nodes/data.ts'
+import { localFolder, sharedFolder } from '../../../systems/volumes/system.ts'
+import { isOnHost, listVolumes, tryRead } from '../../steps/host-data.ts'
+import { restoreMarker } from '../../steps/restore-marker.ts'
+import { exportOf, type Volume } from './parts.ts'
+
+const isProvisioned = ({ metadata }: PersistentVolume): boolean =>
+  metadata.annotations?.['pv.kubernetes.io/provisioned-by']?.startsWith('andamio.dev/') ?? false
+
+/** A claim that is made again gets another folder. */
+export async function findNewerVolumes(run: Run, since: Date): Promise<readonly HostLoss[]> {
+  // After an interrupted restore, the API may not answer for minutes.
+  const volumes = existsSync(restoreMarker(run)) ? [] : ((await listVolumes(run)) ?? [])
+  const isNewer = (volume: PersistentVolume): boolean =>
+    Date.parse(stringsAt(volume, 'metadata.creationTimestamp').join()) + 1000 > since.getTime()
+  return volumes
+    .filter(volume => isProvisioned(volume) && isNewer(volume))
+    .map(volume => ({
+      host: cluster.name,
+      what: `the access to ${showVolume(volume)}`,
+      detail: `which the backup lacks; its files stay in ${showLocation(volume)}`,
+      consent: 'yes',
+    }))
+}
+
+/** Names each restored volume without a folder, and each folder of the provisioner without a volume. */
+export async function remindOfMismatches(run: Run): Promise<void> {
+  const volumes = await listVolumes(run)
+  if (!volumes) return
+  const exported = exportOf(run)
+  const parents: readonly Volume[] = [
+    ...run.hostsIn('cluster').map(host => ({ host, path: localFolder })),
+    ...(exported ? [{ host: exported.host, path: join(exported.path, sharedFolder) }] : []),
+  ]
+  const mismatches = parents.map(async ({ host, path }) => {
+    const listed = await tryRead(run, host, sh`[ ! -d ${path} ] || find -H ${path} -mindepth 1 -maxdepth 1 -type d`)
+    const own = volumes.filter(volume => isOnHost(run, volume, host) && dirname(folderOf(volume)) === path)
+    return listed === undefined ? [] : describeMismatches(host, own, listed.split('\n').filter(Boolean))
+  })
+  for (const text of (await Promise.all(mismatches)).flat()) run.remind(text)
+}
+
+const folderOf = (volume: PersistentVolume): string => locateVolume(volume).path ?? ''
+
+/** The provisioner calls its folders `NAMESPACE_CLAIM_VOLUME`. */
+function describeMismatches(host: string, volumes: readonly PersistentVolume[], folders: readonly string[]): string[] {
+  const withoutFolder = volumes.filter(volume => !folders.includes(folderOf(volume)))
+  const withoutVolume = folders.filter(folder => !volumes.some(volume => folderOf(volume) === folder))
+  return [
+    ...withoutFolder.map(
+      volume =>
+        `The folder ${host}:${folderOf(volume)} is gone, so no pod can mount ${showVolume(volume)}. ` +
+        'Restore a backup with its volumes, or delete the claim and its pods to start empty.',
+    ),
+    ...withoutVolume.flatMap(folder => {
+      const [, namespace, claim] = /\/([^/_]+)_([^/_]+)_pvc-[^/]+$/.exec(folder) ?? []
+      if (!claim) return []
+      return (
+        `No restored volume has the files in ${host}:${folder}, which were those of claim ${namespace}/${claim}. ` +
+        "To use them again, copy them into that claim's new folder."
+      )
+    }),
+  ]
+}

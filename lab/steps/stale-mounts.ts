@@ -1,0 +1,70 @@
+// A new storage host has the address of the old one, but not its files. The mounts of running pods never recover from
+// that, and the folders of their volumes are missing.
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { playList } from '../../engine/play/play-roles.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { stopIfFailed } from '../../engine/play/stop.ts'
+import { directory } from '../../engine/resources/directory.ts'
+import { isWithin } from '../../engine/resources/prerequisites.ts'
+import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import type { PersistentVolume, Pod } from '../../kube/api/objects.ts'
+import type { ClusterReader } from '../../kube/api/reader.ts'
+import { labelOf } from '../../kube/manifest/ownership.ts'
+import { podsDeleted } from '../../kube/manifest/pods-deleted.ts'
+import { controllerOf } from '../../kube/nodes/data.ts'
+import { nfsServer } from '../../roles/nfs-server/role.ts'
+import { isRestore } from './export-move.ts'
+import { isOnHost, listVolumes } from './host-data.ts'
+
+/** Exists from before the host is created until the pods are replaced, so that a later run completes the job. */
+const markerOf = (run: Run): string => join(run.stateFolder, 'stale-mounts')
+
+function isExportNew({ lab, found }: Run): boolean {
+  const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
+  const [storage] = lab.groups.get('storage') ?? []
+  return storage !== undefined && isAbsent(storage) && !(lab.groups.get(controlPlaneGroup) ?? []).every(isAbsent)
+}
+
+/** Called before hosts are created. A restore replaces all pods anyway. */
+export function noteNewExport(run: Run): void {
+  if (run.options.check || isRestore(run) || !isExportNew(run)) return
+  mkdirSync(run.stateFolder, { recursive: true, mode: 0o700 })
+  writeFileSync(markerOf(run), '', { mode: 0o600 })
+}
+
+/** Gives the provisioner's volumes empty folders on a new export, and replaces the pods that mount it. */
+export async function replaceStaleMounts(run: Run, play: string): Promise<void> {
+  const [host] = run.lab.groups.get('storage') ?? []
+  if (host === undefined || !(existsSync(markerOf(run)) || isExportNew(run))) return
+  const all = await listVolumes(run)
+  if (!all) return
+  const { path, uid } = run.view(host).varsOf(nfsServer)
+  const volumes = all.filter(volume => isOnHost(run, volume, host) && isWithin(volume.spec.nfs?.path ?? '', path))
+  const folders = volumes
+    .filter(({ metadata }) => metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs')
+    .map(({ spec }) => directory({ path: spec.nfs?.path ?? '', owner: uid, mode: '0750' }))
+  if (folders.length > 0)
+    await playList(run, play, host, true, async () => folders.map(resource => ({ resource, role: nfsServer.name })))
+  stopIfFailed(run)
+  const server = run.view(host).lab.addressOf(host).value
+  const pods = podsDeleted('with a mount of the old export', reader => listUsers(reader, server, volumes))
+  await playList(run, play, cluster.name, false, async () => [{ resource: pods, role: nfsServer.name }])
+  stopIfFailed(run)
+  if (!run.options.check) rmSync(markerOf(run), { force: true })
+}
+
+/** Only pods that come back: by their controller, or by their manifest. */
+async function listUsers(
+  reader: ClusterReader,
+  server: string | undefined,
+  volumes: readonly PersistentVolume[],
+): Promise<readonly Pod[]> {
+  const claims = volumes.map(({ spec: { claimRef } }) => `${claimRef?.namespace}/${claimRef?.name}`)
+  const mountsExport = ({ metadata, spec }: Pod): boolean =>
+    (spec.volumes ?? []).some(({ nfs, persistentVolumeClaim }) =>
+      nfs ? nfs.server === server : claims.includes(`${metadata.namespace}/${persistentVolumeClaim?.claimName}`),
+    )
+  const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: 'status.phase=Running' })
+  return pods.filter(pod => mountsExport(pod) && (controllerOf(pod) || labelOf(pod)))
+}
