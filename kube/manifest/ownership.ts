@@ -32,7 +32,7 @@ export function isProvided(ref: ObjectRef): boolean {
 
 /** The field managers of the control plane, the kubelet and kubeadm. */
 export const isKubernetesManager = (manager: string): boolean =>
-  /^(kube-|kubeadm$|kubelet$|api-priority-and-fairness-)/.test(manager)
+  /^(kube-|kubeadm$|kubelet$|api-priority-and-fairness-|clusterrole-aggregation-)/.test(manager)
 
 /** Such as the ConfigMap kube-root-ca.crt. An object without any field, as most ServiceAccounts are, has no manager. */
 export function isMadeByKubernetes(object: KubeObject): boolean {

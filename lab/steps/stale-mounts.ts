@@ -1,6 +1,6 @@
 // A new storage host has the address of the old one, but not its files. The mounts of running pods never recover from
 // that, and the folders of their volumes are missing.
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { playList } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -17,26 +17,31 @@ import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { isRestore } from './export-move.ts'
 import { isOnHost, listVolumes } from './host-data.ts'
 
-/** Exists from before the host is created until the pods are replaced, so that a later run completes the job. */
+/** Names the host, from before it is created until the pods are replaced, so that a later run completes the job. */
 const markerOf = (run: Run): string => join(run.stateFolder, 'stale-mounts')
 
-function isExportNew({ lab, found }: Run): boolean {
+const isMarked = (run: Run, host: string): boolean =>
+  existsSync(markerOf(run)) && readFileSync(markerOf(run), 'utf8') === host
+
+/** The storage host, if it is missing from a lab that has a control plane. */
+function findMissingStorage({ lab, found }: Run): string | undefined {
   const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
-  const [storage] = lab.groups.get('storage') ?? []
-  return storage !== undefined && isAbsent(storage) && !(lab.groups.get(controlPlaneGroup) ?? []).every(isAbsent)
+  const hasControlPlane = lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
+  return hasControlPlane ? lab.groups.get('storage')?.find(isAbsent) : undefined
 }
 
 /** Called before hosts are created. A restore replaces all pods anyway. */
 export function noteNewExport(run: Run): void {
-  if (run.options.check || isRestore(run) || !isExportNew(run)) return
+  const host = findMissingStorage(run)
+  if (host === undefined || run.options.check || isRestore(run)) return
   mkdirSync(run.stateFolder, { recursive: true, mode: 0o700 })
-  writeFileSync(markerOf(run), '', { mode: 0o600 })
+  writeFileSync(markerOf(run), host, { mode: 0o600 })
 }
 
 /** Gives the provisioner's volumes empty folders on a new export, and replaces the pods that mount it. */
 export async function replaceStaleMounts(run: Run, play: string): Promise<void> {
   const [host] = run.lab.groups.get('storage') ?? []
-  if (host === undefined || !(existsSync(markerOf(run)) || isExportNew(run))) return
+  if (host === undefined || !(isMarked(run, host) || findMissingStorage(run) === host)) return
   const all = await listVolumes(run)
   if (!all) return
   const { path, uid } = run.view(host).varsOf(nfsServer)
@@ -65,6 +70,9 @@ async function listUsers(
     (spec.volumes ?? []).some(({ nfs, persistentVolumeClaim }) =>
       nfs ? nfs.server === server : claims.includes(`${metadata.namespace}/${persistentVolumeClaim?.claimName}`),
     )
-  const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: 'status.phase=Running' })
-  return pods.filter(pod => mountsExport(pod) && (controllerOf(pod) || labelOf(pod)))
+  const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
+  return pods.filter(
+    pod =>
+      !['Succeeded', 'Failed'].includes(pod.status.phase) && mountsExport(pod) && (controllerOf(pod) || labelOf(pod)),
+  )
 }

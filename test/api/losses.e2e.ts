@@ -388,7 +388,7 @@ test('a restore without volumes names the volumes and the folders that do not ma
     expect.stringMatching(/_deleted_pvc-1 is gone.* claim shop\/deleted/),
     expect.stringMatching(/_newer_pvc-1, which were those of claim shop\/newer/),
   ])
-  const plan = (since: Date) => perform(async run => run.consent(await findNewerVolumes(run, since)), { check: true })
+  const plan = (since: Date) => perform(async run => run.consent(await findNewerVolumes(api, since)), { check: true })
   expect(await plan(new Date(0))).toContainEqual(expect.stringMatching(/claim shop\/kept, .* stay in .*_kept_pvc-1/))
   expect(await plan(new Date(Date.now() + 2000))).toEqual([])
 })

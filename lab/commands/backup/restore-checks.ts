@@ -162,23 +162,29 @@ export async function findLosses(run: Run, { backup, time, volumes, isEmpty }: R
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
     return diskBytes === undefined ? [] : [{ ...loss, detail }]
   })
-  const objectsSince = isEmpty ? new Date(0) : since
-  const newer = volumes.length === 0 ? findNewerVolumes(run, objectsSince) : []
-  const [detail, ...ofVolumes] = await Promise.all([describeObjects(run, objectsSince), newer, ...files])
   const origin = isAnother ? 'another cluster' : 'an empty etcd'
   const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
-  return [{ host: cluster.name, what, detail, consent: 'yes' }, ...ofVolumes.flat()]
+  const objects = findObjectLosses(run, what, isEmpty ? new Date(0) : since, volumes.length === 0)
+  return (await Promise.all([objects, ...files])).flat()
 }
 
-async function describeObjects(run: Run, since: Date): Promise<string> {
+async function findObjectLosses(
+  run: Run,
+  what: string,
+  since: Date,
+  keepsFiles: boolean,
+): Promise<readonly HostLoss[]> {
+  const lossOf = (detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
   // An interrupted restore may have left an API server without a quorum, for which every request would wait.
-  if (existsSync(restoreMarker(run))) return 'which cannot be listed'
+  if (existsSync(restoreMarker(run))) return [lossOf('which cannot be listed')]
   try {
-    const edited = await editedSince(expectPresent(await run.api(cluster), 'The cluster').reader, since)
+    const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+    const edited = await editedSince(reader, since)
     const names = edited.length > 0 ? `: ${shortened(edited, 20).join(', ')}` : ''
-    return `with ${counted(edited.length, 'new or edited object')}${names}`
+    const ofVolumes = keepsFiles ? await findNewerVolumes(reader, since) : []
+    return [lossOf(`with ${counted(edited.length, 'new or edited object')}${names}`), ...ofVolumes]
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    return `which cannot be listed: ${error.message}`
+    return [lossOf(`which cannot be listed: ${error.message}`)]
   }
 }

@@ -1,25 +1,23 @@
 // A restore without volumes brings back the PersistentVolumes of one moment, and leaves the folders of another.
-import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import type { Run } from '../../../engine/play/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { PersistentVolume } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
-import { locateVolume, showLocation, showVolume } from '../../../kube/nodes/data.ts'
+import { locateVolume, showLocation, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { localFolder, sharedFolder } from '../../../systems/volumes/system.ts'
 import { isOnHost, listVolumes, tryRead } from '../../steps/host-data.ts'
-import { restoreMarker } from '../../steps/restore-marker.ts'
 import { exportOf, type Volume } from './parts.ts'
 
 const isProvisioned = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.['pv.kubernetes.io/provisioned-by']?.startsWith('andamio.dev/') ?? false
 
 /** A claim that is made again gets another folder. */
-export async function findNewerVolumes(run: Run, since: Date): Promise<readonly HostLoss[]> {
-  // After an interrupted restore, the API may not answer for minutes.
-  const volumes = existsSync(restoreMarker(run)) ? [] : ((await listVolumes(run)) ?? [])
+export async function findNewerVolumes(reader: ClusterReader, since: Date): Promise<readonly HostLoss[]> {
+  const volumes = await reader.list<PersistentVolume>(volumeKind)
   const isNewer = (volume: PersistentVolume): boolean =>
     Date.parse(stringsAt(volume, 'metadata.creationTimestamp').join()) + 1000 > since.getTime()
   return volumes

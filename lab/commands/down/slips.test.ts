@@ -130,6 +130,6 @@ describe('in a stopped lab with a worker', () => {
 
   test('a vanished worker gets no advice that replaces the files of the others', async () => {
     rmSync(diskOf('worker1'))
-    expect(await build()).toMatchObject({ exit: 0, warnings: [expect.stringMatching(/restore\S* FILE --check$/)] })
+    expect(await build()).toMatchObject({ exit: 0, warnings: [expect.stringMatching(/restore.* FILE --check$/)] })
   })
 })
