@@ -59,7 +59,7 @@ async function listHostPaths(api: ClusterReader): Promise<ReadonlyMap<string, st
 }
 
 /** Kinds that the cluster keeps writing by itself. */
-const bookkeeping = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningRequest', 'IPAddress']
+const bookkeeping = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningRequest', 'IPAddress', 'ServiceCIDR']
 
 interface Times {
   readonly creationTimestamp?: string

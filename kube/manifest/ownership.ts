@@ -36,8 +36,8 @@ export const isKubernetesManager = (manager: string): boolean =>
 
 /** Such as the ConfigMap kube-root-ca.crt. An object without any field, as most ServiceAccounts are, has no manager. */
 export function isMadeByKubernetes(object: KubeObject): boolean {
-  const { namespace, managedFields = [] } = object.metadata
-  if (kindOf(object) === 'Lease') return true
+  const { namespace, annotations = {}, managedFields = [] } = object.metadata
+  if (kindOf(object) === 'Lease' || 'pv.kubernetes.io/provisioned-by' in annotations) return true
   if (managedFields.length === 0) return isProvided(refOf(object)) || namespace === 'kube-system'
   return managedFields.every(({ manager }) => isKubernetesManager(manager))
 }

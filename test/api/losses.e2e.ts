@@ -301,7 +301,9 @@ test("a restore lists the user's objects, and not those of Kubernetes", async ()
   const own = ['StatefulSet default/db', 'PersistentVolumeClaim default/data-db-0', 'ConfigMap default/thesis']
   expect(edited).toEqual(expect.arrayContaining(own))
   expect(
-    edited.filter(name => /kube-root-ca|system:|\/default$|\/kubernetes$|FlowSchema|-controller$/.test(name)),
+    edited.filter(name =>
+      /kube-root-ca|system:|\/default$|\/kubernetes$|FlowSchema|ServiceCIDR|pvc-|-controller$/.test(name),
+    ),
   ).toEqual([])
 })
 
@@ -394,6 +396,8 @@ test('a restore without volumes names the volumes and the folders that do not ma
 })
 
 test('a new storage host gets the folders of its volumes, and the pods with its mounts are replaced once', async () => {
+  // For the writer's lock. The isolation gives this test an empty /run of its own.
+  mkdirSync('/run/lock', { recursive: true })
   const path = writeFolder('new export')
   const lab = exporting(path)
   const user = deployment('user', { pod: { volumes: [{ name: 'share', nfs: { server: '127.0.0.2', path } }] } })
