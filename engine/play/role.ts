@@ -23,6 +23,8 @@ export interface RoleView {
     readonly takeOver: boolean
     /** Pruning may remove resources that hold data. */
     readonly pruneData: boolean
+    /** As given by `--inventory`, for the commands in advice. */
+    readonly inventory?: string | undefined
   }
   readonly lab: {
     readonly name: string

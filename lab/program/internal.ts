@@ -1,4 +1,5 @@
 // Steps of the shipped playbooks that are not promised to users. A new step goes here.
 
 export { sshConfig } from '../commands/ssh-config/ssh-config.ts'
+export { askToStopNodes } from '../steps/pod-data.ts'
 export { restorePhases } from './phases.ts'

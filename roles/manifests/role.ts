@@ -107,7 +107,7 @@ function readCatalog(
     }))
   })
   const portsOfApps = systems.flatMap(({ use }) => use.documents ?? []).flatMap(({ object }) => nodePortsOf(object))
-  return new Catalog(view.lab.name, moveProbe([...ofVariable, ...ofSystems], portsOfApps))
+  return new Catalog(view.lab.name, moveProbe([...ofVariable, ...ofSystems], portsOfApps), view.asked.inventory)
 }
 
 const mapObjects = (bundle: Bundle, change: (object: AnyObject) => AnyObject): Bundle => ({

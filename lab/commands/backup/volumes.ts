@@ -6,7 +6,7 @@ import { shortened } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
-import { isDataFolder, volumesOutside } from '../../../kube/backup/objects.ts'
+import { volumesOutside } from '../../../kube/backup/objects.ts'
 import {
   copyVolume,
   folderOfCopy,
@@ -15,6 +15,7 @@ import {
   type Writers,
   writersScript,
 } from '../../../kube/backup/volume-copy.ts'
+import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
 import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
