@@ -96,7 +96,9 @@ async function measureFirst(scratch: string): Promise<FirstUp> {
     const up = await runPlaybookOf(project, 'up', ['--inventory', inventory, '--yes'], env)
     if (up.exit !== 0) throw new Error(`up ended with ${up.exit}: ${up.stderr}`)
     const parts = up.events.flatMap(event =>
-      event.type === 'progress' && event.ended === 'ok' ? [{ what: event.task, seconds: event.seconds }] : [],
+      event.type === 'progress' && event.ended === 'ok' && event.task !== 'mirror'
+        ? [{ what: event.task, seconds: event.seconds }]
+        : [],
     )
     const longest = parts.sort((a, b) => b.seconds - a.seconds).slice(0, 4)
     return { release: commitNow(), seconds: up.seconds, parts: longest }

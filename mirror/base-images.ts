@@ -48,6 +48,7 @@ function stepFor(image: MadeImage, below: MirrorStep | undefined): MirrorStep {
     summary: `Base image ${image.reference.replace('docker.io/library/', '')} for Dockerfiles`,
     needs: below ? [below] : [],
     debianPackages: below ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
+    usesGo: image.kind === 'golang',
     coldSeconds: below ? 60 : 45,
     inputs: async () => ['revision 1', ...recipeOf(image)],
     build: work => (image.on && below ? buildOn(image, image.on, work.of(below), work) : bootstrap(image, work)),

@@ -1,12 +1,14 @@
 import { mkdir } from 'node:fs/promises'
-import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import pLimit from 'p-limit'
 import pRetry from 'p-retry'
 import { AndamioError } from '../engine/errors.ts'
+import type { GoSupply, GoVariables } from '../kube/images/program.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
 import { type CommandOptions, runCommand } from './command.ts'
 import { checkMachine } from './debian.ts'
+import { debianGo, fetchGo, findGo } from './go-toolchain.ts'
+import { trackBuild } from './progress.ts'
 import type { MirrorStep } from './step.ts'
 import { isBuilt } from './step-key.ts'
 import { mirrorSteps } from './steps.ts'
@@ -31,34 +33,49 @@ export async function findMissingWithNeeds(
   return [...new Set([...(await findMissingWithNeeds(cacheFolder, needs)), ...missing])]
 }
 
-/** Additional processors are mostly idle, because part of the time goes into downloads and linking. */
-const processorsUsed = 8
-
-/** Estimated duration of these steps on an idle machine; steps state their seconds for two processors. */
-export const expectedSeconds = (steps: readonly MirrorStep[], processors = availableParallelism()): number =>
-  (steps.reduce((sum, { coldSeconds }) => sum + coldSeconds, 0) * sideBySide) / Math.min(processors, processorsUsed)
-
-/** `about 20 min` */
-export const expectedTime = (steps: readonly MirrorStep[], processors?: number): string =>
-  `about ${Math.max(1, Math.round(expectedSeconds(steps, processors) / 60))} min`
-
 /**
  * Builds the missing steps only. Can be killed at any point and called again. Lists the Debian packages that these
- * steps need, and installs them.
+ * steps need, and installs them. Downloads Go if they need it.
  */
 export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): Promise<void> {
   const steps = await findMissingWithNeeds(options.cacheFolder, wanted)
   if (steps.length === 0) return
   await checkMachine()
-  await mkdir(join(options.cacheFolder, 'mirror'), { recursive: true })
   await preparePackages(steps, options)
-  await buildSteps(steps, options)
+  const env = steps.some(({ usesGo }) => usesGo) ? await provideGo(options) : {}
+  const progress = trackBuild(steps, options.emit)
+  try {
+    await buildSteps(steps, { ...options, env, emit: progress.emit })
+    progress.end('ok')
+  } catch (error) {
+    progress.end('failed')
+    throw error
+  }
 }
+
+async function provideGo(options: BuildOptions): Promise<GoVariables> {
+  const found = await findGo(options.cacheFolder)
+  if (found) return found
+  await preparePackages([debianGo], options)
+  return fetchGo(options)
+}
+
+/** The mirror's Go for the programs of images, which then reuse the packages that it has compiled. */
+export const goForImages = (options: BuildOptions): GoSupply => ({
+  find: () => findGo(options.cacheFolder),
+  canFetch: () =>
+    checkMachine().then(
+      () => true,
+      () => false,
+    ),
+  fetch: () => provideGo(options),
+})
 
 async function preparePackages(
   steps: readonly MirrorStep[],
   { cacheFolder, emit, signal }: BuildOptions,
 ): Promise<void> {
+  await mkdir(join(cacheFolder, 'mirror'), { recursive: true })
   const logFile = join(cacheFolder, 'mirror', 'packages.log')
   const run = (program: string, args: readonly string[], options = {}) =>
     runCommand(program, args, { step: 'Debian packages', logFile, signal }, options)

@@ -11,6 +11,8 @@ export interface BuildOptions {
   readonly cacheFolder: string
   readonly emit: Emit
   readonly signal: AbortSignal
+  /** Variables for every command of a step. */
+  readonly env?: Readonly<Record<string, string>>
 }
 
 /** Longer than the time after which a silent command is ended. */
@@ -53,7 +55,7 @@ type Work = Omit<StepWork, 'out' | 'of'>
 async function alone(
   path: string,
   step: MirrorStep,
-  { cacheFolder, signal }: BuildOptions,
+  { cacheFolder, signal, env }: BuildOptions,
   tell: Tell,
   use: (work: Work) => Promise<void>,
 ): Promise<void> {
@@ -77,7 +79,7 @@ async function alone(
       cacheFolder,
       signal,
       run: (program, args, more) =>
-        runCommand(program, args, { step: step.name, logFile, signal, lock: lock.descriptor }, more),
+        runCommand(program, args, { step: step.name, logFile, signal, lock: lock.descriptor, env }, more),
       progress: throttled(tell),
     })
   } finally {

@@ -28,6 +28,7 @@ export interface CommandPlace {
   readonly signal: AbortSignal
   /** Passed on as file descriptor 3: the step's lock is held as long as any descendant lives (see step-lock.ts). */
   readonly lock?: number
+  readonly env?: CommandOptions['env']
 }
 
 const lastLines = 12
@@ -55,7 +56,7 @@ export async function runCommand(
   try {
     const { code, signal, stdout, stopped, startError } = await runProgram(file, rest, {
       cwd: options.cwd,
-      env: { ...process.env, LC_ALL: 'C', ...options.env },
+      env: { ...process.env, LC_ALL: 'C', ...place.env, ...options.env },
       stdin: options.stdin,
       ownGroup: true,
       descriptors: place.lock === undefined ? [] : [place.lock],

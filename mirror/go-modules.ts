@@ -20,7 +20,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
   return goStep({
     name: folderFor('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
-    coldSeconds: 390,
+    coldSeconds: 460,
     programs: [
       'kubelet',
       'kubeadm',
@@ -37,7 +37,7 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('etcd', version),
     summary: `etcd ${version} from its Go modules`,
-    coldSeconds: 60,
+    coldSeconds: 36,
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },
       { name: 'etcdctl', package: 'go.etcd.io/etcd/etcdctl/v3' },
@@ -49,7 +49,7 @@ export const corednsProgramOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('coredns', version),
     summary: `CoreDNS ${version} with the plugins of a cluster's DNS`,
-    coldSeconds: 60,
+    coldSeconds: 15,
     programs: [{ name: 'coredns', package: '.' }],
     sources: 'coredns',
   })
@@ -63,7 +63,7 @@ const containerd = 'github.com/containerd/containerd/v2'
 export const containerdPrograms = goStep({
   name: 'containerd',
   summary: `containerd ${versions.containerd.version} from its Go module`,
-  coldSeconds: 90,
+  coldSeconds: 64,
   programs: ['containerd', 'containerd-shim-runc-v2', 'ctr'].map(name => ({
     name,
     package: `${containerd}/cmd/${name}`,
@@ -78,7 +78,7 @@ export const containerdPrograms = goStep({
 export const runcProgram = goStep({
   name: 'runc',
   summary: `runc ${versions.runc.version} from its Go module`,
-  coldSeconds: 30,
+  coldSeconds: 13,
   programs: [{ name: 'runc', package: 'github.com/opencontainers/runc' }],
   // Without seccomp (a C library) every pod fails: the kubelet's default profile needs it.
   cgo: { tags: ['seccomp', 'netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev', 'libseccomp-dev', 'pkg-config'] },
@@ -89,7 +89,7 @@ const plugins = 'github.com/containernetworking/plugins/plugins'
 export const cniPluginPrograms = goStep({
   name: 'cni-plugins',
   summary: `CNI plugins ${versions.cniPlugins.version} from their Go module`,
-  coldSeconds: 30,
+  coldSeconds: 10,
   programs: [
     ...['main/bridge', 'main/loopback', 'main/ptp', 'main/host-device', 'main/ipvlan', 'main/macvlan'],
     ...['ipam/host-local', 'ipam/dhcp', 'ipam/static'],
@@ -104,14 +104,14 @@ export const cniPluginPrograms = goStep({
 export const flannelCniProgram = goStep({
   name: 'cni-flannel',
   summary: "Flannel's CNI plugin from its Go module",
-  coldSeconds: 10,
+  coldSeconds: 3,
   programs: [{ name: 'flannel', package: `${plugins}/meta/flannel` }],
 })
 
 export const flannelProgram = goStep({
   name: 'flannel',
   summary: `Flannel ${versions.flannel.version} from its Go module`,
-  coldSeconds: 90,
+  coldSeconds: 19,
   programs: [
     {
       name: 'flanneld',
@@ -141,6 +141,7 @@ export interface GoModule {
   readonly programs: readonly GoProgram[]
   /** For programs that use C: linked statically, so that they run on any host and in an empty image. */
   readonly cgo?: { readonly tags: readonly string[]; readonly debianPackages: readonly string[] }
+  /** Half of its CPU seconds. The other modules find many of their packages compiled for Kubernetes. */
   readonly coldSeconds: number
 }
 
@@ -151,18 +152,21 @@ export interface GoModule {
 function goStep(module: GoModule): MirrorStep {
   const { name, sources = name } = module
   const pathOf = (folder: string): string => new URL(`./go/${folder}/`, import.meta.url).pathname
-  const flags = (program: GoProgram) => [
+  const flags = (program?: GoProgram) => [
     ...['-mod=readonly', '-trimpath', '-buildvcs=false', '-v'],
     ...(sources === name ? [] : [`-modfile=../${name}/go.mod`]),
     ...(module.cgo ? ['-tags', module.cgo.tags.join(' ')] : []),
     '-ldflags',
-    ['-s -w', ...(module.cgo ? ['-extldflags=-static'] : []), ...(program.set ?? []).map(set => `-X ${set}`)].join(' '),
+    ['-s -w', ...(module.cgo ? ['-extldflags=-static'] : []), ...(program?.set ?? []).map(set => `-X ${set}`)].join(
+      ' ',
+    ),
   ]
   return {
     name: `go-${module.name.replaceAll('.', '-')}`,
     summary: module.summary,
     needs: [],
     debianPackages: module.cgo?.debianPackages ?? [],
+    usesGo: true,
     coldSeconds: module.coldSeconds,
     inputs: async () => {
       const files = (await readdir(pathOf(sources))).sort()
@@ -172,17 +176,26 @@ function goStep(module: GoModule): MirrorStep {
     },
     build: async work => {
       const env = { ...goEnvironment, GOTOOLCHAIN: 'local', CGO_ENABLED: module.cgo ? '1' : '0' }
+      const go = (args: readonly string[], onLine: (line: string) => void) =>
+        // Linking a large program prints nothing.
+        work.run('go', args, { cwd: pathOf(sources), env, silenceSeconds: 3600, onLine })
+      const list = ['list', ...flags(), '-deps', '-f', '{{.ImportPath}} {{.Stale}}']
+      const listing = await go([...list, ...module.programs.map(program => program.package)], line => {
+        if (line.startsWith('go: downloading')) work.progress(line.slice('go: '.length))
+      })
+      const packages = listing.trim().split('\n')
+      const stale = new Set(packages.flatMap(line => /^(\S+) true$/.exec(line)?.[1] ?? []))
       for (const [index, program] of module.programs.entries()) {
-        let compiled = 0
-        const told = `${program.name} (${index + 1} of ${module.programs.length})`
-        work.progress(told)
-        await work.run('go', ['build', ...flags(program), '-o', join(work.out, program.name), program.package], {
-          cwd: pathOf(sources),
-          env,
-          // Linking a large program prints nothing.
-          silenceSeconds: 3600,
-          // With -v, go prints a line for every package that it downloads or compiles.
-          onLine: () => work.progress(told, { done: ++compiled, unit: 'packages' }),
+        const report = () =>
+          work.progress(`${program.name} (${index + 1} of ${module.programs.length})`, {
+            done: packages.length - stale.size,
+            total: packages.length,
+            unit: 'packages',
+          })
+        report()
+        // With -v, go prints the name of every package that it compiles.
+        await go(['build', ...flags(program), '-o', join(work.out, program.name), program.package], line => {
+          if (stale.delete(line)) report()
         })
       }
     },

@@ -12,7 +12,7 @@ const folderOf = (name: string): string => fileURLToPath(new URL(`./${name}-imag
 const flavours = {
   base: { has: 'a cloud user', coldSeconds: 45 },
   cloud: { has: 'cloud-init', coldSeconds: 60 },
-  lab: { has: 'the packages of a cluster', coldSeconds: 70 },
+  lab: { has: 'the packages of a cluster', coldSeconds: 60 },
 } as const
 
 /**

@@ -14,7 +14,9 @@ export interface MirrorStep {
   readonly needs: readonly MirrorStep[]
   /** Debian packages that the build machine needs. */
   readonly debianPackages: readonly string[]
-  /** Seconds of a first build on 2 cores; the longest steps start first. */
+  /** Whether `build` runs `go`. */
+  readonly usesGo?: boolean
+  /** Seconds of a first build on 2 cores, for the time left; the longest steps start first. */
   readonly coldSeconds: number
   /**
    * For a step with a source that its publisher offers for a limited time: takes the current one, and records the

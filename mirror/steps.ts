@@ -2,6 +2,7 @@ import { mirroredPatches } from '../kube/versions.ts'
 import { apt, aptKeys } from './apt.ts'
 import { baseImageSteps } from './base-images.ts'
 import * as go from './go-modules.ts'
+import { debianGo } from './go-toolchain.ts'
 import { haproxySteps } from './haproxy.ts'
 import { hostImages } from './host-image.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
@@ -32,6 +33,7 @@ export const everyStep: readonly MirrorStep[] = [
     ...Object.values(hostImages).flatMap(flavours => Object.values(flavours)),
     ...Object.values(haproxySteps),
     ...baseImageSteps,
+    debianGo,
     ...mirroredPatches.flatMap(patchSteps),
   ]),
 ]

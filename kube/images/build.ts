@@ -13,6 +13,7 @@ import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
+import type { GoSupply } from './program.ts'
 import { askTool, runTool } from './tool.ts'
 
 /** What the builds of a run have in common. */
@@ -23,6 +24,8 @@ export interface BuildEnvironment {
   readonly cache?: ImageCache
   /** Folder for the layers of users' images, so that an edit repeats only the instructions that it affects. */
   readonly layerFolder?: string
+  /** Without it, Go programs need an installed Go. */
+  readonly go?: GoSupply
   readonly emit?: Emit
   readonly signal?: AbortSignal
 }
@@ -110,7 +113,7 @@ export async function needToBuild(
   const builds = contexts.filter(context => !context.saved && !environment.cache?.has(context)).flatMap(buildsFor)
   for (const candidates of new Set(builds.map(context => buildersFor(context, environment))))
     await findBuilder(candidates)
-  for (const context of builds) await context.program?.needs?.(context)
+  for (const context of builds) await context.program?.needs?.(context, environment.go)
 }
 
 /** Returns the first of docker, podman and buildah that works. Throws `no-image-builder` with the reason for each. */
@@ -142,7 +145,7 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
 async function prepareContext(context: ImageContext, into: string, environment: BuildEnvironment): Promise<void> {
   const { program, platform } = context
   await copyContext(context, into)
-  await program?.build(context, into)
+  await program?.build(context, into, environment.go)
   if (program?.runtime)
     await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), environment)
   // A layer contains file times: the same sources must give the same layer tomorrow.

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
-import type { ImageProgram, ImageSource } from './program.ts'
+import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { askTool, runTool, sums } from './tool.ts'
 
 /**
@@ -33,7 +33,7 @@ export const goProgram: ImageProgram = {
   result: folder => (isPackage(folder) ? basename(folder) : moduleName(folder)),
   leavesOut: path => path.endsWith('_test.go'),
   identity: folder => (isPackage(folder) ? sums(dirname(folder), goSources(dirname(folder))) : []),
-  needs: needGo,
+  needs: async (source, supply) => void (await chooseGo(source, supply)),
   compilation: ({ name, folder }) => ({
     name: `${name}-program`,
     folder: isPackage(folder) ? dirname(folder) : folder,
@@ -43,8 +43,8 @@ export const goProgram: ImageProgram = {
       PROGRAM: goProgram.result(folder),
     },
   }),
-  async build(source, into) {
-    await needGo(source)
+  async build(source, into, supply) {
+    const provideGo = await chooseGo(source, supply)
     const [os = '', arch = ''] = source.platform.split('/')
     await runTool(
       'go',
@@ -59,7 +59,7 @@ export const goProgram: ImageProgram = {
       {
         cwd: source.folder,
         timeoutSeconds: 1800,
-        env: { ...goEnvironment, GOOS: os, GOARCH: arch },
+        env: { ...goEnvironment, ...(await provideGo()), GOOS: os, GOARCH: arch },
       },
     )
   },
@@ -90,10 +90,14 @@ function moduleName(folder: string): string {
 /** Since 1.21, Go downloads the toolchain that a module needs. */
 const oldestGoMinor = 21
 
-async function needGo({ name }: ImageSource): Promise<void> {
+/** Returns a function that provides Go, by a download only if no Go here will do. Reads only. Throws `go-missing`. */
+async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() => Promise<GoVariables>> {
+  const found = await supply?.find()
+  if (found) return async () => found
   const { code, stdout, stderr } = await askTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
-  if (code === 0 && !isTooOld) return
+  if (code === 0 && !isTooOld) return async () => ({})
+  if (supply && (await supply.canFetch())) return supply.fetch
   throw new AndamioError({
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,

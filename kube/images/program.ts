@@ -9,6 +9,17 @@ export interface ImageSource {
   readonly platform: string
 }
 
+/** Environment variables that make `go` a certain Go; none for the one on the PATH. */
+export type GoVariables = Readonly<Record<string, string>>
+
+/** A Go for machines that have none of their own. */
+export interface GoSupply {
+  /** A Go that needs no download. Reads only. */
+  find(): Promise<GoVariables | undefined>
+  canFetch(): Promise<boolean>
+  fetch(): Promise<GoVariables>
+}
+
 /** A kind of program in images: its sources, and how to build it into a build context. */
 export interface ImageProgram {
   /** Whether an image's folder, which contains these files, has such a program. */
@@ -20,9 +31,9 @@ export interface ImageProgram {
   /** Everything besides the files of the build context that affects the program, each as one text. Reads only. */
   identity(folder: string): readonly string[]
   /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
-  needs?(source: ImageSource): Promise<void>
+  needs?(source: ImageSource, go?: GoSupply): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
-  build(source: ImageSource, into: string): Promise<void>
+  build(source: ImageSource, into: string, go?: GoSupply): Promise<void>
   /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
   compilation?(source: ImageSource): ImageBuild
   /** What the program runs on: a build like `compilation`, whose last stage holds the same files. */

@@ -4,10 +4,11 @@ import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Found } from '../../engine/provider/provider.ts'
+import { needs } from '../../engine/testing/needs.ts'
 import { onlyPrograms } from '../../kube/images/testing/only-programs.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { machineChecks } from '../commands/doctor/machine.ts'
-import { imageBuilder } from './image-builder.ts'
+import { imageBuilder, imageBuilderAfterImport } from './image-builder.ts'
 
 const program = onlyPrograms()
 beforeEach(() => {
@@ -17,13 +18,18 @@ beforeEach(() => {
 })
 
 function runOf(
-  changed: { check?: boolean; found?: Found; provider?: LabHosts['provider']; source?: LabHosts['source'] } = {},
+  changed: { check?: boolean; found?: Found } & Partial<Pick<LabHosts, 'provider' | 'source' | 'mirror'>> = {},
 ): Run {
   const lab = labOf(['nfs'], { [labRegistry.group]: ['nfs'] })
   const found: Record<string, Found> = { nfs: changed.found ?? { is: 'absent' } }
   const run = createRun({
     options: { check: changed.check ?? false },
-    lab: { ...lab, provider: changed.provider ?? 'static', source: changed.source ?? 'mirror' },
+    lab: {
+      ...lab,
+      provider: changed.provider ?? 'static',
+      source: changed.source ?? 'mirror',
+      ...(changed.mirror && { mirror: changed.mirror }),
+    },
     provider: strictProvider(found),
   })
   run.found = new Map(Object.entries(found))
@@ -36,7 +42,17 @@ it('refuses a new lab at once if there is no image builder', async () => {
   await imageBuilder().perform(runOf())
 })
 
+/** Only root downloads Go. */
+const runWithoutRoot = () => vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+
+it.runIf(needs('root'))('needs no Go on a machine that can download it', async () => {
+  program('buildah', 'exit 0')
+  program('go', 'exit 127')
+  await imageBuilder().perform(runOf({ provider: 'local' }))
+})
+
 it('refuses a lab whose programs cannot be compiled', async () => {
+  runWithoutRoot()
   program('buildah', 'exit 0')
   program('go', 'echo "no such toolchain" >&2; exit 1')
   await expect(imageBuilder().perform(runOf())).rejects.toMatchObject({ failure: { code: 'go-missing' } })
@@ -46,6 +62,7 @@ it('refuses a lab whose programs cannot be compiled', async () => {
 })
 
 it('refuses a Go that cannot download a newer toolchain', async () => {
+  runWithoutRoot()
   program('buildah', 'exit 0')
   program('go', 'echo go version go1.18.1 linux/amd64')
   await expect(imageBuilder().perform(runOf())).rejects.toThrow('Go is too old')
@@ -71,6 +88,13 @@ it('check mode reports it at the end, unless up would install what is missing', 
 
 it('needs no image builder if the registry may have the images', async () => {
   await imageBuilder().perform(runOf({ found: { is: 'stopped' } }))
+})
+
+it('waits for the import of a mirror archive, which may have the images', async () => {
+  const mirror = { archive: 'class.tar', sha256: 'a'.repeat(64) }
+  const run = runOf({ provider: 'docker', mirror })
+  await imageBuilder().perform(run)
+  await expect(imageBuilderAfterImport().perform(run)).rejects.toMatchObject({ failure: { code: 'no-image-builder' } })
 })
 
 it('doctor finds the same, also for a running lab', async () => {

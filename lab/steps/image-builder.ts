@@ -7,13 +7,12 @@ import type { Emit, Failure } from '../../engine/report/events.ts'
 import { refuseOtherPlatform } from '../../kube/images/archive.ts'
 import { needToBuild } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
-import { labRegistry } from '../../kube/registry/identity.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { installHere } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
-import { buildEnvironmentOf } from './mirror.ts'
+import { buildEnvironmentOf, findArchiveToImport, imagesToBuild, registryHost } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
 const builder = 'buildah'
@@ -29,20 +28,33 @@ export function imageBuilder(): Step {
       await findPlatform(run)
       refuseForeignArchives(run)
       if (buildsInLab(run.view(sharedTarget))) return run.setFact(builderFact, buildInLab(run))
-      const images = imagesToBuild(run)
-      const against = await whyNotBuilt(run, images)
-      if (against === undefined) return
-      if (run.options.check) {
-        if (!canInstall(run, against)) run.remind(endsAtOnce(against))
-        return
-      }
-      // Problems with the hosts are reported first: without hosts nothing is built.
-      await refuseBlockers(run)
-      if (!canInstall(run, against)) throw new AndamioError(against)
-      await installBuilder(run.emit)
-      await needToBuild(images, buildEnvironmentOf(run))
+      if (!(await findArchiveToImport(run))) await requireBuilder(run)
     },
   })
+}
+
+/** Only the import of the inventory's mirror archive shows which images are left to build. */
+export const imageBuilderAfterImport = (): Step =>
+  defineStep({
+    title: 'Look for an image builder, if the mirror archive lacks images',
+    async perform(run: Run): Promise<void> {
+      if (run.lab.mirror && !run.options.check && !buildsInLab(run.view(sharedTarget))) await requireBuilder(run)
+    },
+  })
+
+async function requireBuilder(run: Run): Promise<void> {
+  const images = imagesToBuild(run)
+  const against = await whyNotBuilt(run, images)
+  if (against === undefined) return
+  if (run.options.check) {
+    if (!canInstall(run, against)) run.remind(endsAtOnce(against))
+    return
+  }
+  // Problems with the hosts are reported first: without hosts nothing is built.
+  await refuseBlockers(run)
+  if (!canInstall(run, against)) throw new AndamioError(against)
+  await installBuilder(run.emit)
+  await needToBuild(images, buildEnvironmentOf(run))
 }
 
 function refuseForeignArchives(run: Run): void {
@@ -62,21 +74,12 @@ export async function seeImageBuilder(run: Run): Promise<string> {
   if (images.length === 0) return 'not needed: no images are built'
   if (buildsInLab(run.view(sharedTarget)))
     return `not needed here: ${run.lab.groups.get(builderGroup)?.join(' or ') || 'the host with the most memory to spare'} builds them`
+  if (await findArchiveToImport(run)) return 'not needed for the images that the mirror archive has'
   const against = await whyNotBuilt(run, images)
   if (against === undefined) return 'the builder is installed'
   if (!canInstall(run, against)) throw new AndamioError(against)
   return `up installs ${builder} on this machine`
 }
-
-/** All images if the lab's registry does not run yet; none if it does, because it may have them. */
-function imagesToBuild(run: Run): readonly ImageContext[] {
-  const host = registryHost(run)
-  if (host === undefined || !run.takesPart(host)) return []
-  const found = run.found.get(host)?.is ?? 'absent'
-  return found === 'absent' ? imagesForLab(run.view(host)) : []
-}
-
-const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
 
 async function whyNotBuilt(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
   try {

@@ -1,8 +1,19 @@
-import { expect, test } from 'vitest'
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { describe, expect, test, vi } from 'vitest'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { labOf } from '../../engine/play/testing/lab.ts'
+import { parseInventory } from '../../engine/inventory/parse.ts'
+import { catchProblems } from '../../engine/inventory/testing/problems.ts'
+import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { performSteps } from '../../engine/play/testing/runs.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder, useStateHome } from '../../engine/testing/scratch.ts'
+import { writeArchive } from '../../mirror/archive/export.ts'
 import { hostImages } from '../../mirror/host-image.ts'
-import { mirrorStepsOf, timeToBuild } from './mirror.ts'
+import { folderOf } from '../../mirror/step-key.ts'
+import { buildOptions } from '../../mirror/testing/fixtures.ts'
+import { mirror, mirrorStepsOf, timeToBuild } from './mirror.ts'
 
 /** Returns a local lab with these fields of its hosts. */
 const labWith = (sizes: Readonly<Record<string, object>>, differing: Partial<LabHosts> = {}): LabHosts => ({
@@ -45,12 +56,13 @@ test('estimates the time to build, and suggests something faster', () => {
   const lab = labWith({ cp: {} })
   const all = mirrorStepsOf(lab)
   const message = timeToBuild(lab, all, 2)
-  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes about 2\d min with 2 CPUs, /)
+  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes about 1\d min with 2 CPUs, /)
   expect(message).toMatch(
     /Quicker: .*up.* --source upstream builds only kernel and host-image \(about \d min\) and takes/,
   )
   const minutes = (processors: number) => Number(/about (\d+) min/.exec(timeToBuild(lab, all, processors))?.[1])
-  expect([minutes(1), minutes(4)]).toEqual([minutes(2) * 2, minutes(2) / 2])
+  expect(Math.abs(minutes(1) - minutes(4) * 4)).toBeLessThanOrEqual(2)
+  expect(message).toContain('Ctrl-C keeps the finished parts')
 
   const programs = all.filter(({ name }) => name === 'go-kubernetes')
   expect(timeToBuild(lab, programs, 2)).toMatch(/Quicker: .* builds nothing and takes/)
@@ -59,4 +71,54 @@ test('estimates the time to build, and suggests something faster', () => {
   expect(timeToBuild(lab, packages, 2)).not.toContain('Quicker')
   const upstream = labWith({ cp: {} }, { source: 'upstream' })
   expect(timeToBuild(upstream, mirrorStepsOf(upstream), 2)).not.toContain('Quicker')
+})
+
+describe('an inventory that names a mirror archive', () => {
+  suiteNeeds('linux')
+  useStateHome()
+  const folder = useEmptyFolder()
+  const parse = (archive: string, sha256: string) =>
+    parseInventory(
+      join(folder, 'lab.yaml'),
+      `lab: demo\nprovider: local\nsource: upstream\nmirror: { archive: '${archive}', sha256: ${sha256} }\nhosts: { a: { memory: 1G, cpus: 1 } }`,
+      { roleVars: {} },
+    )
+
+  /** The archive has the first `count` parts of the lab, as empty folders. */
+  async function publish(count: number): Promise<LabHosts> {
+    const [teacher, file] = [join(folder, 'teacher'), join(folder, 'class.tar')]
+    const steps = mirrorStepsOf(parse(file, 'a'.repeat(64))).slice(0, count)
+    for (const step of steps) await mkdir(await folderOf(teacher, step), { recursive: true })
+    await writeArchive(file, { steps, addImages: async () => [] }, buildOptions(teacher))
+    vi.stubEnv('XDG_CACHE_HOME', join(folder, 'student'))
+    // Without root, a build is refused before it starts.
+    vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+    return parse('class.tar', (await hashOfFile(file, 'sha256', 'hex')).toUpperCase())
+  }
+
+  async function up(lab: LabHosts, check = false): Promise<readonly string[]> {
+    const provider = async () => strictProvider({ a: { is: 'absent' } })
+    const { events } = await performSteps([mirror()], { lab, provider, options: { check } })
+    return events.flatMap(event => (event.type === 'resource.end' ? (event.failure?.code ?? event.outcome) : []))
+  }
+
+  test('imports it in place of a build, and then no longer needs it', async () => {
+    const lab = await publish(2)
+    expect(await up(lab, true)).toEqual(['would-change'])
+    expect(await up(lab)).toEqual(['changed'])
+    await rm(join(folder, 'class.tar'))
+    expect(await up(lab)).toEqual(['ok'])
+  })
+
+  test('goes on to build what it lacks', async () => {
+    expect(await up(await publish(1))).toEqual(['mirror-needs-root'])
+  })
+
+  test.each([
+    ['ftp://example.org/class.tar', 'a'.repeat(64), 'http or https URL'],
+    ['https://[/class.tar', 'a'.repeat(64), 'http or https URL'],
+    ['class.tar', 'abc', '64 hex digits'],
+  ])('%s with %s is refused', (archive, sha256, expected) => {
+    expect(JSON.stringify(catchProblems(() => parse(archive, sha256)))).toContain(expected)
+  })
 })

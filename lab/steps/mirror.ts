@@ -1,8 +1,8 @@
-import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { availableParallelism, homedir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { LabHosts, MirrorArchive } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
@@ -14,24 +14,27 @@ import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import { counted } from '../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor } from '../../kube/images/build.ts'
+import type { ImageContext } from '../../kube/images/context.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
 import { apt } from '../../mirror/apt.ts'
+import { importPublished, isUrl, mayProvide, placeOf } from '../../mirror/archive/published.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
-import { buildMirror, expectedSeconds, expectedTime, stepsToBuild } from '../../mirror/build-mirror.ts'
-import { checkMachine } from '../../mirror/debian.ts'
+import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
+import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import { patchSteps } from '../../mirror/other-kubernetes.ts'
+import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
-import { mirrorSteps } from '../../mirror/steps.ts'
-import { allImages } from '../../roles/images/role.ts'
+import { everyStep, mirrorSteps } from '../../mirror/steps.ts'
+import { allImages, imagesForLab } from '../../roles/images/role.ts'
 
-/** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
+/** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {
   const title = 'Build the mirror'
   return defineStep({
@@ -41,12 +44,10 @@ export function mirror(): Step {
       run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
       const steps = await withSpares(run.lab, mirrorStepsFor(run))
       if (steps.length === 0) return
-      const missing = await stepsToBuild(cacheFolder(), steps)
-      if (!run.options.check && missing.length > 0) await checkBeforeBuilding(run)
-      const isNew = !hasHosts(run)
-      if (run.options.playbook === 'up' && missing.length > 0)
-        run.emit({ type: 'notice', level: 'info', text: timeToBuild(run.lab, missing, availableParallelism(), isNew) })
-      await playResources(run, title, sharedTarget, [{ resource: builtMirror(run, steps), role: 'mirror' }])
+      const archive = await findArchiveToImport(run)
+      if (archive) await announceImport(run, archive)
+      else await announceBuild(run, steps)
+      await playResources(run, title, sharedTarget, [{ resource: builtMirror(run, steps, archive), role: 'mirror' }])
     },
   })
 }
@@ -62,10 +63,51 @@ async function withSpares(lab: LabHosts, steps: readonly MirrorStep[]): Promise<
 }
 
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
-async function checkBeforeBuilding(run: Run): Promise<void> {
-  await refuseBlockers(run)
-  await checkMachine()
+async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<void> {
+  const missing = await stepsToBuild(cacheFolder(), steps)
+  if (missing.length === 0) return
+  if (!run.options.check) {
+    await refuseBlockers(run)
+    await checkMachine()
+  }
+  const text = timeToBuild(run.lab, missing, availableParallelism(), !hasHosts(run))
+  if (run.options.playbook === 'up') run.emit({ type: 'notice', level: 'info', text })
 }
+
+async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
+  if (!run.options.check) {
+    await refuseBlockers(run)
+    requirePlatform()
+  }
+  if (run.options.playbook === 'up') run.emit({ type: 'notice', level: 'info', text: `${describeImport(archive)}.` })
+}
+
+export const describeImport = (archive: MirrorArchive): string =>
+  `The mirror is imported from ${placeOf(archive)}, and only what that lacks is built`
+
+/** The inventory's mirror archive, if it may have something that this run would otherwise build. Reads only. */
+export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
+  const { mirror: named, file } = run.lab
+  if (!named) return undefined
+  const path = () => resolve(dirname(file), named.archive.replace(/^~(?=\/)/, homedir()))
+  const archive = { archive: isUrl(named.archive) ? named.archive : path(), sha256: named.sha256.toLowerCase() }
+  const missing = { steps: await stepsToBuild(cacheFolder(), mirrorStepsFor(run)), images: missingImages(run) }
+  return (await mayProvide(archive, missing, cacheFolder())) ? archive : undefined
+}
+
+/** An archive has only images that were built on the mirror's base images. */
+const missingImages = (run: Run): readonly ImageContext[] =>
+  run.lab.source === 'mirror' ? imagesToBuild(run).filter(image => !imageCacheOf('mirror').has(image)) : []
+
+/** All images if the lab's registry does not run yet; none if it does, because it may have them. */
+export function imagesToBuild(run: Run): readonly ImageContext[] {
+  const host = registryHost(run)
+  if (host === undefined || !run.takesPart(host)) return []
+  const found = run.found.get(host)?.is ?? 'absent'
+  return found === 'absent' ? imagesForLab(run.view(host)) : []
+}
+
+export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
 
 /** Below this time, another source is not suggested. */
 const leastSecondsSaved = 180
@@ -75,7 +117,7 @@ export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], proce
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, processors)} with ${counted(processors, 'CPU')}, longer if the machine is busy`
-  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once.`
+  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once. ${interruptHint}.`
   const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
   if (!isNew || saved < leastSecondsSaved) return estimate
   const there = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
@@ -108,7 +150,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
 export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
   const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
   if (run.lab.source === 'upstream') return steps
-  const [host] = run.lab.groups.get(labRegistry.group) ?? []
+  const host = registryHost(run)
   const images = host === undefined ? [] : allImages(run.view(host))
   const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
   return [...new Set([...steps, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
@@ -122,9 +164,10 @@ export const buildEnvironmentOf = ({
 }: Pick<Run, 'emit' | 'signal'> & { readonly lab: Pick<LabHosts, 'source'> }): BuildEnvironment => ({
   emit,
   signal,
-  cache: new ImageCache(join(cacheFolder(), 'images', lab.source)),
+  cache: imageCacheOf(lab.source),
   layerFolder: join(cacheFolder(), 'layers', lab.source),
   ...(lab.source === 'mirror' && {
+    go: goForImages({ cacheFolder: cacheFolder(), emit, signal }),
     async baseFolder({ reference }) {
       const step = stepsForBase(reference).at(-1)
       return step && folderOf(cacheFolder(), step)
@@ -132,13 +175,30 @@ export const buildEnvironmentOf = ({
   }),
 })
 
-/** Names of the steps that are not built yet. */
-function builtMirror(run: Run, steps: readonly MirrorStep[]): Resource<readonly string[], undefined> {
+const imageCacheOf = (source: LabHosts['source']): ImageCache => new ImageCache(join(cacheFolder(), 'images', source))
+
+/** Names of the steps that are not built yet, and `images` if only those are to come from the archive. */
+function builtMirror(
+  run: Run,
+  steps: readonly MirrorStep[],
+  archive: MirrorArchive | undefined,
+): Resource<readonly string[], undefined> {
+  const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
+  const isNeeded = async () => (await findArchiveToImport(run)) !== undefined
   return {
     kind: 'mirror',
     id: 'kernel, packages and images',
-    probe: onOperator(async () => present((await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name))),
+    probe: onOperator(async () => {
+      const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
+      return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
+    }),
     diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: 'built' })),
-    apply: () => buildMirror({ cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }, steps),
+    async apply() {
+      if (archive) {
+        await importPublished(archive, { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }, options)
+        await announceBuild(run, steps)
+      }
+      await buildMirror(options, steps)
+    },
   }
 }

@@ -48,12 +48,12 @@ const repack = (script: string, members = 'programs.tar.gz disk.tar.gz images.ta
   })
 
 test('an import restores modes, links and holes, and a second one adds nothing', async () => {
-  expect(await importInto()).toEqual({ steps: 2, images: 0 })
+  expect(await importInto()).toMatchObject({ steps: 2, images: 0 })
   const imported = await folderOf(at('student'), disk)
   const { size, blocks, mode } = await stat(join(imported, 'a "file"'))
   expect([size, blocks < 1000, mode & 0o100]).toEqual([2 ** 26, true, 0o100])
   expect(await readlink(join(imported, 'link'))).toBe('/usr/bin/env')
-  expect(await importInto()).toEqual({ steps: 0, images: 0 })
+  expect(await importInto()).toMatchObject({ steps: 0, images: 0 })
 })
 
 test('a truncated archive is refused wherever it was cut, and the complete one is imported afterwards', async () => {
@@ -75,7 +75,7 @@ test('a changed member is refused', async () => {
   await expectRefusal('mirror-archive-damaged', 'disk.tar.gz does not have its checksum')
 })
 
-test('an archive of another release is refused with the parts that differ', async () => {
+test('an archive of another release is refused if no part fits', async () => {
   await expectRefusal('mirror-archive-other-release', 'programs, disk', [{ ...disk, inputs: async () => ['2'] }])
   repack(`echo '{ "format": 2 }' >mirror.json`)
   await expectRefusal('mirror-archive-other-release', 'format 2')

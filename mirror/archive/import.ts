@@ -22,7 +22,7 @@ import {
 } from './format.ts'
 import { inStaging } from './staging.ts'
 
-interface Destination {
+export interface Destination {
   /** All steps of this release. */
   readonly steps: readonly MirrorStep[]
   readonly images: ImageCache
@@ -30,18 +30,22 @@ interface Destination {
 
 /**
  * Adds the steps and images of an archive that the cache lacks, and returns how many. Nothing is added until all of them
- * are unpacked and checked. Throws `mirror-archive-damaged`, `-other-release` and `-unsafe`.
+ * are unpacked and checked. Warns of steps of another release, and leaves them out. Throws `mirror-archive-damaged`,
+ * `-unsafe`, and `-other-release` if no step fits.
  */
 export async function importArchive(
   file: string,
   destination: Destination,
   options: BuildOptions,
-): Promise<{ readonly steps: number; readonly images: number }> {
+): Promise<{ readonly steps: number; readonly images: number; readonly manifest: Manifest }> {
   const { cacheFolder, signal } = options
   const manifest = await readManifest(file, signal)
   return inStaging(options, async staging => {
     recordKernelChoice(manifest, staging)
-    const steps = await stepsToBuild(cacheFolder, await matchSteps(file, manifest, destination.steps, staging))
+    const { fitting, differing } = await matchSteps(manifest, destination.steps, staging)
+    const difference = `these parts have other sources here: ${differing.join(', ')}`
+    if (differing.length > 0 && fitting.length === 0) throw otherRelease(file, difference)
+    const steps = await stepsToBuild(cacheFolder, fitting)
     const members = [...steps.map(({ name }) => name), imagesMember]
     await forEachMember('Unpacking the mirror', members, options, async member => {
       const packed = join(staging, fileOf(member))
@@ -61,7 +65,11 @@ export async function importArchive(
       await mkdir(dirname(folder), { recursive: true })
       if (!(await isBuilt(cacheFolder, step))) await rename(join(staging, step.name), folder)
     }
-    return { steps: steps.length, images }
+    if (differing.length > 0) {
+      const text = `The mirror archive is of another release of andamio, and ${difference}. They were left out; up builds those that it needs.`
+      options.emit({ type: 'notice', level: 'warning', text })
+    }
+    return { steps: steps.length, images, manifest }
   })
 }
 
@@ -101,22 +109,20 @@ function recordKernelChoice({ kernelChoice }: Manifest, cacheFolder: string): vo
   if (kernelChoice) writeFileAtomically(choiceFile(cacheFolder), JSON.stringify(kernelChoice))
 }
 
-/** The steps in the archive. Throws unless this release would build each of them from the same inputs. */
+/** A step of the archive fits if this release would build it from the same inputs. */
 async function matchSteps(
-  file: string,
   manifest: Manifest,
   known: readonly MirrorStep[],
   cacheFolder: string,
-): Promise<readonly MirrorStep[]> {
-  const steps: MirrorStep[] = []
+): Promise<{ readonly fitting: readonly MirrorStep[]; readonly differing: readonly string[] }> {
+  const fitting: MirrorStep[] = []
   const differing: string[] = []
   for (const [name, key] of Object.entries(manifest.steps)) {
     const step = known.find(one => one.name === name)
-    if (step && (await keyOf(step, cacheFolder)) === key) steps.push(step)
+    if (step && (await keyOf(step, cacheFolder)) === key) fitting.push(step)
     else differing.push(name)
   }
-  if (differing.length > 0) throw otherRelease(file, `these parts have other sources here: ${differing.join(', ')}`)
-  return steps
+  return { fitting, differing }
 }
 
 async function copyImages(file: string, { images }: Manifest, from: ImageCache, to: ImageCache): Promise<number> {

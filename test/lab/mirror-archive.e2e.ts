@@ -1,14 +1,17 @@
 /**
  * A mirror is built once for a class: after --export and --import into an empty cache, a machine without Go, compiler or
- * image builder has nothing left to build, and its first `up` of the shipped local lab is about as quick as one from a
- * built mirror. That lab is also stopped and started. Needs root.
+ * image builder has nothing left to build, and its first `up` of the shipped local lab, with the archive on a web
+ * server, is about as quick as one from a built mirror. That lab is also stopped and started. Needs root.
  */
 
 import assert from 'node:assert'
-import { mkdir, mkdtemp, readdir, rm, stat, symlink, truncate } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { serve } from '../../engine/connection/testing/http.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
@@ -17,6 +20,7 @@ import { step } from '../support/step.ts'
 
 const folder = await mkdtemp(join(tmpdir(), 'andamio-mirror-archive-'))
 const archive = join(folder, 'class.tar')
+const inventory = join(folder, 'class.yaml')
 const cli = join(project, 'playbooks/lib/cli.mjs')
 const teacher = { XDG_STATE_HOME: join(folder, 'state'), XDG_CONFIG_HOME: join(folder, 'config') }
 const student = { ...teacher, XDG_CACHE_HOME: join(folder, 'cache'), PATH: join(folder, 'bin') }
@@ -40,7 +44,7 @@ async function mirror(exit: number, env: NodeJS.ProcessEnv, ...args: readonly st
 }
 
 async function run(exit: number, env: NodeJS.ProcessEnv, command: string, ...args: string[]): Promise<PlaybookResult> {
-  const words = [process.execPath, cli, command, '--inventory', 'local', '--json', ...args]
+  const words = [process.execPath, cli, command, '--inventory', inventory, '--json', ...args]
   const result = await startCommand(command, words, env).done
   expect(result.exit, `exit status of ${command}`).toEqual(exit)
   return result
@@ -67,20 +71,19 @@ step('after an import without build tools, nothing is left to build', async () =
   assert((await mirror(0, student, '--import', archive)).includes('0 parts and 0 images'), 'a second one adds nothing')
 })
 
-step('a truncated archive is refused', async () => {
-  await truncate(archive, Math.floor((await stat(archive)).size / 2))
-  assert((await mirror(64, student, '--import', archive)).includes('truncated'), 'the error names the cause')
-})
-
 step(
-  'the first up after an import is about as quick as one from a built mirror',
+  'the first up with the archive on a web server is about as quick as one from a built mirror',
   async () => {
+    const url = await serve((_, response) => createReadStream(archive).pipe(response))
+    const named = `mirror: { archive: '${url}/class.tar', sha256: ${await hashOfFile(archive, 'sha256', 'hex')} }`
+    await writeFile(inventory, `${await readFile(join(project, 'inventory/local.yaml'), 'utf8')}\n${named}\n`)
+    await rm(student.XDG_CACHE_HOME, { recursive: true })
     hasLab = true
     const built = await run(0, teacher, 'up')
     await run(0, teacher, 'down', '--yes')
     const imported = await run(0, student, 'up')
     say(`  ${Math.round(imported.seconds)} s against ${Math.round(built.seconds)} s`)
-    figure('first up after --import / up from a built mirror', imported.seconds / built.seconds, { atMost: 1.5 }, '')
+    figure('first up with an archive / up from a built mirror', imported.seconds / built.seconds, { atMost: 1.5 }, '')
   },
   firstUp,
 )
@@ -91,6 +94,11 @@ step('the lab is stopped and started again', async () => {
   assert(!stop.stderr.includes('Cutting the power'), 'all hosts shut down by themselves')
   await run(0, student, 'up')
   figure('changes of the next up', changedIds(await run(0, student, 'up')).length, { atMost: 0 }, '')
+})
+
+step('a truncated archive is refused', async () => {
+  await truncate(archive, Math.floor((await stat(archive)).size / 2))
+  assert((await mirror(64, student, '--import', archive)).includes('truncated'), 'the error names the cause')
 })
 
 afterAll(async () => {

@@ -37,10 +37,15 @@ export const exportMirror = (file: string): Step =>
     }
     await writeArchive(file, { steps, addImages }, options)
     const { size } = await stat(file)
+    const sha256 = await hashOfFile(file, 'sha256', 'hex')
     return [
       `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes(size)}.`,
-      `SHA-256: ${await hashOfFile(file, 'sha256', 'hex')}`,
+      `SHA-256: ${sha256}`,
       `On the other machines: ${calledAs('mirror')} --import ${quote(basename(file))}`,
+      'Or put it on a web server, and name it in their inventory:',
+      'mirror:',
+      `  archive: https://YOUR-SERVER/${encodeURIComponent(basename(file))}`,
+      `  sha256: ${sha256}`,
     ]
   })
 

@@ -30,6 +30,7 @@ export const suite: MirrorStep = {
   summary: `The conformance suite of Kubernetes ${version} from its Go module`,
   needs: [],
   debianPackages: [],
+  usesGo: true,
   coldSeconds: 240,
   inputs: async () => [
     'revision 1',

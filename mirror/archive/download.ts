@@ -1,0 +1,173 @@
+import { type FileHandle, open, stat, statfs } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
+import { dirname } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { httpStream } from '../../engine/connection/http-get.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import { megabytes } from '../../engine/report/text.ts'
+import type { BuildOptions } from '../build-step.ts'
+import { manifestName } from './format.ts'
+
+/** There is no limit on the whole download: a slow line takes long and still makes progress. */
+const defaultLimits = {
+  /** Without a byte for this long, the connection is replaced, as after a laptop's sleep. */
+  silenceSeconds: 60,
+  /** Attempts in a row that may end without a new byte. */
+  attempts: 5,
+  /** Doubles with each of those attempts. */
+  pauseSeconds: 1,
+}
+
+export type DownloadLimits = typeof defaultLimits
+
+/** Without a password or a signed query. */
+export function printableUrl(url: string): string {
+  const { origin, pathname } = new URL(url)
+  return origin + pathname
+}
+
+/**
+ * Downloads a mirror archive, or the rest of it if `file` has its beginning. Whatever has arrived stays in the file.
+ * Throws `mirror-archive-unreadable` and `disk-full`.
+ */
+export async function downloadArchive(
+  url: string,
+  file: string,
+  { emit, signal }: BuildOptions,
+  limits = defaultLimits,
+): Promise<void> {
+  const began = performance.now()
+  const report = (fields: object) =>
+    emit({ type: 'progress', task: 'Downloading the mirror', seconds: (performance.now() - began) / 1000, ...fields })
+  report({ detail: printableUrl(url) })
+  try {
+    let [most, failures] = [await sizeOf(file), 0]
+    for (;;) {
+      try {
+        await downloadRest(url, file, signal, limits.silenceSeconds, report)
+        return report({ ended: 'ok' })
+      } catch (error) {
+        signal.throwIfAborted()
+        if (error instanceof AndamioError) throw error
+        const { code = '', message } = error as NodeJS.ErrnoException
+        if (['ENOSPC', 'EDQUOT'].includes(code)) throw diskFull(file, message)
+        const size = await sizeOf(file)
+        failures = size > most ? 0 : failures + 1
+        most = Math.max(most, size)
+        if (failures >= limits.attempts) throw unreadable(url, message || code, resumeAdvice)
+        report({ detail: `trying again: ${message || code}` })
+        await pause(limits.pauseSeconds * 2 ** failures * 1000, undefined, { signal })
+      }
+    }
+  } catch (error) {
+    report({ ended: 'failed' })
+    throw error
+  }
+}
+
+/** One request. Throws an `AndamioError` if another would fail in the same way. */
+async function downloadRest(
+  url: string,
+  file: string,
+  signal: AbortSignal,
+  silenceSeconds: number,
+  report: (fields: object) => void,
+): Promise<void> {
+  const had = await sizeOf(file)
+  const stalled = new AbortController()
+  const silence = setTimeout(() => stalled.abort(), silenceSeconds * 1000)
+  let response: IncomingMessage | undefined
+  let output: FileHandle | undefined
+  try {
+    const range = had > 0 ? `bytes=${had}-` : undefined
+    response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), { range })
+    // There is nothing after the bytes that are here.
+    if (had > 0 && response.statusCode === 416) return
+    const start = findStart(url, response, had)
+    const length = Number(response.headers['content-length'] ?? 0)
+    await requireRoom(file, start + length - had)
+    const count = countBytes(start, length, report)
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      // A login page must not replace what has arrived before.
+      if (!output && start === 0 && !beginsArchive(chunk)) throw notAnArchive(url, response)
+      output ??= await open(file, start === 0 ? 'w' : 'a')
+      await output.appendFile(chunk)
+      count(chunk.length)
+      silence.refresh()
+    }
+    if (!output) throw new Error('the response is empty')
+  } catch (error) {
+    throw stalled.signal.aborted ? new Error(`no data for ${silenceSeconds} s`) : error
+  } finally {
+    clearTimeout(silence)
+    response?.destroy()
+    await output?.close()
+  }
+}
+
+/** Position of the response's first byte in the archive. A server may ignore the range, and send everything. */
+function findStart(url: string, { statusCode: status = 0, headers }: IncomingMessage, had: number): number {
+  if (status === 200) return 0
+  if (status === 206 && headers['content-range']?.startsWith(`bytes ${had}-`)) return had
+  const cause = `HTTP status ${status}`
+  if (status === 511) throw unreadable(url, cause, loginAdvice)
+  if (status >= 500 || status === 408 || status === 429) throw new Error(cause)
+  throw unreadable(url, cause, `Correct mirror.archive in the inventory: it must need no login. ${buildAdvice}`)
+}
+
+/** A tar file begins with the name of its first member. */
+const beginsArchive = (chunk: Buffer): boolean =>
+  manifestName.startsWith(chunk.toString('latin1', 0, manifestName.length))
+
+/** Returns a function that takes the size of each chunk, and reports at most once a second. */
+function countBytes(start: number, length: number, report: (fields: object) => void): (bytes: number) => void {
+  const began = performance.now()
+  let [received, last] = [0, began]
+  return bytes => {
+    received += bytes
+    const now = performance.now()
+    if (now - last < 1000) return
+    last = now
+    const minutes = Math.ceil((((length - received) / received) * (now - began)) / 60_000)
+    const rest = length > 0 && { total: Math.round((start + length) / 1e6), detail: `about ${minutes} min left` }
+    report({ done: Math.round((start + received) / 1e6), unit: 'MB', ...rest })
+  }
+}
+
+const sizeOf = (file: string): Promise<number> =>
+  stat(file).then(
+    ({ size }) => size,
+    () => 0,
+  )
+
+async function requireRoom(file: string, bytes: number): Promise<void> {
+  const { bavail, bsize } = await statfs(dirname(file))
+  if (bytes > bavail * bsize)
+    throw diskFull(file, `it needs ${megabytes(bytes)}, and ${megabytes(bavail * bsize)} are free`)
+}
+
+export const buildAdvice = 'To compile the mirror instead, remove `mirror` from the inventory.'
+const resumeAdvice = `Check the network and its login page, if it has one, and run the same command again: the download resumes. ${buildAdvice}`
+const loginAdvice =
+  'If this network has a login page, log in with a browser and run the same command again. Otherwise, set mirror.archive in the inventory to the address of the file itself, not of a page that offers it.'
+
+const unreadable = (url: string, cause: string, next: string): AndamioError =>
+  new AndamioError({
+    code: 'mirror-archive-unreadable',
+    message: 'Cannot download the mirror archive',
+    place: printableUrl(url),
+    cause,
+    next,
+  })
+
+const notAnArchive = (url: string, { headers }: IncomingMessage): AndamioError =>
+  unreadable(url, `the response is ${headers['content-type'] ?? 'something else'}, not a mirror archive`, loginAdvice)
+
+const diskFull = (file: string, cause: string): AndamioError =>
+  new AndamioError({
+    code: 'disk-full',
+    message: 'The mirror archive does not fit on this disk',
+    place: dirname(file),
+    cause,
+    next: 'Free some space there, and run the same command again: the download resumes.',
+  })

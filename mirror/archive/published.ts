@@ -1,0 +1,125 @@
+// An archive that an inventory names. `<cache>/mirror/.published` holds its download as `SHA256.partial`, then as
+// `SHA256.tar`; after the import only `SHA256.json` remains, which lists its contents.
+
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { MirrorArchive } from '../../engine/inventory/lab.ts'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import type { BuildOptions } from '../build-step.ts'
+import type { MirrorStep } from '../step.ts'
+import { keyOf } from '../step-key.ts'
+import { lockStep } from '../step-lock.ts'
+import { buildAdvice, type DownloadLimits, downloadArchive, printableUrl } from './download.ts'
+import type { Manifest } from './format.ts'
+import { type Destination, importArchive } from './import.ts'
+
+type Contents = Pick<Manifest, 'steps' | 'images'>
+
+/** What a lab needs, and the cache lacks. */
+export interface Missing {
+  readonly steps: readonly MirrorStep[]
+  readonly images: Readonly<Manifest['images']>
+}
+
+export const isUrl = (archive: string): boolean => /^https?:\/\//.test(archive)
+
+export const placeOf = ({ archive }: MirrorArchive): string => (isUrl(archive) ? printableUrl(archive) : archive)
+
+const folderIn = (cacheFolder: string): string => join(cacheFolder, 'mirror', '.published')
+const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
+  join(folderIn(cacheFolder), `${sha256}.json`)
+
+/** False if an earlier import has shown that the archive has none of it, so that it is not downloaded again. */
+export async function mayProvide(published: MirrorArchive, missing: Missing, cacheFolder: string): Promise<boolean> {
+  const contents = readJson<Contents>(contentsFile(cacheFolder, published))
+  if (!contents) return missing.steps.length + missing.images.length > 0
+  for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
+  return missing.images.some(({ name, tag }) => contents.images.some(one => one.name === name && one.tag === tag))
+}
+
+/**
+ * Downloads the archive if it has a URL, verifies its SHA-256, and imports the parts that fit this release. Does nothing
+ * if another process has done so in the meantime, and `isNeeded` has become false.
+ */
+export async function importPublished(
+  published: MirrorArchive,
+  { isNeeded, ...destination }: Destination & { isNeeded(): Promise<boolean> },
+  options: BuildOptions,
+  limits?: DownloadLimits,
+): Promise<void> {
+  const { cacheFolder, emit, signal } = options
+  const folder = folderIn(cacheFolder)
+  await mkdir(folder, { recursive: true })
+  const limitSeconds = 6 * 3600
+  const waiting = () => emit({ type: 'wait', host: 'lab', what: 'another download', limitSeconds, seconds: 0 })
+  const lock = await lockStep(`${folder}.lock`, { limitSeconds, signal, waiting })
+  try {
+    if (!(await isNeeded())) return
+    const download = isUrl(published.archive) ? await fetchVerified(published, options, limits) : undefined
+    if (download === undefined) await verifyFile(published)
+    const contents = await importWhatFits(download ?? published.archive, destination, options)
+    writeFileAtomically(contentsFile(cacheFolder, published), JSON.stringify(contents))
+    if (download !== undefined) await rm(download)
+  } finally {
+    await lock.release()
+  }
+}
+
+/** Returns the path of the download. */
+async function fetchVerified(
+  published: MirrorArchive,
+  options: BuildOptions,
+  limits?: DownloadLimits,
+): Promise<string> {
+  const { archive, sha256 } = published
+  const folder = folderIn(options.cacheFolder)
+  const [partial, complete] = [join(folder, `${sha256}.partial`), join(folder, `${sha256}.tar`)]
+  if (existsSync(complete)) return complete
+  const abandoned = (await readdir(folder)).filter(name => !name.startsWith(sha256) && !name.endsWith('.json'))
+  for (const name of abandoned) await rm(join(folder, name))
+  await downloadArchive(archive, partial, options, limits)
+  const found = await hashOfFile(partial, 'sha256', 'hex')
+  if (found !== sha256) {
+    await rm(partial)
+    throw wrongChecksum(published, found)
+  }
+  await rename(partial, complete)
+  return complete
+}
+
+async function verifyFile(published: MirrorArchive): Promise<void> {
+  const found = await hashOfFile(published.archive, 'sha256', 'hex').catch((error: Error) => {
+    throw new AndamioError({
+      code: 'mirror-archive-unreadable',
+      message: 'Cannot read the mirror archive',
+      place: published.archive,
+      cause: error.message,
+      next: `Put the file there, or correct mirror.archive in the inventory. ${buildAdvice}`,
+    })
+  })
+  if (found !== published.sha256) throw wrongChecksum(published, found)
+}
+
+/** A lab can still be built if nothing fits. */
+async function importWhatFits(file: string, destination: Destination, options: BuildOptions): Promise<Contents> {
+  try {
+    const { steps, images } = (await importArchive(file, destination, options)).manifest
+    return { steps, images }
+  } catch (error) {
+    if (!(error instanceof AndamioError) || error.failure.code !== 'mirror-archive-other-release') throw error
+    options.emit({ type: 'notice', level: 'warning', text: `${error.message}: ${error.failure.cause}.` })
+    return { steps: {}, images: [] }
+  }
+}
+
+const wrongChecksum = (published: MirrorArchive, found: string): AndamioError =>
+  new AndamioError({
+    code: 'mirror-archive-damaged',
+    message: 'The mirror archive does not have the SHA-256 that the inventory names; nothing was imported',
+    place: placeOf(published),
+    cause: `it has ${found}, so it is incomplete or another file`,
+    next: `${isUrl(published.archive) ? 'Run the same command again' : 'Copy the file again'}. If that fails too, ask its publisher for the current file and its SHA-256. ${buildAdvice}`,
+  })

@@ -1,0 +1,83 @@
+// How long a build takes: an estimate before it starts, and the time left while it runs.
+import { availableParallelism } from 'node:os'
+import type { Emit } from '../engine/report/events.ts'
+import type { MirrorStep } from './step.ts'
+
+/** Additional processors are mostly idle, because part of the time goes into downloads and linking. */
+const processorsUsed = 8
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
+
+/** Seconds of work in one second on an idle machine; steps state their seconds for two processors. */
+const expectedRate = (processors: number): number => Math.min(processors, processorsUsed) / 2
+
+const aboutMinutes = (seconds: number): string => `about ${Math.max(1, Math.round(seconds / 60))} min`
+
+/** Estimated duration of these steps on an idle machine. */
+export const expectedSeconds = (steps: readonly MirrorStep[], processors = availableParallelism()): number =>
+  sum(steps.map(({ coldSeconds }) => coldSeconds)) / expectedRate(processors)
+
+/** `about 20 min` */
+export const expectedTime = (steps: readonly MirrorStep[], processors?: number): string =>
+  aboutMinutes(expectedSeconds(steps, processors))
+
+export const interruptHint = 'Ctrl-C keeps the finished parts'
+
+/** Until this share is measured, the expected rate stands in for the rest: the first downloads would predict hours. */
+const leastMeasured = 0.15
+/** A step that has compiled everything must still link or pack it. */
+const mostWhileRunning = 0.97
+
+/** Shares of a step's work, from 0 to 1. */
+interface Share {
+  /** Left by an earlier attempt, or found in Go's cache: it says nothing about this machine's rate. */
+  readonly inherited: number
+  readonly done: number
+}
+
+export interface BuildProgress {
+  /** Passes on the events of the steps, and follows them with one for the whole build. */
+  readonly emit: Emit
+  end(ended: 'ok' | 'failed'): void
+}
+
+/** Reports the task `mirror`: the share of the work that is done, and the time left at the rate measured so far. */
+export function trackBuild(
+  steps: readonly MirrorStep[],
+  emit: Emit,
+  processors = availableParallelism(),
+): BuildProgress {
+  // This clock stands still while a laptop sleeps.
+  const began = performance.now()
+  const shares = new Map<string, Share>()
+  const work = (part: keyof Share) => sum(steps.map(step => step.coldSeconds * (shares.get(step.name)?.[part] ?? 0)))
+  const total = sum(steps.map(({ coldSeconds }) => coldSeconds))
+  const overall = () => ({ type: 'progress', task: 'mirror', seconds: (performance.now() - began) / 1000 }) as const
+
+  function describe(seconds: number): string {
+    const measured = work('done') - work('inherited')
+    const assumed = Math.max(0, leastMeasured * (total - work('inherited')) - measured)
+    const rate = (measured + assumed) / (seconds + assumed / expectedRate(processors))
+    const percent = Math.floor((100 * work('done')) / total)
+    return `${percent} %, ${aboutMinutes((total - work('done')) / rate)} left; ${interruptHint}`
+  }
+
+  let reported = ''
+  return {
+    emit(event) {
+      emit(event)
+      if (event.type !== 'progress' || event.ended === 'failed') return
+      const before = shares.get(event.task)
+      if (event.ended) shares.set(event.task, { inherited: before?.inherited ?? 0, done: 1 })
+      else if (event.done !== undefined && event.total) {
+        const done = Math.max(before?.done ?? 0, (mostWhileRunning * event.done) / event.total)
+        shares.set(event.task, { inherited: before?.inherited ?? done, done })
+      }
+      const progress = overall()
+      const detail = describe(progress.seconds)
+      if (detail !== reported && work('done') < total) emit({ ...progress, detail })
+      reported = detail
+    },
+    end: ended => emit({ ...overall(), ended }),
+  }
+}
