@@ -123,6 +123,22 @@ export const flannelProgram = goStep({
   cgo: { tags: ['netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev'] },
 })
 
+const criToolsVersion = '1.36.0'
+
+/** No lab needs it, so it is built only on demand: `buildMirror(options, [crictlProgram])`. */
+export const crictlProgram = goStep({
+  name: 'cri-tools',
+  summary: `crictl ${criToolsVersion} from its Go module`,
+  coldSeconds: 30,
+  programs: [
+    {
+      name: 'crictl',
+      package: 'sigs.k8s.io/cri-tools/cmd/crictl',
+      set: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
+    },
+  ],
+})
+
 export interface GoProgram {
   /** File name of the result. */
   readonly name: string

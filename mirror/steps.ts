@@ -34,6 +34,7 @@ export const everyStep: readonly MirrorStep[] = [
     ...Object.values(haproxySteps),
     ...baseImageSteps,
     debianGo,
+    go.crictlProgram,
     ...mirroredPatches.flatMap(patchSteps),
   ]),
 ]

@@ -79,11 +79,12 @@ async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
     await refuseBlockers(run)
     requirePlatform()
   }
-  if (run.options.playbook === 'up') run.emit({ type: 'notice', level: 'info', text: `${describeImport(archive)}.` })
+  if (run.options.playbook === 'up')
+    run.emit({ type: 'notice', level: 'info', text: `The mirror is ${describeImport(archive)}.` })
 }
 
 export const describeImport = (archive: MirrorArchive): string =>
-  `The mirror is imported from ${placeOf(archive)}, and only what that lacks is built`
+  `imported from ${placeOf(archive)}, and only what that lacks is built`
 
 /** The inventory's mirror archive, if it may have something that this run would otherwise build. Reads only. */
 export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
