@@ -24,7 +24,7 @@ export const kernel: MirrorStep = {
     ...['gcc', 'make', 'flex', 'bison', 'bc', 'xz-utils', 'kmod', 'binutils'],
     ...['libelf-dev', 'libssl-dev', 'patch', 'debian-archive-keyring'],
   ],
-  coldSeconds: 300,
+  coldSeconds: 385,
   choose: work => chooseSource(work),
   inputs: async cacheFolder => {
     const { version, patches } = await sourceInputs(cacheFolder)

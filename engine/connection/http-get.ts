@@ -20,6 +20,8 @@ const retrySeconds = 30
 export interface HttpOptions {
   readonly method?: 'GET' | 'HEAD'
   readonly accept?: string
+  /** `bytes=1024-` */
+  readonly range?: string | undefined
   /** Not sent to another server after a redirect. */
   readonly authorization?: string | undefined
   /** PEM of a CA to trust besides Node's own. */
@@ -116,7 +118,7 @@ async function send(
   options: HttpOptions,
   heard: () => void,
 ): Promise<IncomingMessage> {
-  const { method = 'GET', accept = '*/*', authorization, direct } = options
+  const { method = 'GET', accept = '*/*', authorization, direct, range } = options
   const agent = direct ? undefined : await createProxyAgent()
   const tls = options.ca ? await trust(options.ca) : {}
   let target = new URL(url)
@@ -124,7 +126,7 @@ async function send(
   for (let redirects = 0; redirects <= maxRedirects; redirects++) {
     const { get } = await (target.protocol === 'http:' ? import('node:http') : import('node:https'))
     const login = authorization && target.origin === origin ? { authorization } : {}
-    const headers = { 'user-agent': 'andamio', accept, ...login }
+    const headers = { 'user-agent': 'andamio', accept, ...login, ...(range && { range }) }
     const sending = new Promise<IncomingMessage>((resolve, reject) => {
       get(target, { method, signal, headers, agent, lookup, ...tls }, resolve).on('error', reject)
     })

@@ -30,6 +30,13 @@ export interface RoleEntry {
   readonly place: string
 }
 
+/** A file that `mirror --export` has written. */
+export interface MirrorArchive {
+  /** A URL or a path. */
+  readonly archive: string
+  readonly sha256: string
+}
+
 /** An inventory after parsing, validation and selection. */
 export interface LabHosts {
   /** The lab's name: `[a-z][a-z0-9-]{0,19}`. */
@@ -45,6 +52,8 @@ export interface LabHosts {
   readonly settings: Readonly<Record<string, Json>>
   /** Source of packages and images. */
   readonly source: 'mirror' | 'upstream'
+  /** Imported in place of building the mirror. */
+  readonly mirror?: MirrorArchive
   /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
   readonly protect?: boolean
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */

@@ -108,6 +108,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     provider,
     settings: settings as LabHosts['settings'],
     source: inventory.source,
+    ...(inventory.mirror && { mirror: inventory.mirror }),
     ...(inventory.protect !== undefined && { protect: inventory.protect }),
     hosts,
     selected: names,

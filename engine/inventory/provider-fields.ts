@@ -6,7 +6,7 @@ import { expandRange } from './names.ts'
 
 /** Types of the fields in inventories. Each describes what it expects, to complete "expected ...". */
 
-const matching = (what: string, pattern: RegExp) => z.string({ error: what }).regex(pattern, { error: what })
+export const matching = (what: string, pattern: RegExp) => z.string({ error: what }).regex(pattern, { error: what })
 
 /** Allows only these keys. The error for an unknown key lists them, so that a typo can be matched. */
 export const only = <Shape extends z.ZodRawShape>(what: string, shape: Shape) =>

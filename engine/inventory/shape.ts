@@ -4,7 +4,7 @@ import { closest, didYouMean } from '../suggest.ts'
 import { apps } from './apps.ts'
 import type { InventoryDocument } from './document.ts'
 import { labName, namesHosts } from './names.ts'
-import { listOf, oneOf, only, type ProviderName, providerFields, providerNames } from './provider-fields.ts'
+import { listOf, matching, oneOf, only, type ProviderName, providerFields, providerNames } from './provider-fields.ts'
 import { rolesField } from './roles.ts'
 import { findTypoInKey, findTypoInMap, lookalike, type Typo } from './typos.ts'
 
@@ -13,6 +13,15 @@ const text = z.string({ error: 'a name' })
 /** By role, then by variable; values are checked against the roles' defaults later. */
 const vars = z.record(text, z.record(text, z.json(), { error: 'variables of this role, `name: value`' }), {
   error: 'roles, each with its variables',
+})
+
+const location = 'an http or https URL, or the path of a file'
+const mirror = only('a mirror archive, as { archive: URL, sha256: CHECKSUM }', {
+  archive: matching(location, /^(?:https?:\/\/|(?!\w+:\/\/))./).refine(
+    archive => !/^https?:/.test(archive) || URL.canParse(archive),
+    { error: location },
+  ),
+  sha256: matching('the 64 hex digits that mirror --export has printed', /^[0-9a-fA-F]{64}$/),
 })
 
 /** `undefined` is an unknown provider: its fields are not checked, so that the rest can be. */
@@ -31,6 +40,7 @@ export function shapeOf(provider: ProviderName | undefined) {
     lab: name,
     provider: provider ? oneOf(providerNames) : z.unknown(),
     source: oneOf(['mirror', 'upstream']).default(provider === 'local' ? 'mirror' : 'upstream'),
+    mirror: mirror.optional(),
     ...(settingsByProvider as object),
     hosts: z.record(text, provider ? only(what, member) : z.looseObject(member, { error: what }), {
       error: 'hosts, each as `name: { groups: [...] }`',

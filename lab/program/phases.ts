@@ -20,7 +20,7 @@ import {
 import { checkControlPlane } from '../steps/control-plane-health.ts'
 import { credentials } from '../steps/credentials.ts'
 import { needExportedData } from '../steps/export-move.ts'
-import { imageBuilder } from '../steps/image-builder.ts'
+import { imageBuilder, imageBuilderAfterImport } from '../steps/image-builder.ts'
 import { updateKubeconfig } from '../steps/kubeconfig.ts'
 import { mirror } from '../steps/mirror.ts'
 import { storeProtection } from '../steps/protect.ts'
@@ -91,7 +91,14 @@ export function restorePhases(ownRoles: OwnRoles, restore: RestoreSteps, prepare
   }
 }
 
-const prepareSources = (): readonly Step[] => [askToRetire(), askToSpend(), needUpstream(), imageBuilder(), mirror()]
+const prepareSources = (): readonly Step[] => [
+  askToRetire(),
+  askToSpend(),
+  needUpstream(),
+  imageBuilder(),
+  mirror(),
+  imageBuilderAfterImport(),
+]
 
 const applyEarlyRoles = (ownRoles: OwnRoles): readonly Step[] =>
   ownRoles.plays('Apply your roles before the cluster', 'before-cluster')

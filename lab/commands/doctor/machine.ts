@@ -11,12 +11,13 @@ import { isUnreachable } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
-import { expectedTime, stepsToBuild } from '../../../mirror/build-mirror.ts'
+import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
+import { expectedTime } from '../../../mirror/progress.ts'
 import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
 import { supportWarnings } from '../../inventory/lab-needs.ts'
 import { seeImageBuilder } from '../../steps/image-builder.ts'
-import { mirrorStepsFor } from '../../steps/mirror.ts'
+import { describeImport, findArchiveToImport, mirrorStepsFor } from '../../steps/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 
@@ -69,11 +70,13 @@ export const machineChecks: readonly Check[] = [
       const steps = mirrorStepsFor(run)
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (missing.length === 0) return `all ${steps.length} parts are built`
-      await checkMachine()
+      const archive = await findArchiveToImport(run)
+      if (!archive) await checkMachine()
       const free = await freeBytes(cacheFolder())
       const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
       expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
+      if (archive) return `it will be ${describeImport(archive)}`
       return `${missing.length} of ${steps.length} parts must still be built, which takes ${expectedTime(missing)}`
     },
   },
