@@ -48,7 +48,7 @@ export async function lookAt(run: Run, list: readonly Check[]): Promise<number> 
   for (const check of list) {
     if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     run.emit({ type: 'check.start', id: check.id, title: check.title })
-    const seen = await look(check, run)
+    const seen = await runCheck(check, run)
     // An interrupted check is not a failure of the lab.
     if (!seen.passed && run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     if (!seen.passed) failed++
@@ -59,7 +59,8 @@ export async function lookAt(run: Run, list: readonly Check[]): Promise<number> 
 
 type Seen = Pick<CheckEnd, 'passed' | 'saw' | 'next' | 'skipped'>
 
-async function look(check: Check, run: Run): Promise<Seen> {
+/** Runs one check without reporting it. */
+export async function runCheck(check: Check, run: Run): Promise<Seen> {
   if (check.skip !== undefined) return { passed: true, skipped: true, saw: check.skip }
   try {
     return { passed: true, saw: await check.look(run) }

@@ -7,7 +7,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { ApiRefusal, type ApiStatus, ApiUnreachable, isCertificateError, isNotFound, isSchemaError } from './errors.ts'
 import { builtInKind, groupPath, type ServedKind } from './kinds.ts'
 import type { KindRef } from './objects.ts'
-import type { Wire, WireRequest, WireResponse } from './wire.ts'
+import { ResponseTooLarge, type Wire, type WireRequest, type WireResponse } from './wire.ts'
 
 interface Call {
   readonly method: WireRequest['method']
@@ -279,6 +279,7 @@ export async function withPatience(
       },
       shouldRetry: ({ error, retriesConsumed }) => {
         if ((isCertificateError(error) && !hasPeers) || error instanceof NotPermitted) return false
+        if (error instanceof ResponseTooLarge) return false
         if (failsFast && /ECONNREFUSED|connection refused/i.test(error.message)) return false
         const isThere = error instanceof TransientError || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
         return isThere || retriesConsumed < mostRetriesIfSilent

@@ -152,12 +152,19 @@ export class ClusterReader {
    * deletes. One request finds them, because CustomResourceDefinitions come and go, in groups of any name.
    */
   async otherKinds(): Promise<readonly ServedKind[]> {
-    const { items } = await this.client.call<{ items: readonly DiscoveredGroup[] }>({
-      method: 'GET',
-      path: '/apis',
-      accept: aggregatedDiscovery,
-    })
-    return items.flatMap(kindsOfGroup)
+    return (await this.#discover('/apis')).flatMap(kindsOfGroup)
+  }
+
+  /** Every kind by the names that kubectl takes for it: `deploy`, `deployment`, `deployments`, `deployments.apps`. */
+  async kindsByName(): Promise<ReadonlyMap<string, ServedKind>> {
+    const groups = await Promise.all([this.#discover('/api'), this.#discover('/apis')])
+    // Of equal names the first counts: the API lists groups and versions by preference.
+    return new Map(groups.flat().flatMap(namesOfGroup).reverse())
+  }
+
+  async #discover(path: '/api' | '/apis'): Promise<readonly DiscoveredGroup[]> {
+    const call = { method: 'GET', path, accept: aggregatedDiscovery } as const
+    return (await this.client.call<{ items: readonly DiscoveredGroup[] }>(call)).items
   }
 
   async readiness(): Promise<Readiness> {
@@ -234,6 +241,7 @@ interface DiscoveredGroup {
     readonly version: string
     readonly resources?: readonly {
       readonly resource: string
+      readonly shortNames?: readonly string[]
       readonly responseKind?: { readonly kind: string }
       readonly scope: 'Namespaced' | 'Cluster'
       readonly verbs: readonly string[]
@@ -254,6 +262,20 @@ function kindsOfGroup({ metadata, versions }: DiscoveredGroup): readonly ServedK
       if (!verbs.includes('list') || !verbs.includes('delete')) return []
       seen.add(kind)
       return [{ apiVersion: `${group}/${version}`, kind, resource, namespaced: scope === 'Namespaced' }]
+    }),
+  )
+}
+
+function namesOfGroup({ metadata, versions }: DiscoveredGroup): readonly (readonly [string, ServedKind])[] {
+  const group = metadata?.name
+  return versions.flatMap(({ version, resources = [] }) =>
+    resources.flatMap(({ resource, shortNames = [], responseKind: { kind } = {}, scope }) => {
+      if (!kind) return []
+      const apiVersion = group ? `${group}/${version}` : version
+      const served = { apiVersion, kind, resource, namespaced: scope === 'Namespaced' }
+      return [resource, kind.toLowerCase(), ...shortNames]
+        .flatMap(name => (group ? [name, `${name}.${group}`] : [name]))
+        .map(name => [name, served] as const)
     }),
   )
 }

@@ -3,6 +3,7 @@ import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders }
 import type { Duplex, Readable } from 'node:stream'
 import { connect as secure } from 'node:tls'
 import { within } from '../../engine/connection/failures.ts'
+import { megabytes } from '../../engine/report/text.ts'
 
 /** Address of the API, and the certificates for both sides. */
 export interface Endpoint {
@@ -14,6 +15,8 @@ export interface Endpoint {
   readonly ca: string
   readonly cert: string
   readonly key: string
+  /** Sent with every request; `cert` and `key` may then be empty. */
+  readonly token?: string | undefined
   /** The next connection may reach another server, so one that answers 5xx is left. */
   readonly hasPeers?: boolean
 }
@@ -31,6 +34,15 @@ export interface WireResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: string
+}
+
+/** Responses are kept in memory. A list of 5,000 pods has about half of this. */
+const maxResponseBytes = 100e6
+
+export class ResponseTooLarge extends Error {
+  constructor() {
+    super(`its response is larger than ${megabytes(maxResponseBytes)}`)
+  }
 }
 
 /** Opens a stream to the endpoint if this machine cannot reach it directly. */
@@ -63,9 +75,14 @@ export class Wire {
   /** A GET whose body may never end. The timeout is for the headers. */
   async stream(path: string, timeoutSeconds = 30): Promise<{ readonly status: number; readonly body: Readable }> {
     const session = await this.#connect({ method: 'GET', path, timeoutSeconds })
-    const body = session.request({ ':path': path })
+    const body = session.request({ ...this.#authorization(), ':path': path })
     const [headers] = await once(body, 'response', { signal: AbortSignal.timeout(timeoutSeconds * 1000) })
     return { status: Number(headers[':status']), body }
+  }
+
+  #authorization(): { readonly authorization?: string } {
+    const { token } = this.endpoint
+    return token === undefined ? {} : { authorization: `Bearer ${token}` }
   }
 
   async #exchange(request: WireRequest): Promise<WireResponse> {
@@ -85,7 +102,7 @@ export class Wire {
   ): Promise<WireResponse> {
     return new Promise((resolve, reject) => {
       const stream = session.request(
-        { ...headers, ':method': method, ':path': path },
+        { ...headers, ...this.#authorization(), ':method': method, ':path': path },
         { endStream: body === undefined },
       )
       const timer = setTimeout(() => {
@@ -105,7 +122,12 @@ export class Wire {
         response = received
       })
       let ended = false
-      stream.on('data', chunk => chunks.push(chunk))
+      let bytes = 0
+      stream.on('data', chunk => {
+        chunks.push(chunk)
+        bytes += chunk.length
+        if (bytes > maxResponseBytes) stream.destroy(new ResponseTooLarge())
+      })
       stream.on('end', () => {
         // 'end' is also emitted if the connection fails: the answer is complete only if the connection is still open.
         ended = !stream.destroyed

@@ -19,6 +19,8 @@ export interface Way {
 
 interface Question extends Way {
   readonly headers?: OutgoingHttpHeaders
+  /** Accepts any certificate. Only for a request without credentials. */
+  readonly insecure?: boolean
   /** Sent in chunks, as fast as the peer reads them. */
   readonly body?: Iterable<Buffer>
   /** Limit for the whole exchange, including the answer's body. */
@@ -33,7 +35,7 @@ interface Question extends Way {
 export async function ask(
   method: 'GET' | 'POST' | 'PUT' | 'DELETE',
   url: string,
-  { headers = {}, body, limitMs, run, ca, address }: Question,
+  { headers = {}, body, limitMs, run, ca, address, insecure }: Question,
 ): Promise<IncomingMessage> {
   const limit = withTimeout(run.signal, limitMs)
   const { protocol, hostname, port } = new URL(url)
@@ -44,7 +46,9 @@ export async function ask(
     const connecting = run.ports.connect(address ?? host, Number(port || defaultPort))
     const socket = await unlessAborted(limit, connecting, late => late.destroy())
     const createConnection = () =>
-      secure ? connectTls({ socket, host, ca, servername: isIP(host) ? undefined : host }) : socket
+      secure
+        ? connectTls({ socket, host, ca, servername: isIP(host) ? undefined : host, rejectUnauthorized: !insecure })
+        : socket
     const send = secure ? requestByTls : request
     const question = send(url, { method, headers, defaultPort, createConnection, signal: limit })
     const answer = once(question, 'response') as Promise<[IncomingMessage]>

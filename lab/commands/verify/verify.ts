@@ -78,31 +78,44 @@ export function verifyLab(choice: Choice): Step {
   })
 }
 
-const acceptanceChecks = ({ disturb, system: name, ids }: Choice): Step =>
+const acceptanceChecks = (choice: Choice): Step =>
   defineStep({
     title,
     async perform(run: Run): Promise<void> {
       // These checks stop whole workers.
-      if (disturb) await run.consent(await findPodData(run, 'none'))
-      await withLab(run, false, async labFor => {
-        const harmless = name === undefined ? [...ofTheLab] : []
-        const disruptive: Check[] = []
-        for (const { system, use } of chosenSystems(run, name)) {
-          const lab = { ...labFor(system), ids }
-          const more = commandChecks(system, run)
-          const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
-          const mayDisturb = disturb && use.disturbs !== undefined
-          const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
-          const all = numbered(system, [...first, ...last])
-          harmless.push(...all.slice(0, first.length))
-          disruptive.push(...all.slice(first.length))
-        }
+      if (choice.disturb) await run.consent(await findPodData(run, 'none'))
+      await withChecks(run, choice, ({ harmless, disruptive }) => {
         // A lab that does not recover from a disruption would fail all later checks.
         const list = withoutRepeats([...harmless, ...disruptive])
-        await checks(title, byNumber(ids ? withIds(list, ids) : list)).perform(run)
+        return checks(title, byNumber(choice.ids ? withIds(list, choice.ids) : list)).perform(run)
       })
     },
   })
+
+export type LabChecks = Readonly<Record<'harmless' | 'disruptive', readonly Check[]>>
+
+/** Calls `work` with the checks of the lab and its systems, and cleans up after those that it has run. */
+export function withChecks<T>(
+  run: Run,
+  { disturb, system: name, ids }: Choice,
+  work: (checks: LabChecks) => Promise<T>,
+): Promise<T> {
+  return withLab(run, false, async labFor => {
+    const harmless = name === undefined ? [...ofTheLab] : []
+    const disruptive: Check[] = []
+    for (const { system, use } of chosenSystems(run, name)) {
+      const lab = { ...labFor(system), ids }
+      const more = commandChecks(system, run)
+      const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
+      const mayDisturb = disturb && use.disturbs !== undefined
+      const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
+      const all = numbered(system, [...first, ...last])
+      harmless.push(...all.slice(0, first.length))
+      disruptive.push(...all.slice(first.length))
+    }
+    return work({ harmless, disruptive })
+  })
+}
 
 /** A system may list a check of another one. */
 export const withoutRepeats = (list: readonly Check[]): readonly Check[] =>

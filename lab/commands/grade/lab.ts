@@ -1,0 +1,218 @@
+// Grades a lab: asks what may be done on it, then makes the checks of all four forms.
+import { exitCode } from '../../../engine/errors.ts'
+import { limitTo } from '../../../engine/inventory/groups.ts'
+import { CheckFailed, expect, runCheck } from '../../../engine/play/checks.ts'
+import { agrees, askName } from '../../../engine/play/confirm.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { byUp } from '../../../engine/play/run-parts.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
+import { foldNames, printable } from '../../../engine/report/text.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { chosenSystems } from '../../inventory/lab-systems.ts'
+import { findPodData } from '../../steps/pod-data.ts'
+import { type LabChecks, withChecks } from '../verify/verify.ts'
+import { compare, type Fields } from './expectations.ts'
+import { type Graded, type Mark, markChecks, NotGraded, type Target } from './marks.ts'
+import { ClusterObjects, judgeObjects, requireReady } from './objects.ts'
+import { judgeRequest } from './requests.ts'
+import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
+
+interface Permissions {
+  readonly disturb: boolean
+  readonly commands: boolean
+}
+
+/** The steps of `grade`. `report` is not called if the run ends early. */
+export function gradeLab(rubric: Rubric, disturb: boolean, report: (graded: Graded) => void): readonly Step[] {
+  const ids = rubric.checks.flatMap(idsOf)
+  let commands = false
+  return [
+    defineStep({
+      title: 'Ask before commands are run',
+      asks: true,
+      async perform(run: Run): Promise<void> {
+        commands = await askToRun(run, rubric, disturb)
+        const warnings = chosenSystems(run, undefined).flatMap(({ use }) => use.disturbs ?? [])
+        if (disturb && ids.length > 0 && warnings.length > 0)
+          await askName(run, warnings.join('\n'), 'nothing was disturbed')
+      },
+    }),
+    defineStep({
+      title: 'Grade the lab',
+      async perform(run: Run): Promise<void> {
+        const lab = new GradedLab(run, rubric, { disturb, commands })
+        const marks = await (ids.length > 0 && (await lab.answers())
+          ? withChecks(run, { disturb: true, ids }, checks => lab.markWith(checks))
+          : lab.markWith({ harmless: [], disruptive: [] }))
+        if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
+        report({ target: `lab ${run.lab.name}`, marks })
+      },
+    }),
+  ]
+}
+
+const idsOf = (check: RubricCheck): readonly string[] => ('verify' in check ? [check.verify].flat() : [])
+
+/** Lists the commands. Without a terminal, only `--yes` permits them. */
+async function askToRun(run: Run, { checks }: Rubric, disturb: boolean): Promise<boolean> {
+  const lines = checks.flatMap(check =>
+    'run' in check && (disturb || !check.disturbs)
+      ? [
+          `  ${check.id}, on ${check.on}:`,
+          ...check.run
+            .trim()
+            .split('\n')
+            .map(line => `      ${line}`),
+        ]
+      : [],
+  )
+  if (lines.length === 0) return false
+  const text = printable(['The rubric runs these commands as root:', ...lines].join('\n'))
+  if (!run.options.yes && process.stdin.isTTY) return agrees(`${text}\nRun them? (yes/no) `, run.signal)
+  run.emit({ type: 'notice', level: 'info', shown: true, text })
+  return run.options.yes
+}
+
+class GradedLab implements Target {
+  readonly #run: Run
+  readonly #rubric: Rubric
+  readonly #may: Permissions
+  readonly #objects: ClusterObjects
+  /** Hosts, and the cluster, that did not answer; they are not waited for again. */
+  readonly #silent = new Map<string, unknown>()
+  /** A check of `verify` runs once, however many checks of the rubric name it. */
+  readonly #verified = new Map<string, ReturnType<typeof runCheck>>()
+  #checks: LabChecks = { harmless: [], disruptive: [] }
+
+  constructor(run: Run, rubric: Rubric, may: Permissions) {
+    this.#run = run
+    this.#rubric = rubric
+    this.#may = may
+    this.#objects = new ClusterObjects(() => this.#openCluster(), rubric.namespace)
+  }
+
+  async markWith(checks: LabChecks): Promise<readonly Mark[]> {
+    this.#checks = checks
+    // Disruptive checks stop whole workers.
+    if (this.#may.disturb && this.#rubric.checks.some(check => 'verify' in check && this.disturbs(check)))
+      await this.#run.consent(await findPodData(this.#run, 'none'))
+    return markChecks(this.#rubric, this)
+  }
+
+  answers(): Promise<boolean> {
+    return this.#requireLab().then(
+      () => true,
+      () => false,
+    )
+  }
+
+  disturbs(check: RubricCheck): boolean {
+    if ('run' in check) return check.disturbs
+    const { harmless, disruptive } = this.#checks
+    return idsOf(check).some(id => disruptive.some(one => one.id === id) && !harmless.some(one => one.id === id))
+  }
+
+  async look(check: RubricCheck): Promise<string> {
+    if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
+    if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded('needs --disturb')
+    if ('get' in check) return judgeObjects(check, await this.#objects.select(check))
+    if ('run' in check) return this.#runCommand(check)
+    try {
+      if ('verify' in check) return await this.#verify(idsOf(check))
+      return await judgeRequest(this.#run, check, await this.#objects.select({ ...check, get: check.http }))
+    } catch (error) {
+      // These forms also fail because a host is down, which must not cost points.
+      if (error instanceof CheckFailed && !this.#run.signal.aborted) await this.#requireLab()
+      throw error
+    }
+  }
+
+  async #verify(ids: readonly string[]): Promise<string> {
+    const known = [...this.#checks.harmless, ...this.#checks.disruptive]
+    if (known.length === 0) await this.#requireLab()
+    const checks = ids.map(id => {
+      const check = known.find(one => one.id === id)
+      if (check === undefined) throw new NotGraded(`verify has no check ${id} on this lab`)
+      if (check.skip !== undefined) throw new NotGraded(`${id} ${check.skip}`)
+      return check
+    })
+    const seen: string[] = []
+    for (const check of checks) {
+      const result = this.#verified.get(check.id) ?? runCheck(check, this.#run)
+      this.#verified.set(check.id, result)
+      const { passed, saw, next } = await result
+      expect(passed, `${check.id}: ${saw}`, next)
+      seen.push(saw)
+    }
+    return seen.at(-1) ?? ''
+  }
+
+  async #runCommand(check: CheckOf<'run'>): Promise<string> {
+    if (!this.#may.commands) throw new NotGraded('runs a command: needs your consent, or --yes')
+    const hosts = this.#selectHosts(check.on)
+    await Promise.all(hosts.map(host => this.#requireHost(host)))
+    const results = await Promise.all(hosts.map(async host => ({ host, ...(await this.#runOn(host, check)) })))
+    const failed = results.filter(({ passed }) => !passed)
+    const saw = (failed[0] ?? results[0])?.saw
+    const text = `${foldNames(results.filter(result => result.saw === saw).map(({ host }) => host))}: ${saw}`
+    expect(failed.length === 0, text)
+    return text
+  }
+
+  #selectHosts(pattern: string): readonly string[] {
+    const { selected, groups } = this.#run.lab
+    try {
+      return limitTo(pattern, selected, groups)
+    } catch {
+      throw new NotGraded(`${pattern} matches no host of this lab`)
+    }
+  }
+
+  async #runOn(host: string, { run: script, timeout, expect: wanted }: CheckOf<'run'>) {
+    const { connection } = await this.#run.session(host)
+    try {
+      const options = { timeoutSeconds: timeout, maxOutputBytes: 1e6, signal: this.#run.signal }
+      const { code, signal, stdout } = await connection.exec(script, options)
+      // A command may print a Secret.
+      return compare(
+        { status: code ?? signal, output: `${stdout}`.trim() },
+        wanted as Fields,
+        path => path === 'output',
+      )
+    } catch (error) {
+      if (failureOf(error).code !== 'command-timeout') throw error
+      await this.#requireHost(host)
+      return { passed: false, saw: `timed out after ${timeout} s` }
+    }
+  }
+
+  async #openCluster(): Promise<ClusterReader> {
+    const session = await this.#unlessSilent(cluster.name, () => this.#run.api(cluster))
+    if (session.is === 'present') return session.state.reader
+    const why = session.is === 'unknown' ? session.why : 'the lab has no cluster'
+    throw new NotGraded(`${why}. ${byUp(this.#run, 'Start it')}`)
+  }
+
+  async #requireLab(): Promise<void> {
+    await Promise.all(this.#run.lab.hosts.map(({ name }) => this.#requireHost(name)))
+    const reader = await this.#openCluster()
+    await this.#unlessSilent(cluster.name, () => requireReady(reader))
+  }
+
+  async #requireHost(host: string): Promise<void> {
+    await this.#unlessSilent(host, async () => {
+      const { connection } = await this.#run.session(host)
+      await connection.exec('true', { reads: true, timeoutSeconds: 20, signal: this.#run.signal })
+    })
+  }
+
+  async #unlessSilent<T>(name: string, work: () => Promise<T>): Promise<T> {
+    if (this.#silent.has(name)) throw this.#silent.get(name)
+    return work().catch(error => {
+      this.#silent.set(name, error)
+      throw error
+    })
+  }
+}

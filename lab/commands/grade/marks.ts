@@ -1,0 +1,80 @@
+// Turns the checks of a rubric into marks: passed, failed, or not graded.
+import pLimit from 'p-limit'
+import { CheckFailed } from '../../../engine/play/checks.ts'
+import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
+import { clip, oneLine } from '../../../engine/report/text.ts'
+import { forLog } from '../../../engine/shell/redact.ts'
+import type { Rubric, RubricCheck } from './rubric.ts'
+
+export const outcomes = ['passed', 'failed', 'not-graded'] as const
+
+export interface Mark {
+  readonly id: string
+  readonly title?: string | undefined
+  /** What the check is worth. */
+  readonly points: number
+  readonly outcome: (typeof outcomes)[number]
+  /** What the check saw, or why it was not graded. */
+  readonly saw: string
+  /** Only if it failed. */
+  readonly hint?: string | undefined
+}
+
+export interface Graded {
+  /** `lab NAME`, or `context NAME` of a kubeconfig. */
+  readonly target: string
+  readonly marks: readonly Mark[]
+}
+
+/** The check could not be made, which says nothing about the work. */
+export class NotGraded extends Error {}
+
+/** A lab, or the cluster of a kubeconfig. */
+export interface Target {
+  /** Returns what it saw. Only `CheckFailed` fails the check; any other error leaves it not graded. */
+  look(check: RubricCheck): Promise<string>
+  disturbs(check: RubricCheck): boolean
+}
+
+const concurrentReads = 8
+const longestSaw = 500
+
+/** Objects are read first and together. Disturbing checks come last, because the lab may not recover from them. */
+export async function markChecks({ checks }: Rubric, target: Target): Promise<readonly Mark[]> {
+  const reads = checks.filter(check => 'get' in check)
+  const others = checks.filter(check => !('get' in check))
+  const marks = await pLimit(concurrentReads).map(reads, check => markCheck(check, target))
+  for (const check of others.toSorted((a, b) => Number(target.disturbs(a)) - Number(target.disturbs(b))))
+    marks.push(await markCheck(check, target))
+  return checks.flatMap(({ id }) => marks.filter(mark => mark.id === id))
+}
+
+async function markCheck(check: RubricCheck, target: Target): Promise<Mark> {
+  const { id, title, points, hint } = check
+  const mark = (outcome: Mark['outcome'], saw: string): Mark => {
+    return { id, title, points, outcome, saw: clip(oneLine(forLog(saw)), longestSaw) }
+  }
+  try {
+    return mark('passed', await target.look(check))
+  } catch (error) {
+    if (error instanceof RunStopped) throw error
+    if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: hint ?? error.next }
+    if (error instanceof NotGraded) return mark('not-graded', error.message)
+    const { message, cause } = failureOf(error)
+    return mark('not-graded', cause ? `${message}: ${cause}` : message)
+  }
+}
+
+export interface Total {
+  readonly earned: number
+  /** Includes the points that were not graded. */
+  readonly possible: number
+  readonly notGraded: number
+}
+
+export function addUp(marks: readonly Pick<Mark, 'points' | 'outcome'>[]): Total {
+  // Rounded, because 0.1 + 0.2 is not 0.3.
+  const sum = (...counted: readonly Mark['outcome'][]): number =>
+    Number(marks.reduce((total, { points, outcome }) => total + (counted.includes(outcome) ? points : 0), 0).toFixed(6))
+  return { earned: sum('passed'), possible: sum(...outcomes), notGraded: sum('not-graded') }
+}

@@ -1,0 +1,134 @@
+// The result of grading: as a table for the terminal, and as the files that a student hands in.
+import { readFile } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import { type ExitCode, exitCode, fileUnwritable, usageError } from '../../../engine/errors.ts'
+import type { Output } from '../../../engine/report/failures.ts'
+import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
+import { junitReporter } from '../../../engine/report/junit.ts'
+import { styleOf } from '../../../engine/report/layout.ts'
+import { harmless, wrap } from '../../../engine/report/text.ts'
+import { addUp, type Graded, type Mark, type Total } from './marks.ts'
+import type { Rubric } from './rubric.ts'
+
+export const resultFormat = 'andamio-result/1'
+
+/** The file of `--out`. Fields are only ever added. */
+export interface Result {
+  readonly format: typeof resultFormat
+  /** Whoever controls the cluster or the file can change any of this. */
+  readonly selfReported: true
+  readonly student?: string | undefined
+  readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256'>
+  readonly target: string
+  /** ISO 8601. */
+  readonly time: string
+  /** Of andamio. */
+  readonly version: string
+  readonly total: Total
+  readonly checks: readonly Mark[]
+}
+
+const readBeside = (path: string): Promise<string> => readFile(new URL(path, import.meta.url), 'utf8')
+
+export async function createResult(rubric: Rubric, { target, marks }: Graded, student?: string): Promise<Result> {
+  return harmless({
+    format: resultFormat,
+    selfReported: true,
+    student,
+    rubric: { name: rubric.name, title: rubric.title, sha256: rubric.sha256 },
+    target,
+    time: new Date().toISOString(),
+    version: JSON.parse(await readBeside('../../../package.json')).version,
+    total: addUp(marks),
+    checks: marks,
+  })
+}
+
+export function exitOfResult({ checks }: Result): ExitCode {
+  if (checks.some(({ outcome }) => outcome === 'failed')) return exitCode.failed
+  return checks.some(({ outcome }) => outcome === 'not-graded') ? exitCode.unknownsFound : exitCode.done
+}
+
+/** `2/2`, `0/2`, and `-/2` for a check that was not graded. */
+const showPoints = ({ outcome, points }: Mark): string =>
+  `${{ passed: points, failed: 0, 'not-graded': '-' }[outcome]}/${points}`
+
+const showTotal = ({ earned, possible, notGraded }: Total): string =>
+  `${earned} of ${possible} points${notGraded > 0 ? `; ${notGraded} not graded` : ''}`
+
+export function formatResult({ rubric, target, checks, total }: Result, stream: Output): string {
+  const style = styleOf(stream, Boolean(stream.isTTY))
+  const paint = { passed: style.good, failed: style.bad, 'not-graded': style.warn }
+  const pointsWidth = Math.max(...checks.map(mark => showPoints(mark).length))
+  const idWidth = Math.max(...checks.map(({ id }) => id.length))
+  const indent = pointsWidth + idWidth + 6
+  const rows = checks.map(mark => {
+    const saw = mark.outcome === 'not-graded' ? `not graded: ${mark.saw}` : mark.saw
+    const text = mark.hint ? `${saw}\nhint: ${mark.hint.trim()}` : saw
+    const lines = wrap(text, Math.max(40, (stream.columns || 120) - indent)).join(`\n${' '.repeat(indent)}`)
+    return `  ${paint[mark.outcome](showPoints(mark).padStart(pointsWidth))}  ${mark.id.padEnd(idWidth)}  ${lines}`
+  })
+  return `${[`${rubric.title ?? rubric.name}, ${target}`, ...rows, `${style.bold(showTotal(total))} (self-reported)`].join('\n')}\n`
+}
+
+const writers = {
+  out: {
+    begins: /^\{\s*"format": "andamio-result\//,
+    write: (file: string, result: Result) => writeReport(file, `${JSON.stringify(result, undefined, 2)}\n`),
+  },
+  html: { begins: /^<!doctype html>\n<!-- andamio grade -->/, write: writeHtml },
+  junit: { begins: /^<\?xml [^>]*>\n<testsuites /, write: writeJunit },
+}
+
+/** Paths by the flags that name them. */
+export type ResultFiles = Readonly<Partial<Record<keyof typeof writers, string>>>
+
+const listFiles = (files: ResultFiles) =>
+  Object.entries(writers).flatMap(([flag, writer]) => {
+    const file = files[flag as keyof ResultFiles]
+    return file === undefined ? [] : [{ file, ...writer }]
+  })
+
+/** Call it before grading. Only earlier results are overwritten. */
+export async function refuseResultFiles(files: ResultFiles): Promise<void> {
+  const list = listFiles(files)
+  if (new Set(list.map(({ file }) => resolve(file))).size < list.length)
+    throw usageError({ message: 'Two reports have the same file', next: 'Give each report a name of its own.' })
+  for (const { file, begins } of list) await refuseUnwritable(file, begins)
+}
+
+/** Returns the paths that were written. */
+export async function writeResultFiles(files: ResultFiles, result: Result): Promise<readonly string[]> {
+  const list = listFiles(files)
+  for (const { file, write } of list)
+    await write(file, result).catch(error => Promise.reject(fileUnwritable(file, error)))
+  return list.map(({ file }) => file)
+}
+
+async function writeHtml(file: string, result: Result): Promise<void> {
+  const [{ Eta }, template, css] = await Promise.all([
+    import('eta'),
+    readBeside('result.eta'),
+    readBeside('../../../engine/report/html/page.css'),
+  ])
+  const page = { ...result, css, showPoints, summary: showTotal(result.total) }
+  await writeReport(file, new Eta({ autoEscape: true, varName: 'page' }).renderString(template, page))
+}
+
+async function writeJunit(file: string, { rubric, total, checks, time: at }: Result): Promise<void> {
+  const reporter = junitReporter({ file })
+  const lab = `${rubric.name}: ${showTotal(total)} (self-reported)`
+  reporter.on({ type: 'run.start', at, playbook: 'grade', lab, inventory: '', check: false, hosts: [] })
+  for (const { id, title, points, outcome, saw, hint } of checks)
+    reporter.on({
+      type: 'check.end',
+      at,
+      id,
+      title: `${title ?? ''} [${points}]`.trim(),
+      saw,
+      passed: outcome !== 'failed',
+      ...(outcome === 'not-graded' && { skipped: true }),
+      ...(hint && { next: hint }),
+    })
+  await reporter.close()
+}

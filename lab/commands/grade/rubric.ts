@@ -1,0 +1,153 @@
+// The format of a rubric, and its reader.
+import { createHash } from 'node:crypto'
+import { readdirSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import * as z from 'zod'
+import { type AndamioError, usageError } from '../../../engine/errors.ts'
+import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
+import { listOf, only } from '../../../engine/inventory/provider-fields.ts'
+import { tell } from '../../../engine/inventory/shape.ts'
+import { expected, fields } from './expectations.ts'
+import { readSmallFile } from './small-file.ts'
+
+const matching = (what: string, pattern: RegExp) => z.string({ error: what }).regex(pattern, { error: what })
+const between = (what: string, least: number, most: number) => {
+  const error = `${what} from ${least} to ${most}`
+  return z.number({ error }).min(least, { error }).max(most, { error })
+}
+const text = matching('a text', /\S/)
+const name = matching('a name of letters, digits, dots and dashes', /^[A-Za-z0-9][\w.-]{0,62}$/)
+const namespace = matching('a namespace', /^[a-z0-9][a-z0-9-]*$/)
+
+const common = {
+  id: name.describe('Unique in the rubric; the heading of its column in the CSV.'),
+  title: text.optional(),
+  points: between('a number of points', 0, 1000),
+  hint: text.optional().describe('Shown if the check fails.'),
+}
+
+const forms = {
+  get: only('a check', {
+    ...common,
+    get: matching('KIND or KIND/NAME, such as deployment/web', /^[A-Za-z][\w.-]*(\/\w[^\s/]*)?$/),
+    namespace: namespace.optional(),
+    selector: matching('a label selector such as app=web', /\S/).optional(),
+    where: fields.optional().describe('Selects only the objects that have these fields.'),
+    count: expected.optional().describe('Number of selected objects. Only `count: 0` passes without any.'),
+    expect: fields.optional().describe('Fields that every selected object must have.'),
+    distinct: fields.optional().describe('Number of different values of a field among the selected objects.'),
+  }),
+  http: only('a check', {
+    ...common,
+    http: matching('service/NAME or ingress/NAME', /^(service|ingress)\/[a-z0-9][a-z0-9.-]*$/),
+    namespace: namespace.optional(),
+    port: between('a port', 1, 65535).optional().describe('Of a Service with several ports; default: the first.'),
+    host: matching('a host name', /^[a-z0-9][a-z0-9.-]*$/)
+      .optional()
+      .describe('Of an Ingress with several rules; default: the first.'),
+    path: matching('a path that begins with /', /^\/\S*$/).default('/'),
+    expect: only('status and body', { status: expected.default(200), body: expected.optional() }).prefault({}),
+  }),
+  run: only('a check', {
+    ...common,
+    run: matching('a shell command', /\S/).describe('Runs as root, after the user has agreed.'),
+    on: matching('hosts or groups, such as workers', /\S/).describe('The command must pass on all of them.'),
+    timeout: between('seconds', 1, 3600).default(30),
+    disturbs: z.boolean({ error: 'true or false' }).default(false).describe('It changes the lab: needs --disturb.'),
+    expect: only('status and output', { status: expected.default(0), output: expected.optional() }).prefault({}),
+  }),
+  verify: only('a check', {
+    ...common,
+    verify: z
+      .union([name, z.array(name).min(1, { error: 'at least one id' })], { error: 'an id of verify, or a list' })
+      .describe('Checks of `andamio verify`, in order. All must pass.'),
+  }),
+}
+
+const rubricOf = <T extends z.ZodType>(check: T) =>
+  only('a rubric: name, checks', {
+    name,
+    title: text.optional(),
+    namespace: namespace.default('default').describe('Of the checks that name none.'),
+    checks: listOf('checks', check).min(1, { error: 'at least one check' }),
+  })
+
+/** rubrics/schema.json is generated from it. */
+export const rubricShape = rubricOf(z.union(Object.values(forms)))
+
+type Form = keyof typeof forms
+export type CheckOf<F extends Form> = z.infer<(typeof forms)[F]>
+export type RubricCheck = CheckOf<Form>
+export type Rubric = z.infer<typeof rubricShape> & {
+  /** Of its values: comments, layout and line ends do not change it. */
+  readonly sha256: string
+}
+
+const shippedFolder = fileURLToPath(new URL('../../../rubrics/', import.meta.url))
+
+/** Reads a file, or the shipped rubric of this name. Throws `rubric-unreadable` and `rubric-invalid`. */
+export async function loadRubric(given: string): Promise<Rubric> {
+  const shipped = readdirSync(shippedFolder).flatMap(file => /^(.*)\.yaml$/.exec(file)?.[1] ?? [])
+  const file = shipped.includes(given) ? `${shippedFolder}${given}.yaml` : given
+  const content = await readSmallFile(file).catch((error: Error) => {
+    throw usageError({
+      code: 'rubric-unreadable',
+      message: `The rubric ${given} cannot be read`,
+      cause: error.message,
+      next: `Name a YAML file, or a shipped rubric: ${shipped.join(', ')}.`,
+    })
+  })
+  return parseRubric(file, content)
+}
+
+/** Throws `rubric-invalid` with all mistakes, each with its line and column. */
+export function parseRubric(file: string, content: string): Rubric {
+  try {
+    const document = new InventoryDocument(file, content)
+    reportIssues(document, rubricOf(z.unknown()).safeParse(document.value).error?.issues, [])
+    const { checks } = (document.value ?? {}) as { readonly checks?: unknown }
+    if (Array.isArray(checks)) for (const index of checks.keys()) validateCheck(document, checks, index)
+    document.throwIfAny()
+    const sha256 = createHash('sha256').update(JSON.stringify(document.value)).digest('hex')
+    return { ...rubricShape.parse(document.value), sha256 }
+  } catch (error) {
+    throw error instanceof InventoryError ? rubricInvalid(error) : error
+  }
+}
+
+function validateCheck(document: InventoryDocument, checks: readonly unknown[], index: number): void {
+  const path = ['checks', index]
+  const check: Record<string, unknown> = Object(checks[index])
+  if (typeof check.id === 'string' && checks.slice(0, index).some(other => Object(other).id === check.id))
+    document.problem([...path, 'id'], `another check has the id ${check.id}`, 'rename one of the two')
+  const [form, second] = (Object.keys(forms) as Form[]).filter(key => key in check)
+  if (form === undefined || second !== undefined) {
+    document.problem(path, `a check needs exactly one of ${Object.keys(forms).join(', ')}`)
+    return
+  }
+  reportIssues(document, forms[form].safeParse(check).error?.issues, path)
+  if (form === 'get' && String(check.get).includes('/') && 'selector' in check)
+    document.problem([...path, 'selector'], 'a name and a selector exclude each other', 'leave out one', 'key')
+}
+
+/** Of a union, reports the alternative that has the type of the value. */
+function reportIssues(
+  document: InventoryDocument,
+  issues: readonly z.core.$ZodIssue[] | undefined,
+  within: readonly PropertyKey[],
+): void {
+  const isOtherType = ({ code, path }: z.core.$ZodIssue) => path.length === 0 && /^invalid_(type|union)$/.test(code)
+  for (const issue of issues ?? []) {
+    const path = [...within, ...issue.path]
+    const meant = issue.code === 'invalid_union' ? issue.errors.find(errors => !errors.some(isOtherType)) : undefined
+    if (meant) reportIssues(document, meant, path)
+    else tell(document, { ...issue, path })
+  }
+}
+
+function rubricInvalid({ failure, problems }: InventoryError): AndamioError {
+  const hint = problems.length === 1 ? problems[0]?.hint : undefined
+  const next =
+    hint && !hint.includes('inventory') ? hint : 'Fix the rubric; docs/guides/grading.md describes the format.'
+  return usageError({ ...failure, code: 'rubric-invalid', next })
+}

@@ -1,0 +1,108 @@
+# yaml-language-server: $schema=schema.json
+# The task sheet is file-manager.md.
+name: file-manager
+title: A distributed file manager
+checks:
+  # The lab: 1 point
+  - id: nodes
+    title: Four nodes are Ready
+    points: 0.5
+    get: nodes
+    count: { atLeast: 4 }
+    expect: { status.conditions: { some: { type: Ready, status: 'True' } } }
+    hint: The lab needs a control plane and three workers. andamio status names the cause of trouble.
+  - id: export
+    title: The storage host exports its folder to the nodes alone
+    points: 0.5
+    verify: S1-A8
+    hint: andamio up repairs the export.
+
+  # Basic: 4 points
+  - id: broker
+    title: One broker is ready
+    points: 1
+    get: deployment/broker-deployment
+    expect: { spec.replicas: 1, status.readyReplicas: 1 }
+    hint: See kubectl describe deployment broker-deployment.
+  - id: server
+    title: A server is ready
+    points: 1
+    get: deployment/server-deployment
+    expect: { status.readyReplicas: { atLeast: 1 } }
+    hint: See kubectl logs deployment/server-deployment. A server needs the address of the broker.
+  - id: broker-port
+    title: The broker has the NodePort 32002
+    points: 0.5
+    get: service/broker-service
+    expect: { spec.selector.app: broker, spec.ports: { some: { port: 32002, nodePort: 32002 } } }
+    hint: The Service needs type NodePort, and 32002 as both port and nodePort.
+  - id: server-port
+    title: The servers have the NodePort 32001
+    points: 0.5
+    get: service/server-service
+    expect: { spec.selector.app: server, spec.ports.nodePort: 32001 }
+    hint: The Service needs type NodePort and nodePort 32001.
+  - id: reachable
+    title: Both ports accept connections on every node
+    points: 1
+    on: cluster
+    run: |
+      address=$(hostname -I | cut -d ' ' -f 1)
+      timeout 10 bash -c "exec 3<>/dev/tcp/$address/32001 4<>/dev/tcp/$address/32002"
+    hint: Compare the targetPort of each Service with the port on which its pods listen.
+
+  # Advanced 1: 2 points
+  - id: replicas
+    title: Three servers are ready
+    points: 1
+    get: deployment/server-deployment
+    expect: { status.readyReplicas: { atLeast: 3 } }
+    hint: Set replicas to 3.
+  - id: balanced
+    title: The Service spreads connections over three servers
+    points: 0.5
+    get: endpointslices
+    selector: kubernetes.io/service-name=server-service
+    distinct: { endpoints.targetRef.name: { atLeast: 3 } }
+    hint: The selector of server-service must match three pods.
+  - id: shared-folder
+    title: The servers mount a claim, and a folder for their files
+    points: 0.5
+    get: deployment/server-deployment
+    expect:
+      spec.template.spec.volumes.persistentVolumeClaim: { exists: true }
+      spec.template.spec.containers.volumeMounts.mountPath: /app/FileManagerDir
+    hint: Mount a PersistentVolumeClaim at /app/FileManagerDir.
+
+  # Advanced 2: 3 points
+  - id: spread
+    title: The servers run on three nodes
+    points: 1
+    get: pods
+    selector: app=server
+    where: { status.phase: Running }
+    distinct: { spec.nodeName: { atLeast: 3 } }
+    hint: Remove the nodeSelector, and add a preferred podAntiAffinity on kubernetes.io/hostname.
+  - id: nfs-volume
+    title: An NFS volume is bound to its claim
+    points: 0.5
+    get: persistentvolume/nfs-pv
+    expect:
+      spec.nfs.path: /mnt/nfs-share
+      spec.accessModes: ReadWriteMany
+      spec.capacity.storage: { atLeast: 5Gi }
+      spec.claimRef.name: nfs-pvc
+      status.phase: Bound
+    hint: Volume and claim need the same access mode and storageClassName. See kubectl describe pvc nfs-pvc.
+  - id: nfs-claim
+    title: The servers use that claim
+    points: 0.5
+    get: deployment/server-deployment
+    expect: { spec.template.spec.volumes.persistentVolumeClaim.claimName: nfs-pvc }
+    hint: Name nfs-pvc as the claimName of the servers' volume.
+  - id: nfs-mounted
+    title: Every worker has the volume mounted
+    points: 1
+    on: workers
+    run: grep -q '/kubernetes.io~nfs/nfs-pv nfs' /proc/mounts
+    hint: Each worker needs a running server. kubectl describe pod shows why a mount fails.

@@ -1,0 +1,129 @@
+import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
+import { type Options, optionsOf } from '../engine/play/options.ts'
+import type { Read } from '../engine/play/read-arguments.mjs'
+import { readOptions } from '../engine/play/read-options.mjs'
+import { fileTrouble } from '../engine/play/stop.ts'
+import { watchOutput } from '../engine/process/output.mjs'
+import { failureText } from '../engine/report/failures.ts'
+import { refuseUnwritable, writeReport } from '../engine/report/file.ts'
+import { counted } from '../engine/report/text.ts'
+import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
+import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
+import type { Graded } from '../lab/commands/grade/marks.ts'
+import * as results from '../lab/commands/grade/result.ts'
+import { loadRubric, type Rubric } from '../lab/commands/grade/rubric.ts'
+import type { About } from '../lab/program/about.ts'
+import { statusOf } from '../lab/program/playbook.ts'
+import type { ProgramSurroundings } from '../lab/program/run-playbook.ts'
+
+const about: About = {
+  summary: 'Gives points for the checks of a rubric, and writes a self-reported result to hand in.',
+  uses: ['inventory', 'yes'],
+  args: [{ name: 'rubric', help: 'a YAML file, or the shipped rubric file-manager', required: false }],
+  extraOptions: [
+    { flags: '--student <name>', help: 'your name or id, for the result' },
+    { flags: '--out <file>', help: 'write the result as JSON; with --collect, the CSV' },
+    { flags: '--html <file>', help: 'write the result as a page' },
+    { flags: '--junit <file>', help: 'write the result as a JUnit report' },
+    { flags: '--disturb', help: 'include the checks that change the lab; asks first' },
+    { flags: '--kubeconfig <file>', help: 'grade the objects of any cluster, without an inventory' },
+    { flags: '--context <name>', help: 'with --kubeconfig: another than its current context' },
+    { flags: '--collect <folder>', help: 'join the results in a folder into one CSV' },
+  ],
+  examples: [
+    'file-manager                                   the points of each check',
+    'task.yaml --student Ana --out result.json      a result to hand in',
+    'task.yaml --kubeconfig ~/.kube/config          on kind or minikube',
+    'task.yaml --collect handed-in --out class.csv  a row for each result',
+  ],
+  exits: [0, 3, 64, 69, 70, 75, 130],
+  readOnly: true,
+  actsWith: 'disturb',
+  patienceSeconds: 10,
+}
+
+/** Main program of scripts/grade.mjs. Returns its exit status. It is no playbook, because it may work without a lab. */
+export async function gradeProgram(
+  args: readonly string[],
+  surroundings: ProgramSurroundings = process,
+): Promise<ExitCode> {
+  const { stdout, stderr, env } = surroundings
+  if (surroundings === process) watchOutput()
+  const read = readOptions('grade', args, about)
+  if ('help' in read) {
+    stdout.write(read.help)
+    return exitCode.done
+  }
+  try {
+    const options = optionsOf('grade', read, about)
+    refuseContradictions(read)
+    const rubric = options.args.rubric ? await loadRubric(options.args.rubric) : undefined
+    if (options.values.collect) return await collect(options.values.collect, rubric, options, surroundings)
+    if (rubric) return await grade(rubric, read, options, surroundings)
+    throw usageError({ message: 'There is no rubric to grade', next: 'Name a YAML file, or file-manager.' })
+  } catch (thrown) {
+    const error = fileTrouble(thrown) ?? thrown
+    if (!(error instanceof AndamioError)) throw error
+    stderr.write(failureText(error.failure, stderr, env))
+    return error.exit
+  }
+}
+
+const excluded = {
+  collect: ['inventory', 'kubeconfig', 'disturb', 'student', 'html', 'junit'],
+  kubeconfig: ['inventory', 'disturb'],
+}
+
+function refuseContradictions(read: Read): void {
+  const has = (flag: string): boolean => 'values' in read && flag in read.values
+  for (const [flag, others] of Object.entries(excluded)) {
+    const other = has(flag) && others.find(has)
+    if (other) throw usageError({ message: `--${flag} and --${other} exclude each other`, next: 'Leave out one.' })
+  }
+  if (has('context') && !has('kubeconfig'))
+    throw usageError({ message: '--context goes with --kubeconfig', next: 'Add --kubeconfig FILE.' })
+}
+
+async function grade(
+  rubric: Rubric,
+  read: Read,
+  { values, extra }: Options,
+  surroundings: ProgramSurroundings,
+): Promise<ExitCode> {
+  const { argv, env, stdout, stderr } = surroundings
+  await results.refuseResultFiles(values)
+  let graded: Graded | undefined
+  if (values.kubeconfig) graded = await gradeCluster(rubric, values.kubeconfig, values.context)
+  else {
+    const { gradeLab } = await import('../lab/commands/grade/lab.ts')
+    const steps = gradeLab(rubric, extra.disturb === true, outcome => {
+      graded = outcome
+    })
+    // The progress of the run goes to stderr, so that stdout has only the result.
+    const exit = await statusOf('grade', about, read, () => steps, { argv, env, stdout: stderr, stderr })
+    if (graded === undefined) return exit
+    stderr.write('\n')
+  }
+  const result = await results.createResult(rubric, graded, values.student)
+  stdout.write(results.formatResult(result, stdout))
+  const files = await results.writeResultFiles(values, result)
+  if (files.length > 0) stdout.write(`Result: ${files.join(', ')}\n`)
+  if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
+  return results.exitOfResult(result)
+}
+
+async function collect(
+  folder: string,
+  rubric: Rubric | undefined,
+  { values: { out } }: Options,
+  { stdout, stderr }: ProgramSurroundings,
+): Promise<ExitCode> {
+  if (out) await refuseUnwritable(out, csvStart)
+  const { csv, count, leftOut } = await collectResults(folder, rubric)
+  if (out) await writeReport(out, csv)
+  else stdout.write(csv)
+  for (const line of leftOut) stderr.write(`  ${line}\n`)
+  const rest = leftOut.length > 0 ? `; ${counted(leftOut.length, 'file')} left out` : ''
+  stderr.write(`${counted(count, 'self-reported result')}${out ? ` in ${out}` : ''}${rest}\n`)
+  return leftOut.length > 0 ? exitCode.unknownsFound : exitCode.done
+}
