@@ -46,7 +46,10 @@ async function grade(...args: string[]) {
 test('a lab that does not exist is not graded', async () => {
   vi.stubEnv('XDG_STATE_HOME', at('state'))
   const { exit, stdout } = await grade('file-manager', '--yes', '--inventory', (await ownInventory()).file)
-  expect([exit, stdout]).toEqual([3, expect.stringMatching(/0 of 10 points; 10 not graded \(self-reported\)\n$/)])
+  expect([exit, stdout]).toEqual([
+    3,
+    expect.stringMatching(/0 of 10 points; 10 not graded \(self-reported\)\nnext: Start it: .*up.*\n$/),
+  ])
 })
 
 test.each([

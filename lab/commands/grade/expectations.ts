@@ -11,6 +11,7 @@ interface Conditions {
   readonly atMost?: string | number | undefined
   readonly contains?: string | undefined
   readonly oneOf?: readonly Scalar[] | undefined
+  readonly allOf?: readonly Scalar[] | undefined
   readonly exists?: boolean | undefined
   readonly not?: Expected | undefined
   readonly some?: Fields | undefined
@@ -33,6 +34,7 @@ export const expected: z.ZodType<Expected> = z.lazy(() => {
     atMost: amount.optional(),
     contains: z.string({ error: 'a text' }).min(1, { error: 'a text' }).optional(),
     oneOf: scalars.optional(),
+    allOf: scalars.optional().describe('Values that a list must have, in any order.'),
     exists: z.boolean({ error: 'true or false' }).optional(),
     not: expected.optional().describe('What the field must not be. A missing field passes.'),
     some: fields.optional().describe('Fields of at least one item of a list.'),
@@ -60,11 +62,12 @@ export const hasFields = (root: unknown, wanted: Fields): boolean =>
 
 const isList = (wanted: Expected): wanted is readonly Scalar[] => Array.isArray(wanted)
 
-/** One matching value is enough, except for a list, which must be equal, and for `not` and `every`. */
+/** One matching value is enough, except for a list, which must be equal, and for `allOf`, `not` and `every`. */
 export function matches(values: readonly unknown[], wanted: Expected): boolean {
   if (typeof wanted !== 'object') return values.some(value => equals(value, wanted))
   if (isList(wanted)) return values.length === wanted.length && wanted.every((item, i) => equals(values[i], item))
-  const { exists, not, every, ...ofOneValue } = wanted
+  const { allOf, exists, not, every, ...ofOneValue } = wanted
+  if (allOf?.some(item => !matches(values, item))) return false
   if (exists !== undefined && exists !== values.length > 0) return false
   if (not !== undefined && matches(values, not)) return false
   if (every && !(values.length > 0 && values.every(value => hasFields(value, every)))) return false

@@ -12,11 +12,11 @@ import { ClusterObjects, judgeObjects } from './objects.ts'
 import type { Rubric } from './rubric.ts'
 import { readSmallFile } from './small-file.ts'
 
-/** Only checks of the form `get` are graded. Throws `kubeconfig-unusable`. */
+/** Only checks of the form `get` are graded. Throws `kubeconfig-unsupported`. */
 export async function gradeCluster(rubric: Rubric, file: string, context?: string): Promise<Graded> {
   const { name, endpoint } = await readKubeconfig(file, context).catch((error: Error) => {
     throw usageError({
-      code: 'kubeconfig-unusable',
+      code: 'kubeconfig-unsupported',
       message: 'The kubeconfig cannot be used',
       place: file,
       cause: error.message,

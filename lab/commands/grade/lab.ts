@@ -10,6 +10,7 @@ import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
 import { foldNames, printable } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { noCluster } from '../../../kube/kubeconfig.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
@@ -191,8 +192,7 @@ class GradedLab implements Target {
   async #openCluster(): Promise<ClusterReader> {
     const session = await this.#unlessSilent(cluster.name, () => this.#run.api(cluster))
     if (session.is === 'present') return session.state.reader
-    const why = session.is === 'unknown' ? session.why : 'the lab has no cluster'
-    throw new NotGraded(`${why}. ${byUp(this.#run, 'Start it')}`)
+    throw noCluster(this.#run.lab.name, byUp(this.#run, 'Start it'), session.is === 'unknown' ? session.why : undefined)
   }
 
   async #requireLab(): Promise<void> {

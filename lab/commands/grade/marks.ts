@@ -16,7 +16,7 @@ export interface Mark {
   readonly outcome: (typeof outcomes)[number]
   /** What the check saw, or why it was not graded. */
   readonly saw: string
-  /** Only if it failed. */
+  /** What to do if it did not pass. */
   readonly hint?: string | undefined
 }
 
@@ -60,8 +60,8 @@ async function markCheck(check: RubricCheck, target: Target): Promise<Mark> {
     if (error instanceof RunStopped) throw error
     if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: hint ?? error.next }
     if (error instanceof NotGraded) return mark('not-graded', error.message)
-    const { message, cause } = failureOf(error)
-    return mark('not-graded', cause ? `${message}: ${cause}` : message)
+    const { message, cause, next } = failureOf(error)
+    return { ...mark('not-graded', cause ? `${message}: ${cause}` : message), hint: next }
   }
 }
 

@@ -28,6 +28,7 @@ test.each([
   ['spec.containers.resources.limits.cpu: { atLeast: 100m }', 'spec.priority: { atLeast: 0 }'],
   ['spec.containers.image: { contains: nginx }', 'spec.containers: { contains: object }'],
   ['spec.nodeName: { oneOf: [w1, w2] }', 'spec.nodeName: { oneOf: [cp] }'],
+  ['spec.containers.args: { allOf: [b, a] }', 'spec.containers.args: { allOf: [a, c] }'],
   ['spec.hostNetwork: { not: true }', 'spec.containers.image: { not: busybox }'],
   ['spec.constructor: { exists: false }', 'spec.hostNetwork: { exists: true }'],
   [

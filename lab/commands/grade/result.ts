@@ -63,12 +63,15 @@ export function formatResult({ rubric, target, checks, total }: Result, stream: 
   const idWidth = Math.max(...checks.map(({ id }) => id.length))
   const indent = pointsWidth + idWidth + 6
   const rows = checks.map(mark => {
-    const saw = mark.outcome === 'not-graded' ? `not graded: ${mark.saw}` : mark.saw
-    const text = mark.hint ? `${saw}\nhint: ${mark.hint.trim()}` : saw
+    const hint = mark.hint ? `\nhint: ${mark.hint.trim()}` : ''
+    const text = mark.outcome === 'not-graded' ? `not graded: ${mark.saw}` : mark.saw + hint
     const lines = wrap(text, Math.max(40, (stream.columns || 120) - indent)).join(`\n${' '.repeat(indent)}`)
     return `  ${paint[mark.outcome](showPoints(mark).padStart(pointsWidth))}  ${mark.id.padEnd(idWidth)}  ${lines}`
   })
-  return `${[`${rubric.title ?? rubric.name}, ${target}`, ...rows, `${style.bold(showTotal(total))} (self-reported)`].join('\n')}\n`
+  // One cause usually leaves many checks out.
+  const next = new Set(checks.flatMap(({ outcome, hint }) => (outcome === 'not-graded' && hint ? `next: ${hint}` : [])))
+  const heading = `${rubric.title ?? rubric.name}, ${target}`
+  return `${[heading, ...rows, `${style.bold(showTotal(total))} (self-reported)`, ...next].join('\n')}\n`
 }
 
 const writers = {
