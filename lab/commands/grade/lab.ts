@@ -8,7 +8,7 @@ import { byUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
 import { foldNames, printable } from '../../../engine/report/text.ts'
-import { cluster } from '../../../kube/api/cluster.ts'
+import { adminConfPath, cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
@@ -75,6 +75,9 @@ async function askToRun(run: Run, { checks }: Rubric, disturb: boolean): Promise
   run.emit({ type: 'notice', level: 'info', shown: true, text })
   return run.options.yes
 }
+
+/** Lets kubectl work on a control plane. */
+const exportKubeconfig = `[ ! -e ${adminConfPath} ] || export KUBECONFIG=${adminConfPath}`
 
 class GradedLab implements Target {
   readonly #run: Run
@@ -175,7 +178,7 @@ class GradedLab implements Target {
     const { connection } = await this.#run.session(host)
     try {
       const options = { timeoutSeconds: timeout, maxOutputBytes: 1e6, signal: this.#run.signal }
-      const { code, signal, stdout } = await connection.exec(script, options)
+      const { code, signal, stdout } = await connection.exec(`${exportKubeconfig}\n${script}`, options)
       // A command may print a Secret.
       return compare(
         { status: code ?? signal, output: `${stdout}`.trim() },
