@@ -86,7 +86,7 @@ export function shaped(
   // Validate with the provider that was probably meant, to report other problems along with its name.
   const result = shapeOf(provider).safeParse({ ...(value as object), provider })
   if (result.success) return { provider, inventory: result.data }
-  for (const issue of result.error.issues) tell(document, issue)
+  for (const issue of result.error.issues) reportIssue(document, issue)
   return { provider, inventory: legible(value) as Shaped }
 }
 
@@ -108,7 +108,7 @@ function providerOf(
   return available.find(known => known === closest(String(given), available))
 }
 
-function tell(document: InventoryDocument, issue: z.core.$ZodIssue): void {
+export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue): void {
   const path = issue.path.map(step => (typeof step === 'symbol' ? String(step) : step))
   if (issue.code === 'unrecognized_keys') {
     const known = issue.message.replace(/^.*: /, '').split(', ')

@@ -48,7 +48,7 @@ export const sharedFlags = /** @type {const} */ ({
 export const exitMeanings = /** @type {const} */ ({
   0: 'done, or nothing to do',
   2: '--check found changes, or drift a difference',
-  3: '--check has unknowns, with or without changes',
+  3: '--check has unknowns, with or without changes; or grade left something out',
   64: 'usage or inventory error; no host was contacted',
   65: 'a host key was refused',
   69: 'a host or the cluster is unreachable',

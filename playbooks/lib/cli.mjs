@@ -36,12 +36,14 @@ const commands = {
   diagnose: 'collect states and logs in one archive',
   demo: 'show the systems at work',
   drill: 'break the lab on purpose, and practice the repair',
+  grade: 'give points for the checks of a rubric, or collect the results of a class',
   cost: 'show what labs in the cloud cost',
   expired: 'list expired labs in the cloud',
   mirror: 'build packages and images for labs without internet',
   'import-ansible': "make an inventory from Ansible's",
 }
 const folders = {
+  grade: 'scripts',
   init: 'scripts',
   list: 'scripts',
   mirror: 'scripts',
@@ -57,7 +59,7 @@ const groups = {
   Application: 'logs restart forward dashboard',
   Access: 'kubectl kubeconfig ssh ssh-config exec',
   Diagnostic: 'doctor verify drift diagnose',
-  Teaching: 'demo drill',
+  Teaching: 'demo drill grade',
   Role: 'new test secrets',
   Other: 'cost expired mirror import-ansible',
 }

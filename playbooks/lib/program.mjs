@@ -10,6 +10,7 @@ const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
   playbook: 'lab/program/playbook.ts',
   library: 'lab/program/library.ts',
+  grade: 'scripts/grade-program.ts',
   importAnsible: 'scripts/import-ansible-program.ts',
   init: 'scripts/init-program.ts',
   list: 'scripts/list-program.ts',
@@ -22,6 +23,7 @@ const entries = {
  * @typedef {{
  *   playbook: typeof import('../../lab/program/playbook.ts'),
  *   library: typeof import('../../lab/program/library.ts'),
+ *   grade: typeof import('../../scripts/grade-program.ts'),
  *   importAnsible: typeof import('../../scripts/import-ansible-program.ts'),
  *   init: typeof import('../../scripts/init-program.ts'),
  *   list: typeof import('../../scripts/list-program.ts'),

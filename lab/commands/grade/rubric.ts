@@ -6,7 +6,7 @@ import * as z from 'zod'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
 import { listOf, only } from '../../../engine/inventory/provider-fields.ts'
-import { tell } from '../../../engine/inventory/shape.ts'
+import { reportIssue } from '../../../engine/inventory/shape.ts'
 import { expected, fields } from './expectations.ts'
 import { readSmallFile } from './small-file.ts'
 
@@ -141,7 +141,7 @@ function reportIssues(
     const path = [...within, ...issue.path]
     const meant = issue.code === 'invalid_union' ? issue.errors.find(errors => !errors.some(isOtherType)) : undefined
     if (meant) reportIssues(document, meant, path)
-    else tell(document, { ...issue, path })
+    else reportIssue(document, { ...issue, path })
   }
 }
 
