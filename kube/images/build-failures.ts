@@ -35,7 +35,7 @@ interface Pull {
 export function pullFailed(pull: Pull, stderr: readonly string[]): AndamioError {
   const { base, platform, machine } = pull
   const registry = registryOf(base.reference)
-  const login = `log in on this machine (docker login ${registry}; without Docker: docs/guides/builder.md)`
+  const login = `log in on this machine (docker login ${registry}; without Docker: docs/guides/images.md)`
   const fail = (code: string, cause: string, next: string) => {
     const message = `The base image ${base.written} could not be pulled`
     return new AndamioError({ code, message, place: `${pull.dockerfile}:${base.line}`, cause, stderr, next })

@@ -194,7 +194,7 @@ has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
     })
   } catch (error) {
     if (!hasCode(error, 'command-failed')) throw error
-    const alternative = 'docs/guides/builder.md shows how to use a registry mirror, or to build on this machine.'
+    const alternative = 'docs/guides/images.md shows how to use a registry mirror, or to build on this machine.'
     throw pullFailed({ ...context, base, machine: on.host, alternative }, outputOf(error))
   }
 }
@@ -219,7 +219,7 @@ ${buildah} rm --all >/dev/null 2>&1
 exit 1`
   await on.run(script, { what: `build of ${context.name}`, timeoutSeconds, onStderrLine: log.onLine }).catch(error => {
     if (!hasCode(error, 'command-failed')) throw error
-    throw log.failure(`it ran on ${on.host}, without the package settings of this machine (docs/guides/builder.md).`)
+    throw log.failure(`it ran on ${on.host}, without the package settings of this machine (docs/guides/images.md).`)
   })
 }
 
