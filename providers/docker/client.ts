@@ -8,7 +8,7 @@ import { askTool, type CallTool, callTool, inFlight, readAnswer, type Tool, tool
 import { readPublicKey } from '../shared/keys.ts'
 import { usableProxies } from './proxy.ts'
 
-/** Labels of everything that belongs to a lab. */
+/** Label keys on a lab's containers, volumes and network. */
 export const labels = {
   lab: 'andamio.lab',
   host: 'andamio.host',
@@ -22,7 +22,7 @@ export const nameOf = (lab: string, host: string): string => `andamio-${lab}-${h
 /** Stands in for the login key in a recovered state folder. */
 export const ownerFile = ({ loginKey }: LabLayout): string => `${loginKey}.owner`
 
-/** Identifies the state folder that containers belong to. Undefined if it has begun no lab. */
+/** Id of the state folder that owns the containers. Undefined if it has no lab yet. */
 export function ownerOf(layout: LabLayout): string | undefined {
   const { loginKey } = layout
   if (existsSync(ownerFile(layout))) return readFileSync(ownerFile(layout), 'utf8')
@@ -30,7 +30,7 @@ export function ownerOf(layout: LabLayout): string | undefined {
   return createHash('sha256').update(readPublicKey(loginKey)).digest('hex').slice(0, 16)
 }
 
-/** Labels of a lab's containers, volumes and network, as options. */
+/** `--label` options for a lab's containers, volumes and network. */
 export const labelled = (lab: string, layout: LabLayout, host?: string): string[] =>
   Object.entries({ [labels.lab]: lab, [labels.owner]: ownerOf(layout), [labels.host]: host }).flatMap(([key, value]) =>
     value === undefined ? [] : ['--label', `${key}=${value}`],
@@ -70,7 +70,7 @@ const common = {
   ],
 } as const
 
-/** 20.10 is the first that gives a container its own cgroup version 2. */
+/** Docker 20.10 is the first with a private cgroup v2 per container. */
 export const docker: Tool = {
   ...common,
   name: 'docker',
@@ -99,7 +99,7 @@ export interface Engine {
   readonly architecture: string
   readonly cgroup: string
   readonly rootless: boolean
-  /** Windows containers need a setting of Docker Desktop. */
+  /** False if Docker Desktop runs Windows containers. */
   readonly linux: boolean
   /** Bytes. */
   readonly memory: number
@@ -113,7 +113,7 @@ export interface Container {
   readonly owner: string
   /** `running`, `exited`, `created`, `paused` ... */
   readonly state: string
-  /** Where a port of the container is published: `49153` for 22. */
+  /** Published port by container port: `49153` for 22. */
   readonly ports: ReadonlyMap<number, number>
   /** Limits; 0 for none. */
   readonly memory: number
@@ -131,7 +131,7 @@ export interface NetworkSeen {
   readonly owner?: string
 }
 
-/** Seconds for a query, for an action, and for the build of an image, which downloads some 50 MB. */
+/** Timeouts in seconds: query, change, image build (which downloads about 50 MB). */
 const limits = { answer: 120, act: 300, build: 1800 }
 
 /** Client for the program `docker` or `podman`; both understand the same commands. */
@@ -140,18 +140,18 @@ export class DockerClient {
   readonly #lab: string
   readonly #signal: AbortSignal | undefined
   readonly #call: CallTool
-  readonly #asked: () => Promise<readonly Container[]>
-  #listed: readonly Container[] | undefined
+  readonly #fetchContainers: () => Promise<readonly Container[]>
+  #cachedContainers: readonly Container[] | undefined
 
   constructor(lab: string, tool: Tool = docker, signal?: AbortSignal, call: CallTool = callTool) {
     this.#lab = lab
     this.tool = tool
     this.#signal = signal
     this.#call = call
-    this.#asked = inFlight(() => complete(() => this.#containers()))
+    this.#fetchContainers = inFlight(() => retryListing(() => this.#containers()))
   }
 
-  /** Address of the service: `unix:///var/run/docker.sock`, `ssh://user@host`, `tcp://host:port`. */
+  /** Address of the daemon: `unix:///var/run/docker.sock`, `ssh://user@host`, `tcp://host:port`. */
   async place(): Promise<string> {
     if (this.tool.name === 'podman') return process.env.CONTAINER_HOST ?? 'unix:///run/podman/podman.sock'
     return (await this.ask('context', 'inspect', '--format', '{{.Endpoints.docker.Host}}')).trim()
@@ -161,29 +161,27 @@ export class DockerClient {
     const args = ['info', '--format', '{{json .}}']
     const result = await this.#call(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal })
     const text = result.stdout.toString('utf8')
-    // Without its service, docker prints a JSON of empty fields, and the reason on stderr.
+    // Without a daemon, docker prints JSON with empty fields, and the reason on stderr.
     if (result.code !== 0) throw toolFailed(this.tool, args, result, result.stderr.trim() || text)
     return readAnswer(this.tool, args, text, engineShape)
   }
 
-  /**
-   * The lab's containers, also those of another state folder. `fresh` skips the list that is valid until our next change.
-   */
+  /** The lab's containers, including other state folders'. Cached until our next change, unless `fresh`. */
   async containers(fresh = false): Promise<readonly Container[]> {
-    if (fresh || this.#listed === undefined) this.#listed = await this.#asked()
-    return this.#listed
+    if (fresh || this.#cachedContainers === undefined) this.#cachedContainers = await this.#fetchContainers()
+    return this.#cachedContainers
   }
 
-  async #containers(filter = this.#ours): Promise<readonly Container[]> {
-    const ids = lines(await this.ask('container', 'ls', '--all', '--quiet', '--filter', filter))
+  async #containers(filter = this.#labFilter): Promise<readonly Container[]> {
+    const ids = uniqueLines(await this.ask('container', 'ls', '--all', '--quiet', '--filter', filter))
     if (ids.length === 0) return []
     const args = ['container', 'inspect', ...ids]
     return readAnswer(this.tool, args, await this.ask(...args), z.array(containerShape))
   }
 
   networks(): Promise<readonly NetworkSeen[]> {
-    return complete(async () => {
-      const names = lines(await this.ask('network', 'ls', '--quiet'))
+    return retryListing(async () => {
+      const names = uniqueLines(await this.ask('network', 'ls', '--quiet'))
       if (names.length === 0) return []
       const args = ['network', 'inspect', ...names]
       return readAnswer(this.tool, args, await this.ask(...args), z.array(networkShape))
@@ -192,18 +190,18 @@ export class DockerClient {
 
   /** Names of the volumes that this state folder made for the lab. */
   async volumes(owner: string): Promise<readonly string[]> {
-    const filters = [this.#ours, `label=${labels.owner}=${owner}`].flatMap(filter => ['--filter', filter])
-    return complete(async () => lines(await this.ask('volume', 'ls', '--quiet', ...filters)))
+    const filters = [this.#labFilter, `label=${labels.owner}=${owner}`].flatMap(filter => ['--filter', filter])
+    return retryListing(async () => uniqueLines(await this.ask('volume', 'ls', '--quiet', ...filters)))
   }
 
-  /** Labs that have containers of an image; an empty name for containers of no lab. */
+  /** Labs with containers of this image; '' for a container outside any lab. */
   async labsOf(image: string): Promise<readonly string[]> {
-    return (await complete(() => this.#containers(`ancestor=${image}`))).map(({ lab }) => lab)
+    return (await retryListing(() => this.#containers(`ancestor=${image}`))).map(({ lab }) => lab)
   }
 
-  /** Images of a name, with or without tag, as `name:tag`. */
+  /** Images that match a name (tag optional), as `name:tag`. */
   async images(name: string): Promise<readonly string[]> {
-    return lines(await this.ask('image', 'ls', '--format', '{{.Repository}}:{{.Tag}}', name))
+    return uniqueLines(await this.ask('image', 'ls', '--format', '{{.Repository}}:{{.Tag}}', name))
   }
 
   async build(name: string, folder: string): Promise<void> {
@@ -219,7 +217,7 @@ export class DockerClient {
 
   /** Unpacks a tar archive in a container. Its files keep their owners. */
   async unpack(container: string, archive: string): Promise<void> {
-    // Podman would give them to the container's own user.
+    // Podman would chown them to the container's user.
     const owners = this.tool.name === 'podman' ? ['--archive=false'] : []
     await this.act(['cp', ...owners, '-', `${container}:/`], archive)
   }
@@ -234,7 +232,7 @@ export class DockerClient {
     try {
       return await askTool(this.tool, { args, limitSeconds, signal: this.#signal, ...input }, this.#call)
     } finally {
-      this.#listed = undefined
+      this.#cachedContainers = undefined
     }
   }
 
@@ -242,13 +240,13 @@ export class DockerClient {
     return askTool(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal }, this.#call)
   }
 
-  get #ours(): string {
+  get #labFilter(): string {
     return `label=${labels.lab}=${this.#lab}`
   }
 }
 
-/** Repeats a list that has failed because something on it was removed meanwhile, such as the lab's next host. */
-const complete = <T>(list: () => Promise<T>): Promise<T> =>
+/** Retries a listing that failed because an item, such as another host of the lab, was removed meanwhile. */
+const retryListing = <T>(list: () => Promise<T>): Promise<T> =>
   pRetry(list, {
     retries: 10,
     factor: 1,
@@ -257,7 +255,7 @@ const complete = <T>(list: () => Promise<T>): Promise<T> =>
       error instanceof AndamioError && /no such (container|object|volume|network)/i.test(error.failure.cause ?? ''),
   })
 
-const lines = (text: string): string[] => [...new Set(text.split('\n').filter(Boolean))]
+const uniqueLines = (text: string): string[] => [...new Set(text.split('\n').filter(Boolean))]
 
 const engineShape = z.union([
   z
@@ -328,9 +326,9 @@ const containerShape = z
     }),
   })
   .transform(({ Name, State, Config, HostConfig, NetworkSettings }): Container => {
-    const published = Object.entries(NetworkSettings.Ports ?? {}).flatMap(([port, places]) => {
-      const [at] = places ?? []
-      return at ? [[Number.parseInt(port, 10), Number(at.HostPort)] as const] : []
+    const published = Object.entries(NetworkSettings.Ports ?? {}).flatMap(([port, bindings]) => {
+      const [binding] = bindings ?? []
+      return binding ? [[Number.parseInt(port, 10), Number(binding.HostPort)] as const] : []
     })
     return {
       name: Name.replace(/^\//, ''),

@@ -22,15 +22,15 @@ export interface HostSpec {
   readonly stateFolder: string
   readonly client: DockerClient
   readonly image: string
-  /** Limits: `2G`, and a number of processors. */
+  /** Resource limits: `2G`, and a number of CPUs. */
   readonly memory?: string | undefined
   readonly cpus?: number | undefined
   /** Ports of this host that the operator uses, besides SSH. */
   readonly ports: readonly number[]
-  /** `8080:30080`: a port of the machine with the containers, and one of the host. */
+  /** `8080:30080`: a port of the Docker host, then one of the container. */
   readonly publish: readonly string[]
   readonly way: () => Promise<Way>
-  /** Further files for the new container. */
+  /** Extra files for the new container. */
   readonly files: () => Promise<readonly TarEntry[]>
   readonly made: () => void
   /** Command that recreates the host. */
@@ -44,9 +44,9 @@ type HostState = { readonly state: string }
 const bootLimitSeconds = 600
 
 /** A container that runs as a host and answers on its SSH port. */
-export function dockerHost(wish: HostSpec): Resource<HostState, undefined> {
-  const { lab, host, image, memory, cpus, client } = wish
-  const layout = labLayout(wish.stateFolder)
+export function dockerHost(spec: HostSpec): Resource<HostState, undefined> {
+  const { lab, host, image, memory, cpus, client } = spec
+  const layout = labLayout(spec.stateFolder)
   const name = nameOf(lab, host)
   return {
     kind: 'docker-host',
@@ -63,20 +63,20 @@ export function dockerHost(wish: HostSpec): Resource<HostState, undefined> {
     async apply(_, is) {
       const state = is.is === 'present' ? is.state.state : undefined
       const neverRan = state === undefined || state === 'created'
-      // It may lack its keys, if a run was killed in between, or want a port that is in use.
+      // Recreate it: a killed run may have left it without keys, or its port may be taken.
       if (state === 'created') await client.act(['rm', '--force', name])
       if (neverRan) {
-        await create(wish, layout)
-        await client.unpack(name, await seed(wish, layout))
+        await create(spec, layout)
+        await client.unpack(name, await makeSeed(spec, layout))
       }
       await client.act([state === 'paused' ? 'unpause' : 'start', name])
-      await untilItAnswers(wish, layout)
-      if (neverRan) wish.made()
+      await waitForBoot(spec, layout)
+      if (neverRan) spec.made()
     },
   }
 }
 
-/** Longer than the 90 s that systemd gives a service to end. */
+/** Longer than systemd's 90 s stop timeout for a service. */
 const shutdownSeconds = 120
 
 /** Shuts the host down, and keeps its container and its volume. */
@@ -104,17 +104,17 @@ export function stoppedDockerHost({
 async function readState(client: DockerClient, layout: LabLayout, host: string): Promise<Answer<HostState>> {
   const container = await containerOf(client, layout, host)
   if (container === undefined) return absent
-  return isUnclear(container) ? unknown(whyUnclear(container)) : present({ state: container.state })
+  return hasUnknownState(container) ? unknown(describeUnknownState(container)) : present({ state: container.state })
 }
 
 /** Removes the host's container in any state, and its volume. */
 export function noDockerHost(
-  wish: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client' | 'emit'>,
+  spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'client' | 'emit'>,
 ): Resource<HostState, undefined> {
-  const { lab, host, stateFolder, client } = wish
+  const { lab, host, stateFolder, client } = spec
   const layout = labLayout(stateFolder)
   const name = nameOf(lab, host)
-  const parts = async () => {
+  const findParts = async () => {
     const owner = ownerOf(layout)
     const container = await containerOf(client, layout, host)
     const volumes = owner === undefined ? [] : await client.volumes(owner)
@@ -124,38 +124,38 @@ export function noDockerHost(
     kind: 'docker-host',
     id: host,
     probe: onOperator(async (): Promise<Answer<HostState>> => {
-      const { container, volume } = await parts()
+      const { container, volume } = await findParts()
       return container || volume ? present({ state: container?.state ?? 'only its volume' }) : absent
     }),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
     async apply() {
-      const { container, volume } = await parts()
-      if (container) await removeContainer(wish, container.name)
+      const { container, volume } = await findParts()
+      if (container) await removeContainer(spec, container.name)
       if (volume) await client.act(['volume', 'rm', name])
     },
   }
 }
 
-const endLimitSeconds = 300
-const stillEnding = /could not kill|did not receive an exit event|removal of container .* is already in progress/i
+const removalLimitSeconds = 300
+const stillStopping = /could not kill|did not receive an exit event|removal of container .* is already in progress/i
 
-/** Docker gives a killed container 10 s to end, and then reports an error. The processes of a busy host need longer. */
+/** Docker reports an error if a killed container does not exit within 10 s. A busy host needs longer. */
 async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' | 'host' | 'emit'>, name: string) {
-  const ends = performance.now() + endLimitSeconds * 1000
+  const deadline = performance.now() + removalLimitSeconds * 1000
   do {
     try {
       await client.act(['rm', '--force', name])
       return
     } catch (error) {
       const { cause = '' } = error instanceof AndamioError ? error.failure : {}
-      if (!stillEnding.test(cause) || performance.now() > ends) throw error
+      if (!stillStopping.test(cause) || performance.now() > deadline) throw error
     }
-    emit({ type: 'wait', host, what: 'its processes to end', limitSeconds: endLimitSeconds, seconds: 0 })
+    emit({ type: 'wait', host, what: 'its processes to end', limitSeconds: removalLimitSeconds, seconds: 0 })
     await sleep(1000)
   } while ((await client.containers(true)).some(container => container.name === name))
 }
 
-/** State of a host, by the list of containers or the error of reading it. */
+/** State of a host, from the container list or the listing error. */
 export function findHost(host: string, layout: LabLayout, list: readonly Container[] | Error, way: Way | Error): Found {
   const owner = ownerOf(layout)
   const address = readRecord(layout.network)?.addresses[host]
@@ -164,7 +164,7 @@ export function findHost(host: string, layout: LabLayout, list: readonly Contain
   if (way instanceof Error) return { is: 'unknown', why: way.message }
   const container = list.find(one => one.host === host && one.owner === owner)
   if (container === undefined) return { is: 'absent', address }
-  if (isUnclear(container)) return { is: 'unknown', why: whyUnclear(container) }
+  if (hasUnknownState(container)) return { is: 'unknown', why: describeUnknownState(container) }
   if (container.state !== 'running') return { is: 'stopped', address, why: `its container is ${container.state}` }
   const login = { user: loginUser, identityFiles: [layout.loginKey] }
   const own = layout.host(host)
@@ -187,22 +187,22 @@ export async function containerOf(
   return (await client.containers()).find(one => one.host === host && one.owner === owner)
 }
 
-const isUnclear = ({ state }: Container): boolean =>
+const hasUnknownState = ({ state }: Container): boolean =>
   !['running', 'created', 'configured', 'initialized', 'exited', 'stopped', 'paused'].includes(state)
-const whyUnclear = ({ name, state }: Container): string => `the state of its container ${name} is ${state}`
+const describeUnknownState = ({ name, state }: Container): string => `the state of its container ${name} is ${state}`
 
-async function create(wish: HostSpec, layout: LabLayout): Promise<void> {
-  const { lab, host, client, image, memory, cpus } = wish
+async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
+  const { lab, host, client, image, memory, cpus } = spec
   const name = nameOf(lab, host)
   const record = readRecord(layout.network)
   if (record === undefined) throw new Error(`${host} must not be created before its network`)
   const addresses = allot(record.subnet, [{ name: host }], record.addresses)
   writeRecord(layout.network, { ...record, addresses })
-  const way = await wish.way()
+  const way = await spec.way()
   const bind = way.by === 'port' ? way.bind : '127.0.0.1'
   const published = [
-    ...(way.by === 'port' ? [22, ...wish.ports].map(port => `${bind}::${port}`) : []),
-    ...wish.publish.map(ports => `${bind}:${ports}`),
+    ...(way.by === 'port' ? [22, ...spec.ports].map(port => `${bind}::${port}`) : []),
+    ...spec.publish.map(ports => `${bind}:${ports}`),
   ]
   const own = labelled(lab, layout, host)
   await client.act(['volume', 'create', ...own, name])
@@ -219,8 +219,8 @@ async function create(wish: HostSpec, layout: LabLayout): Promise<void> {
   ])
 }
 
-/** What makes a container of the image this host. An archive goes through stdin, because it contains a private key. */
-async function seed({ host, files }: HostSpec, lab: LabLayout): Promise<string> {
+/** Archive with the host's name and keys. It is sent through stdin, because it contains a private key. */
+async function makeSeed({ host, files }: HostSpec, lab: LabLayout): Promise<string> {
   const layout = lab.host(host)
   const file = (path: string, content: string, mode = 0o644) => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
@@ -236,28 +236,28 @@ async function seed({ host, files }: HostSpec, lab: LabLayout): Promise<string> 
   ]).toString('latin1')
 }
 
-async function untilItAnswers(wish: HostSpec, layout: LabLayout): Promise<void> {
-  const { lab, host, client, emit, signal } = wish
+async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
+  const { lab, host, client, emit, signal } = spec
   emit({ type: 'wait', host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds, seconds: 0 })
-  const found = findHost(host, layout, await client.containers(true), await wish.way())
-  if (found.is !== 'running') throw await didNotBoot(wish, 'why' in found ? (found.why ?? found.is) : found.is)
+  const found = findHost(host, layout, await client.containers(true), await spec.way())
+  if (found.is !== 'running') throw await bootFailure(spec, 'why' in found ? (found.why ?? found.is) : found.is)
   const { address, port, jump } = found.endpoint
   if (jump.length > 0) {
-    const patience = { patienceSeconds: bootLimitSeconds, ...(signal ? { signal } : {}) }
-    await (await connectSsh(host, found.endpoint, patience)).close()
+    const options = { patienceSeconds: bootLimitSeconds, ...(signal ? { signal } : {}) }
+    await (await connectSsh(host, found.endpoint, options)).close()
     return
   }
-  let looked = performance.now()
+  let lastChecked = performance.now()
   const stillHope = async () => {
-    if (performance.now() - looked < 5000) return
+    if (performance.now() - lastChecked < 5000) return
     const container = await containerOf(client, layout, host)
-    looked = performance.now()
-    if (container?.state !== 'running') throw await didNotBoot(wish, `its container is ${container?.state ?? 'gone'}`)
+    lastChecked = performance.now()
+    if (container?.state !== 'running') throw await bootFailure(spec, `its container is ${container?.state ?? 'gone'}`)
   }
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, stillHope, signal })) return
-  throw await didNotBoot(wish, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
+  throw await bootFailure(spec, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 
-  async function didNotBoot({ recreate }: HostSpec, cause: string): Promise<AndamioError> {
+  async function bootFailure({ recreate }: HostSpec, cause: string): Promise<AndamioError> {
     const name = nameOf(lab, host)
     const log = await client.ask('logs', '--tail', '12', name).catch(() => '')
     return new AndamioError({
@@ -265,7 +265,7 @@ async function untilItAnswers(wish: HostSpec, layout: LabLayout): Promise<void> 
       message: `Host ${host} was started but did not boot`,
       place: `${client.tool.name} logs ${name}`,
       cause,
-      // Without the colours of systemd.
+      // Strip systemd's colours.
       stderr: log
         .replaceAll(/\x1b\[[0-9;?]*[A-Za-z]|\r/g, '')
         .trim()

@@ -11,7 +11,7 @@ const folder = fileURLToPath(new URL('./host/', import.meta.url))
 
 const repository = 'andamio-host'
 
-/** Name of the hosts' image; another Dockerfile makes another name. */
+/** Name of the hosts' image. The tag is a hash of its sources. */
 export function hostImage(): string {
   const hash = createHash('sha256')
   for (const name of readdirSync(folder).sort()) hash.update(`${name}\0`).update(readFileSync(join(folder, name)))
@@ -20,33 +20,33 @@ export function hostImage(): string {
 
 type ImageState = { readonly image: string }
 
-/** The image of the hosts: built from the Dockerfile, or one that the inventory names, which is pulled if it is missing. */
+/** The hosts' image: built from the Dockerfile or, if the inventory names one, pulled when missing. */
 export function dockerImage(
   client: DockerClient,
-  own: string | undefined,
+  custom: string | undefined,
   emit: Emit,
   /** False if all hosts exist: they keep the image that they were made from. */
   isNeeded: () => Promise<boolean>,
 ): Resource<ImageState, undefined> {
-  const image = own ?? hostImage()
+  const image = custom ?? hostImage()
   return {
     kind: 'docker-image',
     id: image,
     probe: onOperator(async () =>
       !(await isNeeded()) || (await client.images(image)).length > 0 ? present({ image }) : absent,
     ),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'image', before: null, after: own ? 'pulled' : 'built' }]),
+    diff: is => (is.is === 'present' ? [] : [{ attribute: 'image', before: null, after: custom ? 'pulled' : 'built' }]),
     async apply() {
-      const what = own ? `image ${image} to be pulled` : 'image of the hosts to be built'
+      const what = custom ? `image ${image} to be pulled` : 'image of the hosts to be built'
       emit({ type: 'wait', host: 'lab', what, limitSeconds: 1800, seconds: 0 })
-      await (own ? client.pull(image) : client.build(image, folder))
+      await (custom ? client.pull(image) : client.build(image, folder))
     },
   }
 }
 
-/** Removes the images that we built, also by earlier releases, unless another lab has hosts of them. */
+/** Removes the images that this or an earlier release built, unless another lab uses them. */
 export function noDockerImage(client: DockerClient, lab: string): Resource<readonly string[], undefined> {
-  const unused = async () => {
+  const listUnused = async () => {
     const images = await client.images(repository)
     const labs = await Promise.all(images.map(image => client.labsOf(image)))
     return images.filter((_, index) => !labs[index]?.some(other => other !== lab))
@@ -55,12 +55,12 @@ export function noDockerImage(client: DockerClient, lab: string): Resource<reado
     kind: 'docker-image',
     id: repository,
     probe: onOperator(async () => {
-      const images = await unused()
+      const images = await listUnused()
       return images.length > 0 ? present(images) : absent
     }),
     diff: is => (is.is === 'absent' ? [] : is.state.map(before => ({ attribute: 'image', before, after: null }))),
     apply: async () => {
-      await client.act(['image', 'rm', ...(await unused())])
+      await client.act(['image', 'rm', ...(await listUnused())])
     },
   }
 }

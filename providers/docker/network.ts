@@ -23,18 +23,18 @@ export type Way =
   /** At their own addresses. */
   | { readonly by: 'address' }
   /**
-   * At published ports: `bind` is where they listen, `address` where this machine finds them. `operator` is this
-   * machine's own address in that network, if it is in the same one.
+   * At published ports. They listen on `bind`, and this machine connects to `address`. `operator` is this machine's own
+   * IP address, if it is in the same subnet.
    */
   | { readonly by: 'port'; readonly address: string; readonly bind: string; readonly operator?: string }
-  /** At their own addresses, from the machine that runs them. */
+  /** At their own addresses, with the Docker host as jump host. */
   | { readonly by: 'jump'; readonly jump: readonly SshEndpoint[] }
 
 const loopback = '127.0.0.1'
 
 /**
- * By `DOCKER_HOST` or docker's context. Container addresses can be reached from the same Linux, but not from macOS,
- * Windows or beside Docker Desktop, which run containers in a virtual machine.
+ * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on
+ * macOS, Windows or with Docker Desktop, which run containers in a VM.
  */
 export async function wayTo(client: DockerClient, platform: string = process.platform): Promise<Way> {
   const place = await client.place()
@@ -42,18 +42,18 @@ export async function wayTo(client: DockerClient, platform: string = process.pla
   if (scheme === 'ssh') {
     const { hostname, port, username } = new URL(place)
     const hop = { address: hostname, ...(port ? { port: Number(port) } : {}), ...(username ? { user: username } : {}) }
-    const asked = { host: 'a host of the lab', jump: [hop] }
-    return { by: 'jump', jump: endpointOf(asked, new SshConfig(), userInfo().username).jump }
+    const target = { host: 'a host of the lab', jump: [hop] }
+    return { by: 'jump', jump: endpointOf(target, new SshConfig(), userInfo().username).jump }
   }
   if (scheme === 'tcp' || scheme === 'http' || scheme === 'https') {
     const address = new URL(`http://${rest}`).hostname
-    const here = address === 'localhost' || address.startsWith('127.')
-    if (here) return { by: 'port', address, bind: loopback }
-    const own = cards().find(({ cidr }) => isIPv4(address) && overlaps(cidr, address))
+    const isLocal = address === 'localhost' || address.startsWith('127.')
+    if (isLocal) return { by: 'port', address, bind: loopback }
+    const own = listInterfaces().find(({ cidr }) => isIPv4(address) && overlaps(cidr, address))
     return { by: 'port', address, bind: '0.0.0.0', ...(own ? { operator: own.address } : {}) }
   }
-  const inside = platform !== 'linux' || (await client.engine()).system === 'Docker Desktop'
-  return inside ? { by: 'port', address: loopback, bind: loopback } : { by: 'address' }
+  const inVm = platform !== 'linux' || (await client.engine()).system === 'Docker Desktop'
+  return inVm ? { by: 'port', address: loopback, bind: loopback } : { by: 'address' }
 }
 
 export const nameOfNetwork = (lab: string): string => `andamio-${lab}`
@@ -62,30 +62,31 @@ export interface NetworkSpec {
   readonly lab: string
   readonly stateFolder: string
   readonly client: DockerClient
-  /** Else a free one. */
+  /** Default: a free one. */
   readonly subnet?: string | undefined
 }
 
 type NetworkState = { readonly subnet: string; readonly recorded: boolean }
 
 /** The lab's own network, in which each host keeps its address. */
-export function dockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
-  const { lab, stateFolder, client } = wish
+export function dockerNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+  const { lab, stateFolder, client } = spec
   const layout = labLayout(stateFolder)
   return {
     kind: 'docker-network',
     id: lab,
-    probe: onOperator(() => look(wish)),
+    probe: onOperator(() => readState(spec)),
     diff: is => {
-      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: wish.subnet ?? 'a free one' }]
+      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: spec.subnet ?? 'a free one' }]
       const record = is.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
-      return [...diffSubnet(is.state.subnet, wish.subnet), ...record]
+      return [...diffSubnet(is.state.subnet, spec.subnet), ...record]
     },
-    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, wish.subnet) : undefined),
+    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, spec.subnet) : undefined),
     async apply(_, is) {
-      const subnet = is.is === 'present' ? is.state.subnet : (wish.subnet ?? (await free(client, layout.network)))
+      const subnet =
+        is.is === 'present' ? is.state.subnet : (spec.subnet ?? (await chooseFreeSubnet(client, layout.network)))
       if (is.is === 'absent') {
-        // Docker applies a configured MTU, as a VPN needs it, only to its default network.
+        // Docker applies a configured MTU (VPNs need one) only to its default network.
         const mtu = (await client.networks()).find(({ name }) => name === 'bridge')?.mtu
         const options = ['--subnet', subnet, ...(mtu ? ['--opt', `${mtuOption}=${mtu}`] : [])]
         await client.act(['network', 'create', ...labelled(lab, layout), ...options, nameOfNetwork(lab)])
@@ -95,21 +96,21 @@ export function dockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefin
   }
 }
 
-export function noDockerNetwork(wish: NetworkSpec): Resource<NetworkState, undefined> {
-  const { network } = labLayout(wish.stateFolder)
+export function noDockerNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+  const { network } = labLayout(spec.stateFolder)
   return {
     kind: 'docker-network',
-    id: wish.lab,
-    probe: onOperator(() => look(wish)),
+    id: spec.lab,
+    probe: onOperator(() => readState(spec)),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
     async apply() {
-      await wish.client.act(['network', 'rm', nameOfNetwork(wish.lab)])
+      await spec.client.act(['network', 'rm', nameOfNetwork(spec.lab)])
       removeRecord(network)
     },
   }
 }
 
-async function look({ lab, stateFolder, client }: NetworkSpec): Promise<Answer<NetworkState>> {
+async function readState({ lab, stateFolder, client }: NetworkSpec): Promise<Answer<NetworkState>> {
   const layout = labLayout(stateFolder)
   const owner = ownerOf(layout)
   if (owner === undefined) return absent
@@ -120,15 +121,15 @@ async function look({ lab, stateFolder, client }: NetworkSpec): Promise<Answer<N
 }
 
 /** IPv4 addresses of this machine. */
-const cards = () =>
+const listInterfaces = () =>
   Object.values(networkInterfaces())
     .flat()
-    .flatMap(card => (card?.family === 'IPv4' && card.cidr ? [{ address: card.address, cidr: card.cidr }] : []))
+    .flatMap(nic => (nic?.family === 'IPv4' && nic.cidr ? [{ address: nic.address, cidr: nic.cidr }] : []))
 
-/** A network that neither this machine, nor docker, nor another lab uses. */
-async function free(client: DockerClient, record: string): Promise<string> {
+/** A subnet that is not used by this machine, Docker or another lab. */
+async function chooseFreeSubnet(client: DockerClient, record: string): Promise<string> {
   const taken = [
-    ...cards().map(({ cidr }) => cidr),
+    ...listInterfaces().map(({ cidr }) => cidr),
     ...(await client.networks()).flatMap(({ subnets }) => subnets.filter(subnet => subnet.includes('.'))),
     ...(await subnetsOfOthers(record)),
   ]

@@ -25,13 +25,13 @@ import { proxyFiles } from './proxy.ts'
 export interface Needs {
   /** Ports that this machine uses, besides SSH. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
-  /** Services of systemd that download, and so need this machine's proxies. */
+  /** systemd services that download and so need this machine's proxy. */
   readonly proxied?: readonly string[]
-  /** Groups whose folders other hosts mount. */
+  /** Groups that export folders over NFS. */
   readonly exports?: readonly string[]
 }
 
-/** Hosts that are privileged containers with systemd and sshd, by Docker or Podman, here or on another machine. */
+/** Runs hosts as privileged Docker or Podman containers with systemd and sshd, locally or remotely. */
 export async function dockerProvider(
   context: ProviderContext,
   needs: Needs = {},
@@ -39,7 +39,7 @@ export async function dockerProvider(
 ): Promise<Provider> {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
   const settings = lab.settings as SettingsOf<'docker'>
-  const client = given ?? new DockerClient(lab.name, await toolFor(settings.engine), signal)
+  const client = given ?? new DockerClient(lab.name, await chooseTool(settings.engine), signal)
   const layout = labLayout(stateFolder)
   const image = settings.image ?? hostImage()
   const hosts = lab.hosts.map(({ name, groups, size }) => ({
@@ -50,10 +50,10 @@ export async function dockerProvider(
   }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
-  let known: Way | undefined
+  let resolvedWay: Way | undefined
   const way = once(async () => {
-    known = await wayTo(client)
-    return known
+    resolvedWay = await wayTo(client)
+    return resolvedWay
   })
   const files = once(async () => [
     ...(lab.source === 'upstream' ? proxyFiles(process.env, needs.proxied ?? []) : []),
@@ -74,7 +74,7 @@ export async function dockerProvider(
 
   return {
     name: 'docker',
-    ...foreseen(stateFolder, () => troubles(client, lab, hosts, ownerOf(layout), way)),
+    ...foreseen(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), way)),
     architecture,
     place: once(async () => `${client.tool.name} at ${await client.place()}`),
     async isHere() {
@@ -92,9 +92,9 @@ export async function dockerProvider(
     async leavesAsIs() {
       const owner = ownerOf(layout)
       if (owner === undefined) return []
-      const there = (await client.containers()).filter(one => one.owner === owner)
+      const owned = (await client.containers()).filter(one => one.owner === owner)
       return hosts.flatMap(({ name, memory, cpus }) => {
-        const container = there.find(({ host }) => host === name)
+        const container = owned.find(({ host }) => host === name)
         const differs = container && [
           ...(memory && container.memory !== inBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
           ...(cpus && container.cpus !== cpus ? [`--cpus ${cpus}`] : []),
@@ -106,16 +106,16 @@ export async function dockerProvider(
       })
     },
     async find(also = []): Promise<ReadonlyMap<string, Found>> {
-      // If nothing was ever begun, docker is not called.
+      // If nothing was ever created, docker is not called.
       const owner = ownerOf(layout)
-      const begun = owner !== undefined
-      const list = begun ? await client.containers(true).catch((error: Error) => error) : []
-      const reached = begun && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
+      const hasOwner = owner !== undefined
+      const list = hasOwner ? await client.containers(true).catch((error: Error) => error) : []
+      const reached = hasOwner && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
       const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
       // `docker system prune` deletes the containers of a stopped lab, but not the volumes with its data.
       let volumes: readonly string[] | Error | undefined
       for (const [name, host] of found) {
-        if (!begun || host.is !== 'absent') continue
+        if (!hasOwner || host.is !== 'absent') continue
         volumes ??= await client.volumes(owner).catch((error: Error) => error)
         if (volumes instanceof Error) found.set(name, { is: 'unknown', why: volumes.message })
         else if (volumes.includes(nameOf(lab.name, name)))
@@ -124,9 +124,9 @@ export async function dockerProvider(
       return found
     },
     operatorAddress() {
-      if (known?.by === 'port') return known.operator
-      // On the same Linux, this machine is the gateway of the lab's network.
-      const subnet = known?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
+      if (resolvedWay?.by === 'port') return resolvedWay.operator
+      // On native Linux, this machine is the gateway of the lab's network.
+      const subnet = resolvedWay?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
       return subnet && addressIn(subnet, 1)
     },
     create: () => ({
@@ -137,12 +137,12 @@ export async function dockerProvider(
       ],
       hosts: new Map(
         hosts.map(({ name, memory, cpus, publish = [], ports }): [string, AnyResource[]] => {
-          const wish = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports }
+          const spec = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports }
           const recreate = `${commandFor(lab, 'down', '--limit', name)} && ${commandFor(lab, 'up')}`
           const made = () => fresh.add(name)
           return [
             name,
-            [hostKey(name, layout.host(name)), dockerHost({ ...wish, way, files, made, recreate, emit, signal })],
+            [hostKey(name, layout.host(name)), dockerHost({ ...spec, way, files, made, recreate, emit, signal })],
           ]
         }),
       ),
@@ -158,7 +158,7 @@ export async function dockerProvider(
           [noDockerHost({ lab: lab.name, host, stateFolder, client, emit }), noHostKey(host, stateFolder)],
         ]),
       ),
-      // Nothing can end a process that waits for files of a server that is gone, not even `docker rm --force`.
+      // A process blocked on a dead NFS server cannot be killed, not even by `docker rm --force`.
       last: hosts.filter(host => host.exports).map(({ name }) => name),
       shared: [noDockerNetwork(network), noDockerImage(client, lab.name), noLoginKey(lab.name, stateFolder)],
     }),
@@ -181,60 +181,61 @@ async function resolverFile(client: DockerClient, image: string) {
 
 /** Describes the engine, by default this machine's. Throws if it does not answer or cannot run hosts. */
 export async function usableEngine(given?: DockerClient): Promise<Engine> {
-  const client = given ?? new DockerClient('', await toolFor(undefined))
+  const client = given ?? new DockerClient('', await chooseTool(undefined))
   const engine = await client.engine()
   const tooOld = isOlder(engine.version, client.tool.oldest.version)
-  const failure = tooOld ? toolTooOld(client.tool, engine.version) : unsuitableFor(client, engine)
+  const failure = tooOld ? toolTooOld(client.tool, engine.version) : findEngineBlocker(client, engine)
   if (failure) throw new AndamioError(failure)
   return engine
 }
 
 /** Docker, or Podman if it is the only one. */
-async function toolFor(engine: 'docker' | 'podman' | undefined) {
+async function chooseTool(engine: 'docker' | 'podman' | undefined) {
   if (engine !== undefined) return engine === 'podman' ? podman : docker
   const has = async ({ name, elsewhere }: typeof docker) => (await findProgram(name, elsewhere)) !== undefined
   return !(await has(docker)) && (await has(podman)) ? podman : docker
 }
 
-interface Wanted {
+interface HostNeeds {
   readonly name: string
   readonly memory?: string | undefined
   readonly cpus?: number | undefined
   readonly exports: boolean
 }
 
-/** Finds what would keep hosts from being created; the most basic problem first. Changes nothing. */
-async function troubles(
+/** Finds problems that block host creation, the most basic first. Changes nothing. */
+async function findBlockers(
   client: DockerClient,
   lab: LabHosts,
-  hosts: readonly Wanted[],
+  hosts: readonly HostNeeds[],
   owner: string | undefined,
   way: () => Promise<Way>,
 ): Promise<readonly Failure[]> {
   try {
     const engine = await usableEngine(client)
-    const theirs = (await client.containers()).filter(one => one.owner !== owner)
-    if (theirs.length > 0)
+    const foreign = (await client.containers()).filter(one => one.owner !== owner)
+    if (foreign.length > 0)
       return [
-        notOurs(
+        nameConflict(
           client,
           lab.name,
-          theirs.map(({ name }) => name),
+          foreign.map(({ name }) => name),
         ),
       ]
     const wanted = hosts.filter(({ name }) => lab.selected.includes(name))
     const reached = await way()
     const here = reached.by === 'address'
-    if (lab.source === 'mirror' && !here && !(reached.by === 'port' && reached.operator)) return [noMirror(lab)]
+    if (lab.source === 'mirror' && !here && !(reached.by === 'port' && reached.operator))
+      return [mirrorUnreachable(lab)]
     const cannotMount = owner === undefined && here && wanted.some(host => host.exports) && !hasModule('nfs')
-    return [...tooSmall(client, engine, lab, wanted), ...(cannotMount ? [noNfsClient] : [])]
+    return [...findSizeBlockers(client, engine, lab, wanted), ...(cannotMount ? [noNfsClient] : [])]
   } catch (error) {
     if (error instanceof AndamioError) return [error.failure]
     throw error
   }
 }
 
-function unsuitableFor({ tool: { name } }: DockerClient, engine: Engine): Failure | undefined {
+function findEngineBlocker({ tool: { name } }: DockerClient, engine: Engine): Failure | undefined {
   const failure = (cause: string, next: string): Failure => ({
     code: 'docker-unsuitable',
     message: `${name} cannot run hosts as it is set up`,
@@ -259,7 +260,7 @@ function unsuitableFor({ tool: { name } }: DockerClient, engine: Engine): Failur
   return undefined
 }
 
-const noMirror = ({ file }: LabHosts): Failure => ({
+const mirrorUnreachable = ({ file }: LabHosts): Failure => ({
   code: 'mirror-not-reached',
   message: 'The containers do not reach a mirror on this machine',
   place: file,
@@ -267,7 +268,7 @@ const noMirror = ({ file }: LabHosts): Failure => ({
   next: 'Set `source: upstream` in the inventory, or give --source upstream.',
 })
 
-const notOurs = ({ tool: { name } }: DockerClient, lab: string, containers: readonly string[]): Failure => ({
+const nameConflict = ({ tool: { name } }: DockerClient, lab: string, containers: readonly string[]): Failure => ({
   code: 'lab-name-taken',
   message: `There are containers of a lab ${lab} already, which were not made from this state folder`,
   place: `${name} ps --all: ${containers.join(', ')}`,
@@ -275,11 +276,16 @@ const notOurs = ({ tool: { name } }: DockerClient, lab: string, containers: read
   next: `Give this lab another name in its inventory, or use the user and state folder of the other lab. ${orphanAdvice}`,
 })
 
-/** Limits reserve nothing. This share of them is an estimate, taken from what local hosts use. */
-const usedShare = 0.55
+/** Limits reserve no memory. Estimated fraction in use, based on local hosts. */
+const typicalUsage = 0.55
 
-function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: readonly Wanted[]): readonly Failure[] {
-  const memory = usedShare * hosts.reduce((sum, host) => sum + (host.memory ? inBytes(host.memory) : 0), 0)
+function findSizeBlockers(
+  client: DockerClient,
+  engine: Engine,
+  lab: LabHosts,
+  hosts: readonly HostNeeds[],
+): readonly Failure[] {
+  const memory = typicalUsage * hosts.reduce((sum, host) => sum + (host.memory ? inBytes(host.memory) : 0), 0)
   const cpus = Math.max(0, ...hosts.map(host => host.cpus ?? 0))
   const failures: Failure[] = []
   const refuse = (cause: string, advice: string) =>
@@ -288,7 +294,7 @@ function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: re
       message: 'The machine that runs the containers is too small for the lab',
       place: `${client.tool.name} info`,
       cause,
-      next: `${advice} ${howToEnlarge(client, engine, memory, cpus)}`.trim(),
+      next: `${advice} ${adviseResize(client, engine, memory, cpus)}`.trim(),
     })
   if (memory > engine.memory)
     refuse(
@@ -301,7 +307,7 @@ function tooSmall(client: DockerClient, engine: Engine, lab: LabHosts, hosts: re
 }
 
 /** Empty if the engine is not in a virtual machine of a known kind. */
-function howToEnlarge({ tool }: DockerClient, engine: Engine, neededMemory: number, neededCpus: number): string {
+function adviseResize({ tool }: DockerClient, engine: Engine, neededMemory: number, neededCpus: number): string {
   const gib = Math.ceil(Math.max(neededMemory / 2 ** 30 + 1, engine.memory / 2 ** 30))
   const cpus = Math.max(neededCpus, engine.cpus)
   if (/microsoft/i.test(engine.kernel))
@@ -321,7 +327,7 @@ const noNfsClient: Failure = {
   next: 'On Ubuntu, install linux-modules-extra-$(uname -r). Or use virtual machines: --inventory multipass or vagrant.',
 }
 
-/** Whether this machine's kernel has a module, loaded or not. True if it has no index of them. */
+/** Whether the kernel has a module, loaded or not. True if there is no module index. */
 function hasModule(module: string): boolean {
   if (existsSync(`/sys/module/${module}`)) return true
   const lists = ['modules.dep', 'modules.builtin'].map(file => join('/lib/modules', release(), file)).filter(existsSync)

@@ -12,7 +12,7 @@ export function usableProxies(env: NodeJS.ProcessEnv): Readonly<Record<string, s
   return Object.fromEntries(usable)
 }
 
-/** Files that pass the proxies on to these services and to all commands of root. A proxy's URL may contain a password. */
+/** Files that set the proxy for these services and all root commands. A proxy URL may contain a password. */
 export function proxyFiles(env: NodeJS.ProcessEnv, services: readonly string[]): readonly TarEntry[] {
   const proxies = Object.entries(usableProxies(env))
   if (proxies.length === 0) return []

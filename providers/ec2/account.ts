@@ -18,21 +18,21 @@ import {
 } from './seen.ts'
 import { serviceError } from './service-error.ts'
 
-/** A value with the turn in which it was read. Later readings have higher turns. */
-interface Read<T> {
+/** A value with the sequence number (`turn`) of the read that returned it. */
+interface Snapshot<T> {
   readonly turn: number
   readonly value: T
 }
 
 /**
- * A cached reading of something remote. Concurrent callers share one request. A reading that began before a change is
- * never kept after it.
+ * Cache of one remote read. Concurrent callers share a request. A read that began before a change is discarded after
+ * it.
  */
 export class Reading<T> {
   readonly #read: () => Promise<T>
   #turn = 0
-  #kept: Promise<Read<T>> | undefined
-  /** Value of the last successful reading, for callers that cannot wait. */
+  #cached: Promise<Snapshot<T>> | undefined
+  /** Result of the last successful read, for callers that cannot wait. */
   last: T | undefined
 
   constructor(read: () => Promise<T>) {
@@ -44,18 +44,18 @@ export class Reading<T> {
     return (await this.after(0)).value
   }
 
-  /** Returns a reading that began after the given turn. With 0 the cached one is enough. */
-  async after(turn: number): Promise<Read<T>> {
+  /** Returns a read that began after the given turn. With 0 the cached one is enough. */
+  async after(turn: number): Promise<Snapshot<T>> {
     if (this.#turn <= turn) this.outdated()
-    this.#kept ??= this.#begin()
-    return this.#kept
+    this.#cached ??= this.#startRead()
+    return this.#cached
   }
 
   outdated(): void {
-    this.#kept = undefined
+    this.#cached = undefined
   }
 
-  #begin(): Promise<Read<T>> {
+  #startRead(): Promise<Snapshot<T>> {
     this.#turn += 1
     const turn = this.#turn
     const reading = this.#read().then(value => {
@@ -64,7 +64,7 @@ export class Reading<T> {
     })
     reading.catch(() => {
       // The next call tries again.
-      if (this.#kept === reading) this.#kept = undefined
+      if (this.#cached === reading) this.#cached = undefined
     })
     return reading
   }
@@ -76,7 +76,7 @@ interface AccountParts {
   readonly clock: Clock
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
-  /** The hosts are in a network that is made for the lab. */
+  /** The hosts are in a VPC created for the lab. */
   readonly ownNetwork?: boolean
   open(region: string): Ec2Api
 }
@@ -89,20 +89,20 @@ interface Wait {
 }
 
 /**
- * Error codes for a thing that one EC2 server lists already and another does not know yet ("Eventual consistency in the
- * Amazon EC2 API" in its developer guide). The lab makes all of these things itself.
+ * Error codes for a resource that one EC2 server already lists and another does not ("Eventual consistency in the
+ * Amazon EC2 API", developer guide). The lab creates all these resources itself.
  */
-const madeThings =
+const notFoundYet =
   /^Invalid(InstanceID|Group|SecurityGroupID|KeyPair|InternetGatewayID|GatewayID|RouteTableID)\.NotFound$/
-/** The same for a lab with its own network. Otherwise the user names network and subnet, and may name wrong ones. */
-const madeThingsAndNetwork = new RegExp(`${madeThings.source}|^Invalid(VpcID|SubnetI[Dd])\\.NotFound$`)
-/** For these calls "not found" is a valid answer: code that removes things checks whether they are gone. */
-const takesNotFound = /^(describe|delete|detach|revoke)/
+/** The same for a lab with its own VPC. Otherwise the user names VPC and subnet, possibly wrong ones. */
+const notFoundYetWithVpc = new RegExp(`${notFoundYet.source}|^Invalid(VpcID|SubnetI[Dd])\\.NotFound$`)
+/** For these calls "not found" is a valid response: removal code checks that resources are gone. */
+const acceptsNotFound = /^(describe|delete|detach|revoke)/
 
 const firstPauseSeconds = 2
 const longestPauseSeconds = 30
 
-/** Everything in an account that carries the lab's name. All calls to EC2 go through here. */
+/** All resources in an account that are tagged with the lab's name. Every EC2 call goes through here. */
 export class Account {
   readonly region: string
   readonly lab: string
@@ -126,11 +126,11 @@ export class Account {
       const pages = await this.pages('describeInstances', (api, NextToken) =>
         api.describeInstances({ ...filters, ...NextToken }),
       )
-      const shown = pages.flatMap(({ Reservations = [] }) =>
+      const listed = pages.flatMap(({ Reservations = [] }) =>
         Reservations.flatMap(({ Instances = [] }) => Instances.map(seenInstance)),
       )
-      for (const { id } of shown) this.#launched.delete(id)
-      return [...shown, ...this.#launched.values()]
+      for (const { id } of listed) this.#launched.delete(id)
+      return [...listed, ...this.#launched.values()]
     })
     this.groups = new Reading(async () => {
       const pages = await this.pages('describeSecurityGroups', (api, NextToken) =>
@@ -166,10 +166,10 @@ export class Account {
     const api = this.#api
     const { clock, region, signal } = this.#parts
     const waiting = (what: string, limitSeconds: number, detail: string) =>
-      this.#waiting({ who: this.lab, what, limitSeconds }, detail)
+      this.#reportWait({ who: this.lab, what, limitSeconds }, detail)
     const writes = !/^(describe|get)/.test(name)
-    const ofTheLab = this.#parts.ownNetwork ? madeThingsAndNetwork : madeThings
-    const made = takesNotFound.test(name) ? undefined : ofTheLab
+    const retryableCodes = this.#parts.ownNetwork ? notFoundYetWithVpc : notFoundYet
+    const made = acceptsNotFound.test(name) ? undefined : retryableCodes
     try {
       return await withRetries(name, () => send(api), { clock, region, signal, waiting, once, reads: !writes, made })
     } catch (error) {
@@ -195,8 +195,7 @@ export class Account {
   }
 
   /**
-   * Polls until `found` returns something. Hosts that wait at the same time share the readings. Returns undefined after
-   * the limit, in seconds.
+   * Polls until `found` returns a value. Hosts that wait at the same time share requests. Returns undefined on timeout.
    */
   async poll<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
     const { clock, signal } = this.#parts
@@ -209,17 +208,17 @@ export class Account {
       if (result !== undefined) return result
       const left = (deadline - clock.now()) / 1000
       if (left <= 0) return undefined
-      this.#waiting(wait)
+      this.#reportWait(wait)
       await clock.sleep(Math.min(pause, left) * 1000, signal)
     }
   }
 
-  #waiting({ who, what, limitSeconds }: Wait, detail?: string): void {
+  #reportWait({ who, what, limitSeconds }: Wait, detail?: string): void {
     this.#parts.emit({ type: 'wait', host: who, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) })
   }
 }
 
-/** `account 123456789012 at AWS, eu-west-1`: where a run creates and removes things. Requested once per run. */
+/** `account 123456789012 at AWS, eu-west-1`: where a run makes its changes. Fetched once per run. */
 export async function placeOf({
   account,
   once,
@@ -231,20 +230,20 @@ export async function placeOf({
   return `${owner === undefined ? 'the account of these credentials' : `account ${owner}`} at AWS, ${account.region}`
 }
 
-/** A part of the lab's own network. `vpc` is the network that it belongs to, if any. */
+/** A VPC, subnet or internet gateway of the lab. `vpc` is its VPC, if any. */
 export interface SeenPart extends Marked {
   readonly vpc: string | undefined
-  /** IPv4; for networks and subnets. */
+  /** IPv4; for VPCs and subnets. */
   readonly cidr?: string | undefined
   /** For subnets. */
   readonly zone?: string | undefined
   /** For subnets: it was added for hosts that are spread over zones. */
   readonly isAdded?: boolean
-  /** For networks: all address ranges that subnets can use. */
+  /** For VPCs: all CIDR blocks that subnets can use. */
   readonly ranges?: readonly string[]
 }
 
-/** Main route table of a network. AWS makes it with the network and gives it no tags. */
+/** Main route table of a VPC. AWS creates it with the VPC, without tags. */
 interface SeenRoutes {
   readonly table: string
   /** Target of the default route; undefined if there is none. */
@@ -254,7 +253,7 @@ interface SeenRoutes {
 export const everywhere = '0.0.0.0/0'
 
 /** Sends the requests of one lab. */
-interface Asked {
+interface Pager {
   readonly lab: string
   pages<T extends { readonly NextToken?: string | undefined }>(
     name: CallName,
@@ -262,15 +261,15 @@ interface Asked {
   ): Promise<readonly T[]>
 }
 
-/** The lab's own network as the account shows it, part by part. Each part is read on first use. */
+/** The lab's VPC and its parts, as EC2 lists them. Each part is read on first use. */
 class OwnNetwork {
   readonly vpcs: Reading<readonly SeenPart[]>
   readonly subnets: Reading<readonly SeenPart[]>
   readonly gateways: Reading<readonly SeenPart[]>
-  /** Main route table of each of these networks. */
+  /** Main route table of each VPC. */
   readonly routes: Reading<readonly SeenRoutes[]>
 
-  constructor(account: Asked) {
+  constructor(account: Pager) {
     const Filters = ofLab(account.lab)
     this.vpcs = new Reading(async () => {
       const pages = await account.pages('describeVpcs', (api, next) => api.describeVpcs({ Filters, ...next }))
@@ -288,7 +287,7 @@ class OwnNetwork {
     })
     this.routes = new Reading(async () => {
       const ids = (await this.vpcs.now()).map(({ id }) => id)
-      // While the network is new, one answer may lack it and the next one may show it.
+      // A new VPC may be missing from one response and present in the next.
       if (ids.length === 0) this.vpcs.outdated()
       if (ids.length === 0) return []
       const spec = [

@@ -51,12 +51,12 @@ export type CallName = (typeof calls)[number]
 /** EC2's API, one method per call. */
 export type Ec2Api = Pick<EC2, CallName>
 
-/** Name of `runInstances` in policies and in the SDK. */
+/** `runInstances` -> `RunInstances`, as in IAM and the SDK. */
 export const actionOf = (call: CallName) => (call.charAt(0).toUpperCase() + call.slice(1)) as Capitalize<CallName>
 
 /** Timeouts of one request. After a timeout it is sent again. */
 const connectMilliseconds = 10_000
-const answerMilliseconds = 60_000
+const responseMilliseconds = 60_000
 
 /**
  * Opens the EC2 client for one region. Loaded here alone and only on demand, because the package is large. Finds
@@ -64,24 +64,24 @@ const answerMilliseconds = 60_000
  * `withRetries` does them, and reports why.
  */
 export function openApi(region: string): Ec2Api {
-  const credentials = environmentKeys()
+  const credentials = readEnvironmentKeys()
   // The AWS CLI reads both names (`aws configure list`), the AWS SDK only the first.
   const { AWS_DEFAULT_PROFILE } = process.env
   if (AWS_DEFAULT_PROFILE && !process.env.AWS_PROFILE) process.env.AWS_PROFILE = AWS_DEFAULT_PROFILE
   const profile = process.env.AWS_PROFILE
-  if (credentials === undefined || !profile) return clientOf(region)
+  if (credentials === undefined || !profile) return createClient(region)
   // The AWS SDK would prefer the profile, the AWS CLI prefers the keys.
-  let agreed: Promise<void> | undefined
-  return clientOf(region, async () => {
-    agreed ??= refuseTwoAccounts(region, credentials, profile)
-    await agreed
+  let accountCheck: Promise<void> | undefined
+  return createClient(region, async () => {
+    accountCheck ??= refuseTwoAccounts(region, credentials, profile)
+    await accountCheck
     return credentials
   })
 }
 
 type Credentials = Exclude<EC2ClientConfig['credentials'], undefined>
 
-function clientOf(region: string, credentials?: Credentials, more: Pick<EC2ClientConfig, 'logger'> = {}): Ec2Api {
+function createClient(region: string, credentials?: Credentials, more: Pick<EC2ClientConfig, 'logger'> = {}): Ec2Api {
   // This project decides which versions of Node it supports.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
   const options = {
@@ -89,13 +89,13 @@ function clientOf(region: string, credentials?: Credentials, more: Pick<EC2Clien
     maxAttempts: 1,
     requestHandler: {
       connectionTimeout: connectMilliseconds,
-      requestTimeout: answerMilliseconds,
-      httpsAgent: trusting(),
+      requestTimeout: responseMilliseconds,
+      httpsAgent: readCaOptions(),
     },
     ...(credentials ? { credentials } : {}),
     // Passed on to the code that reads the profile.
     mfaCodeProvider: async (serial: string) => {
-      throw needsCode(region, serial)
+      throw mfaRequired(region, serial)
     },
     ...more,
   }
@@ -117,10 +117,10 @@ let loadedSdk: Promise<Sdk> | undefined
 
 function loadSdk(): Promise<Sdk> {
   const entry = 'providers/ec2/sdk.ts'
-  // Unused commands can be dropped only from the package's ES modules.
+  // Only the package's ES modules can be tree-shaken.
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
   loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
-    // A run that waits for AWS gains nothing from a quick start, and the SDK would grow the heap for good.
+    // Startup tuning does not help a run that waits for AWS, and the SDK would grow the heap permanently.
     endStart()
     return load(bundle, entry)
   })
@@ -128,7 +128,7 @@ function loadSdk(): Promise<Sdk> {
 }
 
 /** Also trusts the certificates in `AWS_CA_BUNDLE`, as the AWS CLI does: a proxy that inspects TLS has its own. */
-function trusting(): AgentOptions {
+function readCaOptions(): AgentOptions {
   const { AWS_CA_BUNDLE: bundle, NODE_EXTRA_CA_CERTS: extra } = process.env
   if (!bundle) return {}
   try {
@@ -144,7 +144,7 @@ function trusting(): AgentOptions {
   }
 }
 
-function environmentKeys() {
+function readEnvironmentKeys() {
   const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_CREDENTIAL_EXPIRATION } = process.env
   if (!AWS_ACCESS_KEY_ID || !AWS_SECRET_ACCESS_KEY) return undefined
   return {
@@ -156,15 +156,15 @@ function environmentKeys() {
 }
 
 /**
- * Throws `ec2-credentials-refused` if the keys in the environment and the profile belong to two accounts: a lab made in
- * one would be looked for, and made again, in the other. If either account cannot be found out, the keys are used.
+ * Throws `ec2-credentials-refused` if the environment's keys and the profile belong to different accounts: a lab in one
+ * would be created again in the other. If either account cannot be determined, the keys are used.
  */
 async function refuseTwoAccounts(region: string, keys: Credentials, profile: string): Promise<void> {
   const accountOf = (client: Ec2Api) => ownerOf(client).catch(() => undefined)
   const [ofKeys, ofProfile] = await Promise.all([
-    accountOf(clientOf(region, keys)),
-    // The SDK would print a long warning about the two on stderr.
-    accountOf(clientOf(region, undefined, { logger: silent })),
+    accountOf(createClient(region, keys)),
+    // The SDK would warn on stderr that both are set.
+    accountOf(createClient(region, undefined, { logger: silentLogger })),
   ])
   if (ofKeys === undefined || ofProfile === undefined || ofKeys === ofProfile) return
   throw new AndamioError({
@@ -176,17 +176,17 @@ async function refuseTwoAccounts(region: string, keys: Credentials, profile: str
   })
 }
 
-const nothing = () => undefined
-const silent = { trace: nothing, debug: nothing, info: nothing, warn: nothing, error: nothing }
+const noop = () => undefined
+const silentLogger = { trace: noop, debug: noop, info: noop, warn: noop, error: noop }
 
-/** Finds the caller's account: each network has a group `default`, which always belongs to that account. */
+/** Finds the caller's account id: every VPC has a security group `default`, owned by that account. */
 export async function ownerOf(api: Pick<Ec2Api, 'describeSecurityGroups'>): Promise<string | undefined> {
   const Filters = [{ Name: 'group-name', Values: ['default'] }]
   const { SecurityGroups = [] } = await api.describeSecurityGroups({ Filters, MaxResults: 5 })
   return SecurityGroups[0]?.OwnerId
 }
 
-function needsCode(region: string, serial: string): AndamioError {
+function mfaRequired(region: string, serial: string): AndamioError {
   const profile = process.env.AWS_PROFILE || 'default'
   return new AndamioError({
     code: 'ec2-no-credentials',

@@ -25,8 +25,8 @@ export interface ForeseenCost {
 }
 
 export function foreseenCost(region: string, hosts: readonly PricedSpec[]): ForeseenCost {
-  const dearest = hosts.map(host => ({ ...host, type: dearestOf([host.type, ...host.otherTypes]) }))
-  // A type without a price is never the most expensive one, but AWS may still give it.
+  const priciest = hosts.map(host => ({ ...host, type: dearestOf([host.type, ...host.otherTypes]) }))
+  // An unpriced type never counts as the most expensive, but AWS may still launch it.
   const others = hosts.flatMap(({ otherTypes, ...host }) => otherTypes.map(type => ({ ...host, type })))
   const desired = estimate(region, hosts)
   const unpriced = [...new Set([...desired.unpriced, ...estimate(region, others).unpriced])]
@@ -34,8 +34,8 @@ export function foreseenCost(region: string, hosts: readonly PricedSpec[]): Fore
   const stopped = hosts.flatMap(host => (host.expiry?.atEnd === 'stop' ? [{ ...host, publicAddress: false }] : []))
   return {
     desired,
-    most: { hourly: estimate(region, dearest).hourly, unpriced },
-    upperBound: estimate(region, dearest, { upperBound: true }).hourly,
+    most: { hourly: estimate(region, priciest).hourly, unpriced },
+    upperBound: estimate(region, priciest, { upperBound: true }).hourly,
     hours: hosts[0]?.expiry?.hours,
     stopping: {
       hosts: stopped.map(({ name }) => name),
@@ -47,10 +47,10 @@ export function foreseenCost(region: string, hosts: readonly PricedSpec[]): Fore
 /** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types are available (prices of ...)`. */
 export function describeCost({ desired, most, hours }: ForeseenCost): string {
   const other =
-    most.hourly > desired.hourly ? `, up to ${spent(most.hourly, hours)} if only other types are available` : ''
+    most.hourly > desired.hourly ? `, up to ${formatCost(most.hourly, hours)} if only other types are available` : ''
   const rest =
     most.unpriced.length === 0 ? '' : `, and what ${most.unpriced.join(' and ')} cost: they are not in the table`
-  return `about ${spent(desired.hourly, hours)}${other}${rest} (prices of ${pricesOf}, without traffic)`
+  return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesOf}, without traffic)`
 }
 
 /** Ends the sentence with how long the lab costs that, and what it costs afterwards. */
@@ -59,16 +59,16 @@ export function describeExpiry({ hours, stopping }: ForeseenCost): string {
   const end = 'then its hosts end by themselves, each by a timer of its own.'
   if (stopping.hosts.length === 0) return end
   const [only, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
-  const kept = `${disks} ${monthly(stopping.hourly)} until it is removed`
+  const kept = `${disks} ${formatMonthly(stopping.hourly)} until it is removed`
   return `${end} ${stopping.hosts.join(' and ')} only ${only}: ${kept}.`
 }
 
-const monthly = (hourly: number): string => `${Math.round(hourly * hoursOfMonth)} USD a month`
+const formatMonthly = (hourly: number): string => `${Math.round(hourly * hoursOfMonth)} USD a month`
 
-const spent = (hourly: number, hours: number | undefined): string => {
-  const whole =
-    hours === undefined ? monthly(hourly) : `${(hourly * hours).toFixed(2)} USD in ${counted(hours, 'hour')}`
-  return `${hourly.toFixed(2)} USD an hour, ${whole}`
+const formatCost = (hourly: number, hours: number | undefined): string => {
+  const total =
+    hours === undefined ? formatMonthly(hourly) : `${(hourly * hours).toFixed(2)} USD in ${counted(hours, 'hour')}`
+  return `${hourly.toFixed(2)} USD an hour, ${total}`
 }
 
 /** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
@@ -95,8 +95,8 @@ const overBudget = (cause: string, place: string): AndamioError =>
  * this run starts to pay for. Undefined if none will be created or started.
  */
 export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
-  const there = mine(lab, await lab.account.instances.now()).filter(isAlive)
-  const seen = (spec: HostSpec) => there.find(({ host }) => host === spec.name)
+  const existing = mine(lab, await lab.account.instances.now()).filter(isAlive)
+  const seen = (spec: HostSpec) => existing.find(({ host }) => host === spec.name)
   const toMake = specs.filter(spec => !seen(spec))
   const toStart = specs.filter(spec => {
     const one = seen(spec)
@@ -108,14 +108,14 @@ export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise
   const upTo = most.hourly > desired.hourly ? `, up to ${most.hourly.toFixed(2)}` : ''
   const unpriced = most.unpriced.length === 0 ? '' : `, besides ${most.unpriced.join(' and ')} of unknown price`
   const what = [
-    ...(toMake.length === 0 ? [] : [`make ${listed(toMake)}`]),
-    ...(toStart.length === 0 ? [] : [`start ${listed(toStart)}`]),
+    ...(toMake.length === 0 ? [] : [`make ${formatInstances(toMake)}`]),
+    ...(toStart.length === 0 ? [] : [`start ${formatInstances(toStart)}`]),
   ]
   const price = `about ${desired.hourly.toFixed(2)} USD an hour${upTo}${unpriced}`
   return `${what.join(' and ')} in ${await placeOf(lab)}, for ${price}`
 }
 
-const listed = (specs: readonly HostSpec[]): string =>
+const formatInstances = (specs: readonly HostSpec[]): string =>
   `${counted(specs.length, 'instance')} (${specs.map(({ name }) => name).join(', ')})`
 
 /**
@@ -127,47 +127,51 @@ export function billableLeftovers(
   specs: readonly HostSpec[],
   down: string,
 ): Words | undefined {
-  const there = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
+  const existing = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
   const awaited = specs.flatMap(({ name }) =>
-    journal.mayCome(whatOf(name)) && there.every(({ host }) => host !== name) ? [name] : [],
+    journal.mayCome(whatOf(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
   )
-  if (there.length + awaited.length === 0) return undefined
-  const stopped = there.filter(isStopped)
-  const run = there.filter(one => !isStopped(one))
+  if (existing.length + awaited.length === 0) return undefined
+  const stopped = existing.filter(isStopped)
+  const running = existing.filter(one => !isStopped(one))
   const specOf = (host: string) => specs.find(({ name }) => name === host)
   const priced = ({ host, type, publicAddress }: SeenInstance) => ({
     type,
     disk: specOf(host)?.disk ?? gibibytes(undefined),
     publicAddress: publicAddress !== undefined || (specOf(host)?.publicAddress ?? false),
   })
-  const { hourly, unpriced } = estimate(account.region, run.map(priced))
+  const { hourly, unpriced } = estimate(account.region, running.map(priced))
   const disks = estimate(
     account.region,
     stopped.map(one => ({ ...priced(one), publicAddress: false })),
     { disksAlone: true },
   )
   const usdPerHour = hourly + disks.hourly
-  const price = run.length === 0 ? spent(usdPerHour, undefined) : `${usdPerHour.toFixed(2)} USD an hour`
+  const price = running.length === 0 ? formatCost(usdPerHour, undefined) : `${usdPerHour.toFixed(2)} USD an hour`
   const sentences = [
-    ...(run.length === 0
+    ...(running.length === 0
       ? []
       : [
-          `${counted(run.length, 'instance')} of the lab ${name} ${be(run, 'runs', 'run')} in ${account.region}: ${namesAndIds(run)}.`,
+          `${counted(running.length, 'instance')} of the lab ${name} ${plural(running, 'runs', 'run')} in ${account.region}: ${namesAndIds(running)}.`,
         ]),
     ...(stopped.length === 0
       ? []
-      : [`${namesAndIds(stopped)} ${be(stopped)} stopped, and ${be(stopped, 'its disk', 'their disks')} kept.`]),
+      : [
+          `${namesAndIds(stopped)} ${plural(stopped)} stopped, and ${plural(stopped, 'its disk', 'their disks')} kept.`,
+        ]),
     ...(awaited.length === 0
       ? []
-      : [`${awaited.join(', ')} ${be(awaited, 'was', 'were')} asked for and may still come.`]),
-    ...(there.length === 0 ? [] : [`That costs about ${price}${besides(unpriced)}.`]),
-    ...(run.some(({ expires }) => expires) ? ['Of these, only those that up has logged in to end by themselves.'] : []),
+      : [`${awaited.join(', ')} ${plural(awaited, 'was', 'were')} asked for and may still come.`]),
+    ...(existing.length === 0 ? [] : [`That costs about ${price}${formatUnpriced(unpriced)}.`]),
+    ...(running.some(({ expires }) => expires)
+      ? ['Of these, only those that up has logged in to end by themselves.']
+      : []),
     `To remove it all: ${down}`,
   ]
   return {
     text: sentences.join(' '),
     data: {
-      instances: there.map(({ id, host, state }) => ({ id, host, state })),
+      instances: existing.map(({ id, host, state }) => ({ id, host, state })),
       awaited,
       usdPerHour,
       unpriced,
@@ -176,8 +180,8 @@ export function billableLeftovers(
   }
 }
 
-const be = (things: readonly unknown[], one = 'is', more = 'are'): string => (things.length === 1 ? one : more)
-const besides = (unpriced: readonly string[]): string =>
+const plural = (things: readonly unknown[], one = 'is', more = 'are'): string => (things.length === 1 ? one : more)
+const formatUnpriced = (unpriced: readonly string[]): string =>
   unpriced.length === 0 ? '' : `, besides ${unpriced.join(' and ')}, whose price is not known here`
 const namesAndIds = (instances: readonly SeenInstance[]): string =>
   instances.map(({ host, id }) => `${host} ${id}`).join(', ')
@@ -194,27 +198,27 @@ export async function billOf(account: Account): Promise<Bill> {
     .flatMap(({ Reservations = [] }) => Reservations.flatMap(({ Instances = [] }) => Instances))
     .map((instance: Instance) => ({ lab: labOf(instance), seen: seenInstance(instance) }))
     .filter(({ seen }) => isAlive(seen))
-  const there = new Set(alive.map(({ seen }) => seen.id))
-  const left: Volume[] = []
+  const existing = new Set(alive.map(({ seen }) => seen.id))
+  const orphaned: Volume[] = []
   const disks = new Map<string, number>()
   for (const volume of volumes.flatMap(({ Volumes = [] }) => Volumes)) {
-    const holder = volume.Attachments?.find(({ InstanceId = '' }) => there.has(InstanceId))?.InstanceId
-    if (holder !== undefined) disks.set(holder, (disks.get(holder) ?? 0) + (volume.Size ?? 0))
-    else if (!goesByItself(volume.State, volume.Attachments ?? [], id => !there.has(id))) left.push(volume)
+    const instanceId = volume.Attachments?.find(({ InstanceId = '' }) => existing.has(InstanceId))?.InstanceId
+    if (instanceId !== undefined) disks.set(instanceId, (disks.get(instanceId) ?? 0) + (volume.Size ?? 0))
+    else if (!goesByItself(volume.State, volume.Attachments ?? [], id => !existing.has(id))) orphaned.push(volume)
   }
   return {
-    hosts: alive.map(({ lab, seen }) => billed(region, lab, seen, disks.get(seen.id) ?? 0)),
-    disks: left.map(volume => billedDisk(region, volume)),
+    hosts: alive.map(({ lab, seen }) => billHost(region, lab, seen, disks.get(seen.id) ?? 0)),
+    disks: orphaned.map(volume => billDisk(region, volume)),
   }
 }
 
 const labOf = ({ Tags }: Instance): string => readTags(Tags)[labTag] ?? ''
 
-function billed(region: string, lab: string, seen: SeenInstance, disk: number): BilledHost {
+function billHost(region: string, lab: string, seen: SeenInstance, disk: number): BilledHost {
   const { host, state, type, launched, expires, publicAddress } = seen
   // A stopped instance costs only its disk.
   const runs = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])
-  const { hourly, unpriced } = isStopped(seen) ? diskAlone(region, disk) : runs
+  const { hourly, unpriced } = isStopped(seen) ? estimateDisk(region, disk) : runs
   return {
     lab,
     id: seen.lab ?? 'none',
@@ -227,7 +231,7 @@ function billed(region: string, lab: string, seen: SeenInstance, disk: number): 
   }
 }
 
-function billedDisk(region: string, { VolumeId = '', Size = 0, CreateTime, Tags }: Volume): BilledDisk {
+function billDisk(region: string, { VolumeId = '', Size = 0, CreateTime, Tags }: Volume): BilledDisk {
   const tags = readTags(Tags)
   return {
     lab: tags[labTag] ?? '',
@@ -235,9 +239,9 @@ function billedDisk(region: string, { VolumeId = '', Size = 0, CreateTime, Tags 
     disk: VolumeId,
     gibibytes: Size,
     ...(CreateTime === undefined ? {} : { since: CreateTime.toISOString() }),
-    usdPerHour: diskAlone(region, Size).hourly,
+    usdPerHour: estimateDisk(region, Size).hourly,
   }
 }
 
-const diskAlone = (region: string, disk: number) =>
+const estimateDisk = (region: string, disk: number) =>
   estimate(region, [{ type: 'none', disk, publicAddress: false }], { disksAlone: true })

@@ -15,7 +15,7 @@ export interface ExpirySpec {
 const hour = 3_600_000
 const minute = 60_000
 
-/** `hours` after that moment, in whole minutes: ISO 8601. */
+/** `since` plus `hours`, rounded up to a minute: ISO 8601. */
 export const expiryFrom = (since: number, hours: number): string =>
   new Date(Math.ceil((since + hours * hour) / minute) * minute).toISOString()
 
@@ -37,7 +37,7 @@ export function isDue(
   return !fits || (atEnd !== spec.atEnd && atEnd !== 'stop')
 }
 
-/** Names the data that will go, from the moment at which `up` would renew the time. */
+/** Warns which data will be lost, once less than half of the time is left. */
 export function warnOfExpiry(
   instances: readonly Pick<SeenInstance, 'host' | 'state' | 'expires' | 'atEnd'>[],
   lab: LabHosts,
@@ -71,8 +71,8 @@ const timer = 'andamio-ends.timer'
 const warningMinutes = 30
 
 /**
- * A timer on the host itself, so that a forgotten lab ends without anyone's help. AWS then applies the instance's
- * shutdown behaviour. A timer that expired while the host was off does not fire when the host starts.
+ * A systemd timer on the host, so that a forgotten lab shuts itself down. AWS then applies the instance's shutdown
+ * behaviour. A timer that expired while the host was off does not fire at boot.
  */
 export const hostEnd = (expires: Late<string>): readonly AnyResource[] => [
   systemdUnit({ name: service, unitFile: expires.map(serviceFile) }),
@@ -81,7 +81,7 @@ export const hostEnd = (expires: Late<string>): readonly AnyResource[] => [
 
 export const noHostEnd = (): readonly AnyResource[] => [systemdUnitAbsent(timer), systemdUnitAbsent(service)]
 
-/** The same for cloud-init, so that a host that no run ever logs in to ends as well. */
+/** The same timer for cloud-init, so that a host expires even if no run logs in to it. */
 export const hostEndAtBirth = (expires: string) => ({
   write_files: [
     { path: unitPath(service), content: serviceFile(expires), permissions: '0644' },
@@ -95,22 +95,22 @@ export const isHostEnd = (id: string): boolean => id === service || id === timer
 
 const unitPath = (unit: string): string => `/etc/systemd/system/${unit}`
 
-const seconds = (expires: string): number => Math.floor(Date.parse(expires) / 1000)
+const toEpochSeconds = (expires: string): number => Math.floor(Date.parse(expires) / 1000)
 
 const serviceFile = (expires: string): string => `[Unit]
 Description=End this host when the time of its lab is over
 
 [Service]
 Type=oneshot
-ExecStart=/bin/sh -c 'if [ $(date +%%s) -ge ${seconds(expires)} ]; then systemctl --no-block poweroff; else wall "This host ends itself at ${expires}. Running up again gives it more time."; fi'
+ExecStart=/bin/sh -c 'if [ $(date +%%s) -ge ${toEpochSeconds(expires)} ]; then systemctl --no-block poweroff; else wall "This host ends itself at ${expires}. Running up again gives it more time."; fi'
 `
 
 const timerFile = (expires: string): string => `[Unit]
 Description=When the time of this host's lab is over
 
 [Timer]
-OnCalendar=${calendar(seconds(expires) - warningMinutes * 60)}
-OnCalendar=${calendar(seconds(expires))}
+OnCalendar=${formatCalendar(toEpochSeconds(expires) - warningMinutes * 60)}
+OnCalendar=${formatCalendar(toEpochSeconds(expires))}
 AccuracySec=1s
 
 [Install]
@@ -118,7 +118,7 @@ WantedBy=timers.target
 `
 
 /** Formats a date for systemd: `2026-11-21 20:00:00 UTC`. */
-const calendar = (at: number): string =>
+const formatCalendar = (at: number): string =>
   `${new Date(at * 1000)
     .toISOString()
     .replace('T', ' ')

@@ -23,11 +23,11 @@ interface DeliveredKey {
 
 /** Makes a key pair for a new instance. From now on this key alone identifies the host. */
 export function deliverNewKey(host: string, layout: HostLayout): void {
-  const { private: secret, public: shown } = makeKeyPair(`andamio ${host}`)
-  writeFileAtomically(layout.hostKey, secret)
-  knowHostBy(host, layout, [shown])
+  const { private: privateKey, public: publicKey } = makeKeyPair(`andamio ${host}`)
+  writeFileAtomically(layout.hostKey, privateKey)
+  knowHostBy(host, layout, [publicKey])
   // Write the public half last: its presence shows that the pair is complete.
-  writeFileAtomically(`${layout.hostKey}.pub`, `${shown}\n`)
+  writeFileAtomically(`${layout.hostKey}.pub`, `${publicKey}\n`)
 }
 
 export const deliveredKey = (layout: HostLayout): DeliveredKey | undefined =>
@@ -36,11 +36,11 @@ export const deliveredKey = (layout: HostLayout): DeliveredKey | undefined =>
     : undefined
 
 /** `ssh-ed25519 AAAA...` of the key in the user data, without its comment; undefined if none is known. */
-const deliveredPublic = (layout: HostLayout): string | undefined =>
+const readDeliveredPublicKey = (layout: HostLayout): string | undefined =>
   existsSync(`${layout.hostKey}.pub`) ? withoutComment(readPublicKey(layout.hostKey)) : undefined
 
 /** Deletes the private half, which is not needed here once the host has its own key. */
-const forgetPrivate = (layout: HostLayout): Promise<void> => rm(layout.hostKey, { force: true })
+const deletePrivateKey = (layout: HostLayout): Promise<void> => rm(layout.hostKey, { force: true })
 
 export function knowHostBy(host: string, layout: HostLayout, keys: readonly string[]): void {
   writeFileAtomically(layout.knownHosts, keys.map(key => `${host} ${withoutComment(key)}\n`).join(''))
@@ -78,18 +78,18 @@ export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'
   hostKeys === 'delivered' || knownKeys(host, layout.host(host)).length > 0
 
 /**
- * Reads the host's self-made key from its console output, which AWS shows to everyone who may see the instance. Does
- * nothing if the key is known already. Throws `ec2-no-host-key`.
+ * Reads the key that the host generated from its console output, which anyone who can describe the instance can read.
+ * Does nothing if the key is already known. Throws `ec2-no-host-key`.
  */
 export async function knowByConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
   if (isKnown(lab, name)) return
   const { clock } = lab.account
   const deadline = clock.now() + limitSeconds * 1000
   for (let pause = firstPause; ; pause = Math.min(pause * 1.5, longestPause)) {
-    const said = await consoleOf(lab.account, id)
-    const key = keyIn(said)
+    const output = await consoleOf(lab.account, id)
+    const key = keyIn(output)
     if (key !== undefined) return knowHostBy(name, lab.layout.host(name), [key])
-    if (clock.now() > deadline) throw noKey(lab, name, id, said)
+    if (clock.now() > deadline) throw missingKeyError(lab, name, id, output)
     const wait = { type: 'wait', host: name, limitSeconds, seconds: 0 } as const
     lab.emit({ ...wait, what: 'its console output at AWS, which has its host key' })
     await clock.sleep(pause * 1000, lab.signal)
@@ -105,16 +105,16 @@ export function keyIn(console: string): string | undefined {
   return Buffer.from(blob, 'base64').length === 51 ? key : undefined
 }
 
-const noKey = (lab: Ec2Lab, host: string, id: string, said: string): AndamioError =>
+const missingKeyError = (lab: Ec2Lab, host: string, id: string, output: string): AndamioError =>
   new AndamioError({
     code: 'ec2-no-host-key',
     message: `No host key in the console output of ${host}`,
     place: `EC2 in ${lab.account.region}, ${id}`,
     cause:
-      said.trim() === ''
+      output.trim() === ''
         ? `AWS has shown no console output for ${limitSeconds / 60} minutes`
         : 'cloud-init has not printed one',
-    stderr: said.trim().split('\n').slice(-12),
+    stderr: output.trim().split('\n').slice(-12),
     next: 'Check that the image has cloud-init and that it prints host keys (keys-to-console). Or leave out `hostKeys`: then each host gets a key from here.',
   })
 
@@ -130,9 +130,8 @@ const path = '/etc/ssh/ssh_host_ed25519_key'
 const next = `${path}.new`
 
 /**
- * A key that the host has made itself. It replaces the one from the user data, which served for the first login and
- * which everyone who may see the instance can read. If the run is killed, the host stays known: by both keys until it
- * shows the new one.
+ * A key generated on the host. It replaces the key for the first login, which anyone with access to the instance's user
+ * data can read. known_hosts has both until sshd serves the new one, in case the run is killed.
  */
 export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeyState> {
   return {
@@ -147,7 +146,7 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
         const known = knownKeys(host, layout)
         return present({
           fingerprint: fingerprint(Buffer.from(key.split(' ')[1] ?? '', 'base64')),
-          delivered: key === deliveredPublic(layout),
+          delivered: key === readDeliveredPublicKey(layout),
           settled: known.length === 1 && known[0] === key,
         })
       },
@@ -160,11 +159,11 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
       return is.state.settled ? [] : [{ attribute: 'known by it alone', before: false, after: true }]
     },
     async apply(on, is) {
-      const there = is.is === 'present' && !is.state.delivered
-      const key = there ? await readKey(on) : await makeKey(on, host, layout)
-      await on.run(shows(key), { what: 'have sshd show the host key' })
+      const hasOwnKey = is.is === 'present' && !is.state.delivered
+      const key = hasOwnKey ? await readKey(on) : await makeKey(on, host, layout)
+      await on.run(reloadAndVerifyScript(key), { what: 'have sshd show the host key' })
       knowHostBy(host, layout, [key])
-      await forgetPrivate(layout)
+      await deletePrivateKey(layout)
     },
   }
 }
@@ -173,7 +172,7 @@ const readKey = async (on: HostWriter): Promise<string> =>
   withoutComment(await on.run(sh`cat ${`${path}.pub`}`, { what: 'read the host key' }))
 
 async function makeKey(on: HostWriter, host: string, layout: HostLayout): Promise<string> {
-  const made = withoutComment(await on.run(makeScript, { what: 'make a host key' }))
+  const made = withoutComment(await on.run(keygenScript, { what: 'make a host key' }))
   knowHostBy(host, layout, [...knownKeys(host, layout), made])
   // Move the public half last: until it is in place the key counts as the old one, and another is made. Sync before and
   // after, so that a power failure cannot leave the host without a key.
@@ -185,13 +184,13 @@ sync -d /etc/ssh`
   return made
 }
 
-const makeScript = sh`umask 077
+const keygenScript = sh`umask 077
 rm -f ${next} ${`${next}.pub`}
 ssh-keygen -q -t ed25519 -N '' -C '' -f ${next}
 cat ${`${next}.pub`}`
 
-/** Checks on the host which key sshd shows. Only then the old one is forgotten. */
-const shows = (key: string): string => sh`wanted=${key}
+/** Verifies that sshd serves the key. Only then is the old one dropped. */
+const reloadAndVerifyScript = (key: string): string => sh`wanted=${key}
 systemctl reload-or-try-restart ssh.service
 tries=0
 until ssh-keyscan -T 2 -t ed25519 127.0.0.1 2>/dev/null | cut -d ' ' -f 2,3 | grep -qxF "$wanted"; do
@@ -214,7 +213,7 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => look(lab, ours(lab, await lab.account.keys.now()))),
+    probe: onOperator(async () => readState(lab, ours(lab, await lab.account.keys.now()))),
     diff(is) {
       if (is.is === 'absent')
         return [{ attribute: 'fingerprint', before: null, after: { late: 'that of the login key' } }]
@@ -240,13 +239,13 @@ export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => look(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayCome(what))),
+    probe: onOperator(async () => readState(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayCome(what))),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]),
     apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
   }
 }
 
-function look(lab: Ec2Lab, keys: readonly SeenKey[], mayCome = false): Answer<KeyPairState> {
+function readState(lab: Ec2Lab, keys: readonly SeenKey[], mayCome = false): Answer<KeyPairState> {
   if (keys.length === 0 && !mayCome) return absent
   const [key] = keys
   return present({
@@ -257,8 +256,8 @@ function look(lab: Ec2Lab, keys: readonly SeenKey[], mayCome = false): Answer<Ke
 }
 
 const remove = async (lab: Ec2Lab, KeyName: string): Promise<unknown> =>
-  lab.account.call('deleteKeyPair', api => api.deleteKeyPair({ KeyName })).catch(unlessGone)
+  lab.account.call('deleteKeyPair', api => api.deleteKeyPair({ KeyName })).catch(ignoreNotFound)
 
-function unlessGone(error: unknown): void {
+function ignoreNotFound(error: unknown): void {
   if (!isService(error, /^InvalidKeyPair\.NotFound$/)) throw error
 }

@@ -12,17 +12,17 @@ import { isService } from './service-error.ts'
  * Canonical's account in the AWS partition of a region, from its guide "Find Ubuntu images on AWS". Account numbers are
  * valid in one partition only.
  */
-const canonicalIn = (region: string): string =>
+const canonicalAccountId = (region: string): string =>
   region.startsWith('cn-') ? '837727238323' : region.startsWith('us-gov-') ? '513442679011' : '099720109477'
 
 /** Graviton types have a `g` after their generation: `t4g`, `c7gn`. The first of them was `a1`. */
 export const architectureOf = (type: string): 'amd64' | 'arm64' =>
   /^(a1\.|[a-z]+\d+[a-z]*g[a-z]*[.-])/.test(type) ? 'arm64' : 'amd64'
 
-/** All types of an inventory have the same one. */
+/** All types in an inventory share one architecture. */
 export const labArchitecture = ({ types }: Ec2Lab) => architectureOf(types[0]?.[0] ?? '')
 
-const inEc2 = { amd64: 'x86_64', arm64: 'arm64' } as const
+const ec2Architectures = { amd64: 'x86_64', arm64: 'arm64' } as const
 
 /**
  * The image of the lab's hosts, found once and kept in a tag. Otherwise every new image would make all hosts outdated.
@@ -72,17 +72,17 @@ async function findNewest(lab: Ec2Lab): Promise<Image> {
   const architecture = labArchitecture(lab)
   const newest = `ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${architecture}-server-*`
   const spec = {
-    Owners: [canonicalIn(account.region)],
+    Owners: [canonicalAccountId(account.region)],
     Filters: [
       { Name: 'name', Values: [newest] },
-      { Name: 'architecture', Values: [inEc2[architecture]] },
+      { Name: 'architecture', Values: [ec2Architectures[architecture]] },
       { Name: 'state', Values: ['available'] },
     ],
   }
   const { Images = [] } = await account.call('describeImages', api => api.describeImages(spec))
   const [latest] = [...Images].sort((one, other) => (other.CreationDate ?? '').localeCompare(one.CreationDate ?? ''))
   if (latest) return latest
-  throw noImage(
+  throw imageError(
     account.region,
     `Canonical has no image called ${newest}`,
     'Name an image of yours as `image` under `ec2` in the inventory. If the account has a list of allowed images (Allowed AMIs), images of others are hidden.',
@@ -99,25 +99,25 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
     })
   const [found] = Images
   if (!found)
-    throw noImage(region, `there is no image ${image}, or it is no longer there`, await anotherImage(lab, image))
-  const architecture = inEc2[labArchitecture(lab)]
+    throw imageError(region, `there is no image ${image}, or it is no longer there`, await adviseOnImage(lab, image))
+  const architecture = ec2Architectures[labArchitecture(lab)]
   if ((found.Architecture ?? architecture) === architecture) return found
   const cause = `${image} is for ${found.Architecture}, and the lab's hosts are ${architecture}`
-  throw noImage(region, cause, await anotherImage(lab, image))
+  throw imageError(region, cause, await adviseOnImage(lab, image))
 }
 
 /**
  * Advice for a missing image. A lab keeps its image when the inventory names none, so the user has to name another one.
  */
-async function anotherImage(lab: Ec2Lab, image: string): Promise<string> {
+async function adviseOnImage(lab: Ec2Lab, image: string): Promise<string> {
   if (pinned(lab, await lab.account.groups.now()) !== image)
     return 'Images have an id for each region: correct `image` under `ec2` in the inventory, or leave it out.'
   const latest = await newestImage(lab).catch(() => undefined)
-  const such = latest?.ImageId === undefined ? '' : `, such as ${latest.ImageId}, the newest Ubuntu 24.04`
-  return `The lab was made from this image. For its new hosts name another one as \`image\` under \`ec2\` in the inventory${such}; those that are there stay as they are.`
+  const suggestion = latest?.ImageId === undefined ? '' : `, such as ${latest.ImageId}, the newest Ubuntu 24.04`
+  return `The lab was made from this image. For its new hosts name another one as \`image\` under \`ec2\` in the inventory${suggestion}; those that are there stay as they are.`
 }
 
-const noImage = (region: string, cause: string, next: string): AndamioError =>
+const imageError = (region: string, cause: string, next: string): AndamioError =>
   new AndamioError({
     code: 'ec2-image-unknown',
     message: 'There is no such image in this region',
@@ -126,18 +126,18 @@ const noImage = (region: string, cause: string, next: string): AndamioError =>
     next,
   })
 
-/** Kinds that answer alike on the first boot of Debian 12, where the answers were recorded, and of Ubuntu 24.04. */
+/** Resource kinds whose first-boot state is the same on Debian 12, where it was recorded, and Ubuntu 24.04. */
 const sameOnUbuntu = ['apt-repository', 'assertion', 'command', 'hostname', 'nfs-export', 'swap']
 
 /**
- * Predicts the answers of an instance that does not exist yet. No answers of Ubuntu's image were recorded: what the
- * image of the local hosts lacks is missing there too, and a few kinds answer alike. The rest (loaded modules, kernel
+ * Predicts probe answers for an instance that does not exist yet. Ubuntu's image was never recorded: whatever the local
+ * hosts' image lacks is absent there too, and a few kinds have the same state. The rest (loaded modules, kernel
  * settings, /etc/hosts) stays unknown until the host exists.
  */
 export function pristineInstance(host: string, kind: string, id: string, ownImage = false): Answer<Json> | undefined {
-  // A new host shows the delivered key and has no expiry timer.
+  // A new host serves the delivered key and has no expiry timer.
   if (kind === 'own-host-key' || isHostEnd(id)) return absent
-  // Nothing is known about an image of the user, and Ubuntu's has this package in a version of its own.
+  // Nothing is known about a custom image, and Ubuntu ships its own version of this package.
   if (ownImage || id === 'open-iscsi') return undefined
   const answer = pristineAnswer(host, kind, id)
   return answer?.is === 'absent' || sameOnUbuntu.includes(kind) ? answer : undefined

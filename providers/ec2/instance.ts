@@ -6,18 +6,18 @@ import { diskTag, isAlive, type SeenInstance } from './seen.ts'
 import { isService } from './service-error.ts'
 import { dropIneligibleTypes } from './student-accounts.ts'
 
-/** Instances of a host that have not ended. Normally there is one. */
+/** A host's instances that are not terminated. Normally one. */
 export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string): readonly SeenInstance[] =>
   ours(lab, seen.filter(isAlive)).filter(one => one.host === host)
 
-/** Instances of exactly this lab, including ended ones; see `mine`. */
+/** A host's instances with this lab's id, even terminated ones; see `mine`. */
 export const mineOf = (
   lab: Pick<Ec2Lab, 'journal'>,
   seen: readonly SeenInstance[],
   host: string,
 ): readonly SeenInstance[] => mine(lab, seen).filter(one => one.host === host)
 
-/** Looks at a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
+/** Probes a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
 export async function lookAt<S>(
   lab: Ec2Lab,
   host: string,
@@ -33,8 +33,8 @@ export async function lookAt<S>(
 }
 
 /**
- * An instance of a host. It exists, and costs money, as soon as AWS has accepted the request, so a run that ends before
- * the instance runs has still made it. `ec2-running` covers that it runs and answers.
+ * A host's instance. It exists, and costs money, as soon as AWS accepts the request, even if the run ends before it
+ * boots. `ec2-running` ensures that it runs and accepts SSH.
  */
 export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefined> {
   return {
@@ -55,31 +55,31 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
       ]
     },
     async apply() {
-      const [there] = alive(lab, await lab.account.instances.now(), spec.name)
-      if (there) return
+      const [existing] = alive(lab, await lab.account.instances.now(), spec.name)
+      if (existing) return
       const made = await launch(lab, spec)
       lab.fresh.add(spec.name)
-      // AWS's answer may lack the tags from the request.
+      // AWS's response may lack the request's tags.
       lab.account.launched({ ...made, host: spec.name, lab: lab.journal.id })
     },
   }
 }
 
-type GoneState = { readonly ids: readonly string[] }
+type RemovalState = { readonly ids: readonly string[] }
 
-const endLimitSeconds = 900
-const terminated = (seen: SeenInstance): boolean => seen.state === 'terminated'
+const terminateLimitSeconds = 900
+const isTerminated = (seen: SeenInstance): boolean => seen.state === 'terminated'
 
 /** Terminates a host's instance and any other instance of the lab with its name. The disk is deleted with it. */
-export function noInstance(lab: Ec2Lab, host: string): Resource<GoneState, undefined> {
+export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, undefined> {
   const { account, journal } = lab
   const what = whatOf(host)
   return {
     kind: 'ec2-instance',
     id: host,
     probe: onOperator(async () => {
-      // Include instances that are shutting down: until they have ended they hold resources that are removed next.
-      const seen = mineOf(lab, await account.instances.now(), host).filter(one => !terminated(one))
+      // Include instances that are shutting down: they still hold resources that are removed next.
+      const seen = mineOf(lab, await account.instances.now(), host).filter(one => !isTerminated(one))
       const ids = seen.map(({ id }) => id)
       return ids.length === 0 && !journal.mayCome(what) ? absent : present({ ids })
     }),
@@ -88,35 +88,35 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<GoneState, undef
         ? []
         : [{ attribute: 'instance', before: is.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     async apply() {
-      const come = await idsOf(lab, host)
-      if (come.length > 0)
+      const ids = await findIdsToTerminate(lab, host)
+      if (ids.length > 0)
         await account
-          .call('terminateInstances', api => api.terminateInstances({ InstanceIds: [...come] }))
+          .call('terminateInstances', api => api.terminateInstances({ InstanceIds: [...ids] }))
           .catch(error => {
-            throw isService(error, 'OperationNotPermitted') ? protectedFromUs(lab, host, error.said) : error
+            throw isService(error, 'OperationNotPermitted') ? terminationProtected(lab, host, error.said) : error
           })
-      const gone = (seen: readonly SeenInstance[]) => (mineOf(lab, seen, host).every(terminated) ? true : undefined)
-      const wait = { who: host, what: 'its instance to end', limitSeconds: endLimitSeconds }
-      if (!(await account.poll(account.instances, gone, wait))) throw stays(lab, host)
+      const gone = (seen: readonly SeenInstance[]) => (mineOf(lab, seen, host).every(isTerminated) ? true : undefined)
+      const wait = { who: host, what: 'its instance to end', limitSeconds: terminateLimitSeconds }
+      if (!(await account.poll(account.instances, gone, wait))) throw terminationTimedOut(lab, host)
       journal.settled(what)
     },
   }
 }
 
 /** Ids to terminate. Waits for an instance that was requested and is not listed yet: it would outlive the lab. */
-async function idsOf(lab: Ec2Lab, host: string): Promise<readonly string[]> {
+async function findIdsToTerminate(lab: Ec2Lab, host: string): Promise<readonly string[]> {
   const { account, journal } = lab
-  const here = (seen: readonly SeenInstance[]) => {
-    const left = mineOf(lab, seen, host).filter(one => !terminated(one))
+  const findIds = (seen: readonly SeenInstance[]) => {
+    const left = mineOf(lab, seen, host).filter(one => !isTerminated(one))
     const ids = left.filter(isAlive).map(({ id }) => id)
-    const ending = left.length > ids.length
-    return ids.length > 0 || ending ? ids : undefined
+    const isTerminating = left.length > ids.length
+    return ids.length > 0 || isTerminating ? ids : undefined
   }
   const wait = { who: host, what: 'the instance that was asked for', limitSeconds: journal.secondsLeft(whatOf(host)) }
-  return (await account.poll(account.instances, here, wait)) ?? []
+  return (await account.poll(account.instances, findIds, wait)) ?? []
 }
 
-const protectedFromUs = (lab: Ec2Lab, host: string, cause: string): AndamioError =>
+const terminationProtected = (lab: Ec2Lab, host: string, cause: string): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-stays',
     message: `The instance of ${host} is protected against termination`,
@@ -125,10 +125,10 @@ const protectedFromUs = (lab: Ec2Lab, host: string, cause: string): AndamioError
     next: 'Remove the protection (in the AWS console: Actions, Instance settings), then run the same command again.',
   })
 
-const stays = (lab: Ec2Lab, host: string): AndamioError =>
+const terminationTimedOut = (lab: Ec2Lab, host: string): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-stays',
-    message: `The instance of ${host} has not ended within ${endLimitSeconds / 60} minutes`,
+    message: `The instance of ${host} has not ended within ${terminateLimitSeconds / 60} minutes`,
     place: `EC2 in ${lab.account.region}`,
     next: 'Check in the AWS console why it does not end, then run the same command again.',
   })
@@ -142,17 +142,21 @@ export async function inventoryDifferences(
   specs: readonly HostSpec[],
   up: string,
 ): Promise<readonly string[]> {
-  const there = mine(lab, await lab.account.instances.now()).filter(isAlive)
+  const existing = mine(lab, await lab.account.instances.now()).filter(isAlive)
   const where = `--region ${lab.account.region}`
   return specs.flatMap(spec => {
-    const seen = there.find(({ host }) => host === spec.name)
+    const seen = existing.find(({ host }) => host === spec.name)
     return seen
-      ? [...typeOf(spec, seen, where, up), ...diskOf(spec, seen, where), ...zoneOf(spec, seen, where, up)]
+      ? [
+          ...describeTypeDrift(spec, seen, where, up),
+          ...describeDiskDrift(spec, seen, where),
+          ...describeZoneDrift(spec, seen, where, up),
+        ]
       : []
   })
 }
 
-function typeOf({ name, type, otherTypes }: HostSpec, seen: SeenInstance, where: string, up: string) {
+function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: SeenInstance, where: string, up: string) {
   if ([type, ...otherTypes].includes(seen.type)) return []
   return [
     `${name} stays ${seen.type}; the inventory says ${type}. To change it, with its disk kept: ` +
@@ -161,11 +165,11 @@ function typeOf({ name, type, otherTypes }: HostSpec, seen: SeenInstance, where:
   ]
 }
 
-/** Compares with the tag from its creation. Hosts made by earlier versions have none. */
-function diskOf({ name, disk }: HostSpec, { id, disk: was, volume }: SeenInstance, where: string) {
-  if (was === undefined || was === disk) return []
-  const says = `${name} has the disk of ${was} GiB that it was made with; the inventory says ${disk}.`
-  if (disk < was) return [`${says} Disks cannot shrink: correct the inventory, or recreate the host.`]
+/** Compares with the tag set at launch. Hosts from earlier releases have none. */
+function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: SeenInstance, where: string) {
+  if (createdSize === undefined || createdSize === disk) return []
+  const says = `${name} has the disk of ${createdSize} GiB that it was made with; the inventory says ${disk}.`
+  if (disk < createdSize) return [`${says} Disks cannot shrink: correct the inventory, or recreate the host.`]
   return [
     `${says} To enlarge it: aws ec2 modify-volume ${where} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +
       `aws ec2 create-tags ${where} --resources ${id} --tags Key=${diskTag},Value=${disk} - and on the host, as root: ` +
@@ -173,7 +177,7 @@ function diskOf({ name, disk }: HostSpec, { id, disk: was, volume }: SeenInstanc
   ]
 }
 
-function zoneOf({ name, zones }: HostSpec, { id, zone }: SeenInstance, where: string, up: string) {
+function describeZoneDrift({ name, zones }: HostSpec, { id, zone }: SeenInstance, where: string, up: string) {
   if (zone === undefined || zones.length === 0 || zones.includes(zone)) return []
   return [
     `${name} stays in ${zone}; the inventory says ${zones.join(', ')}. Hosts cannot move: to recreate it there, ` +

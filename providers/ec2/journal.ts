@@ -11,18 +11,18 @@ interface Pending {
   readonly since: number
   /** Makes the request idempotent at AWS. */
   readonly nonce: string
-  /** Index into the places and types that the inventory allows. */
+  /** Index into the placements (zone and type) that the inventory allows. */
   readonly attempt: number
   /** Zone of a requested instance, if the request named one. */
   readonly zone?: string | undefined
 }
 
-interface Written {
+interface JournalFile {
   readonly id: string
   readonly pending: Readonly<Record<string, Pending>>
 }
 
-/** A requested thing appears within five minutes, or was not made. */
+/** EC2 lists a new resource within five minutes, or never. */
 export const visibilitySeconds = 330
 
 /**
@@ -52,13 +52,13 @@ export class Journal {
     return this.#read()?.pending[what]
   }
 
-  /** Requested things that may still appear. */
+  /** Requested resources that may still appear. */
   get awaited(): readonly string[] {
     const { pending } = this.#read() ?? { pending: {} }
     return Object.keys(pending).filter(what => this.mayCome(what))
   }
 
-  /** Whether a requested thing may still appear. */
+  /** Whether a requested resource may still appear. */
   mayCome(what: string): boolean {
     return this.secondsLeft(what) > 0
   }
@@ -70,43 +70,43 @@ export class Journal {
 
   /** Repeats an earlier request whose result was not seen, or starts a new one. */
   ask(what: string): Pending {
-    return this.#keep(what, { ...(this.pending(what) ?? this.#fresh()), at: this.#clock.now() })
+    return this.#save(what, { ...(this.pending(what) ?? this.#newRequest()), at: this.#clock.now() })
   }
 
   /** Starts a new request, because the earlier one has certainly failed. */
   askNew(what: string): Pending {
-    return this.#keep(what, this.#fresh())
+    return this.#save(what, this.#newRequest())
   }
 
   next(what: string, attempt: number, zone?: string): Pending {
-    return this.#keep(what, { ...(this.pending(what) ?? this.#fresh()), attempt, zone, at: this.#clock.now() })
+    return this.#save(what, { ...(this.pending(what) ?? this.#newRequest()), attempt, zone, at: this.#clock.now() })
   }
 
   /** Removes a request whose result was seen or that was refused. */
   settled(what: string): void {
-    const written = this.#read()
-    if (!written?.pending[what]) return
-    const { [what]: _, ...pending } = written.pending
-    this.#write({ ...written, pending })
+    const contents = this.#read()
+    if (!contents?.pending[what]) return
+    const { [what]: _, ...pending } = contents.pending
+    this.#write({ ...contents, pending })
   }
 
-  #fresh(): Pending {
+  #newRequest(): Pending {
     const now = this.#clock.now()
     return { at: now, since: now, nonce: randomBytes(8).toString('hex'), attempt: 0 }
   }
 
-  #keep(what: string, pending: Pending): Pending {
-    const written = this.#read()
-    if (!written) throw new Error(`${what} is asked for before the lab has an id`)
-    this.#write({ ...written, pending: { ...written.pending, [what]: pending } })
+  #save(what: string, pending: Pending): Pending {
+    const contents = this.#read()
+    if (!contents) throw new Error(`${what} is asked for before the lab has an id`)
+    this.#write({ ...contents, pending: { ...contents.pending, [what]: pending } })
     return pending
   }
 
-  #read(): Written | undefined {
-    return readJson<Written>(this.file)
+  #read(): JournalFile | undefined {
+    return readJson<JournalFile>(this.file)
   }
 
-  #write(written: Written): void {
-    writeFileAtomically(this.file, `${JSON.stringify(written, undefined, 2)}\n`)
+  #write(contents: JournalFile): void {
+    writeFileAtomically(this.file, `${JSON.stringify(contents, undefined, 2)}\n`)
   }
 }

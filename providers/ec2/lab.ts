@@ -25,7 +25,7 @@ export interface Ec2Lab {
   /** Sends a request once per run; later callers get the same answer. */
   once<T>(what: string, ask: () => Promise<T>): Promise<T>
   readonly network: NetworkSpec
-  /** Id of the hosts' network. */
+  /** Id of the hosts' VPC. */
   vpc(): Promise<string>
   /** Zone for the first subnet of the lab's own network; undefined: AWS chooses. */
   zone(): Promise<string | undefined>
@@ -43,7 +43,7 @@ export interface Ec2Lab {
   readonly image?: string | undefined
   readonly login: Login
   readonly hostKeys: 'delivered' | 'console'
-  /** Waits for the first answer of a host's SSH server; false after the limit. */
+  /** Waits until a host's SSH server responds; false on timeout. */
   answers(host: string, endpoint: SshEndpoint, limitSeconds: number, signal?: AbortSignal): Promise<boolean>
 }
 
@@ -56,9 +56,9 @@ export interface Login {
 interface NetworkSpec {
   readonly vpc?: string | undefined
   readonly subnet?: string | undefined
-  /** Address range of the lab's own network and its first subnet: IPv4, such as 10.60.0.0/24. */
+  /** IPv4 CIDR block of the lab's own VPC and its first subnet, such as 10.60.0.0/24. */
   readonly own?: string | undefined
-  /** From the inventory. That subnet is in the first. */
+  /** From the inventory. The first subnet is in the first zone. */
   readonly zones: readonly string[]
 }
 
@@ -68,7 +68,7 @@ export interface Identity {
   readonly journal: Pick<Journal, 'id'>
 }
 
-/** Tags for everything that is made for a lab. The lab must have an id. */
+/** Tags for every resource of a lab. The lab must have an id. */
 export function marks({ name, journal }: Identity, more: Tags = {}): Tags {
   const { id } = journal
   if (id === undefined) throw new Error(`lab ${name} has no id yet`)
@@ -79,14 +79,14 @@ export function marks({ name, journal }: Identity, more: Tags = {}): Tags {
 export const prefix = ({ name, journal }: Identity): string => `andamio-${name}-${journal.id}`
 
 /**
- * Explains why something is not ours to change: it belongs to another lab of this name, or someone has set our tag by
- * hand. Undefined if all is ours.
+ * Explains why a resource must not be changed: it belongs to another lab of this name, or someone set our tag by hand.
+ * Undefined if all are ours.
  */
 export function foreign(
   { name, journal, account }: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
-  things: readonly Marked[],
+  resources: readonly Marked[],
 ): string | undefined {
-  const other = things.find(({ lab }) => lab === undefined || lab !== journal.id)
+  const other = resources.find(({ lab }) => lab === undefined || lab !== journal.id)
   if (!other) return undefined
   if (other.lab === undefined)
     return (
@@ -98,23 +98,23 @@ export function foreign(
 }
 
 /**
- * Returns the things of this lab. Throws if one belongs to another lab: the resource then answers `unknown`, and
- * nothing is changed.
+ * Returns the resources unchanged. Throws if one belongs to another lab: the probe then reports `unknown`, and nothing
+ * is changed.
  */
 export function ours<T extends Marked>(
   lab: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
-  things: readonly T[],
+  resources: readonly T[],
 ): readonly T[] {
-  const why = foreign(lab, things)
+  const why = foreign(lab, resources)
   if (why !== undefined) throw new Error(why)
-  return things
+  return resources
 }
 
-/** Things with this lab's id. Only these are ever removed; things that only have its name stay. */
+/** Resources with this lab's id. Only these are removed; a matching name is not enough. */
 export const mine = <T extends Marked>(
   { journal: { id } }: Pick<Ec2Lab, 'journal'>,
-  things: readonly T[],
-): readonly T[] => (id === undefined ? [] : things.filter(({ lab }) => lab === id))
+  resources: readonly T[],
+): readonly T[] => (id === undefined ? [] : resources.filter(({ lab }) => lab === id))
 
 /**
  * The id that distinguishes this lab from others of its name in the same account. None is chosen while the name is
@@ -123,23 +123,23 @@ export const mine = <T extends Marked>(
 export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
   kind: 'ec2-lab-id',
   id: lab.name,
-  probe: onOperator(() => look(lab)),
+  probe: onOperator(() => readState(lab)),
   diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'chosen at creation' } }]),
   apply: async () => lab.journal.begin(),
 })
 
-/** What carries the lab's name in this account and region, whatever its id. */
+/** Resources tagged with the lab's name in this account and region, with any id. */
 export async function listNamed({ account, network }: Ec2Lab): Promise<readonly Marked[]> {
-  const things = await Promise.all([
+  const resources = await Promise.all([
     account.instances.now().then(seen => seen.filter(isAlive)),
     account.groups.now(),
     account.keys.now(),
     network.own === undefined ? [] : account.network.vpcs.now(),
   ])
-  return things.flat()
+  return resources.flat()
 }
 
-async function look(lab: Ec2Lab): Promise<Answer<string>> {
+async function readState(lab: Ec2Lab): Promise<Answer<string>> {
   if (lab.journal.id !== undefined) return present(lab.journal.id)
   const why = foreign(lab, await listNamed(lab))
   return why === undefined ? absent : unknown(why)
@@ -158,16 +158,16 @@ export async function findNameConflict(
     account.groups.now(),
     account.keys.now(),
   ])
-  const things = [...instances.filter(isAlive), ...groups, ...keys]
-  // Things without a lab id belong to no lab.
-  const theirs = things.find(one => one.lab !== undefined && one.lab !== journal.id)
-  if (theirs === undefined || mine(lab, things).length > 0) return undefined
+  const resources = [...instances.filter(isAlive), ...groups, ...keys]
+  // Resources without a lab id belong to no lab.
+  const conflict = resources.find(one => one.lab !== undefined && one.lab !== journal.id)
+  if (conflict === undefined || mine(lab, resources).length > 0) return undefined
   const known = journal.id === undefined ? 'knows none of this name' : `knows ${journal.id}, of which nothing is there`
   return {
     code: 'lab-name-taken',
     message: `The account has a lab ${name} in ${account.region}, which was not made from this state folder`,
-    place: `EC2 in ${account.region}, ${theirs.id}`,
-    cause: `${theirs.id} carries ${idTag}=${theirs.lab}, and ${journal.file} ${known}`,
+    place: `EC2 in ${account.region}, ${conflict.id}`,
+    cause: `${conflict.id} carries ${idTag}=${conflict.lab}, and ${journal.file} ${known}`,
     next:
       'Run the same command where the other was made (another user, another XDG_STATE_HOME), or give this lab another ' +
       `name in its inventory. ${orphanAdvice}`,
@@ -175,8 +175,8 @@ export async function findNameConflict(
 }
 
 /**
- * Makes something that must exist only once, and records the request first. `already` is EC2's error code if it exists:
- * from an earlier run, and not listed yet. Without that code, each request would make another one.
+ * Creates a resource that must exist only once, journalling the request first. `already` is EC2's error code for a
+ * duplicate (created by an earlier run, not listed yet). Without one, each request would create another.
  */
 export async function make(
   { account, journal }: Ec2Lab,
@@ -189,7 +189,7 @@ export async function make(
     await account.call(
       call,
       api => {
-        // Update the time with every attempt: what is sent late appears late.
+        // Refresh the timestamp on each attempt: a late request is listed late.
         journal.ask(what)
         return send(api)
       },
@@ -197,13 +197,13 @@ export async function make(
     )
   } catch (error) {
     if (already !== undefined && isService(error, already)) return
-    // If AWS refuses, nothing was made. Without an answer, something may have been.
+    // After a refusal nothing was created. Without a response, that is unknown.
     if (error instanceof ServiceError && error.answered) journal.settled(what)
     throw error
   }
 }
 
-/** Waits until EC2 lists what was made, which may take a while. Throws `ec2-not-shown`. */
+/** Waits until EC2 lists a change (eventual consistency). Throws `ec2-not-shown`. */
 export async function mustShow<S>(
   lab: Ec2Lab,
   reading: Reading<S>,

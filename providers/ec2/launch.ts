@@ -23,8 +23,8 @@ import { isIneligible, isService, ServiceError } from './service-error.ts'
 interface FirstBoot {
   readonly host: string
   /**
-   * The host's own key, made here, so that its first answer can be verified. Otherwise the host makes one and prints
-   * it.
+   * A host key generated here, so that the first connection can be verified. Without it, the host generates one and
+   * prints it.
    */
   readonly hostKey?: { readonly private: string; readonly public: string } | undefined
   /** When the host shuts itself down: ISO 8601. */
@@ -64,52 +64,52 @@ export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance>
   const { journal } = lab
   const what = whatOf(spec.name)
   const layout = lab.layout.host(spec.name)
-  // A request whose result can no longer appear was not carried out: its token is unused.
+  // If a request was not listed in time, AWS never ran it: its token is unused.
   const delivered = lab.hostKeys === 'delivered'
   for (let fresh = !journal.mayCome(what) || (delivered && !deliveredKey(layout)); ; fresh = true) {
-    // The key belongs to the generation too, and is made first: requests with the same token must be identical.
+    // A new token gets a new key, created first: requests with the same token must be identical.
     if (fresh && delivered) deliverNewKey(spec.name, layout)
     if (fresh && !delivered) knowHostBy(spec.name, layout, [])
     const first = fresh ? journal.askNew(what) : journal.ask(what)
-    const instance = await firstWithRoom(lab, spec, await ingredientsOf(lab, spec, first.since), first.attempt)
-    // The instance of an earlier request has ended since: the host needs a new generation.
+    const instance = await tryPlacements(lab, spec, await gatherInputs(lab, spec, first.since), first.attempt)
+    // The instance from an earlier request was terminated: retry with a new token.
     if (instance && !isGone(instance)) return instance
-    if (fresh) throw ended(lab, spec, instance)
+    if (fresh) throw terminatedAtLaunch(lab, spec, instance)
   }
 }
 
-async function firstWithRoom(
+async function tryPlacements(
   lab: Ec2Lab,
   spec: HostSpec,
-  ingredients: Omit<Ingredients, 'subnet'>,
+  inputs: Omit<LaunchInputs, 'subnet'>,
   from: number,
 ): Promise<SeenInstance | undefined> {
   const { journal, account, network } = lab
   const what = whatOf(spec.name)
   const zones = lab.zonesOf.get(spec.name)
-  const places = zones ? spreadPlacements(spec, zones) : placements(spec, network)
+  const candidates = zones ? spreadPlacements(spec, zones) : placements(spec, network)
   // The inventory may have changed and allow fewer placements than last time.
-  for (let attempt = from < places.length ? from : 0; ; attempt++) {
-    const place = places[attempt] as Placement
+  for (let attempt = from < candidates.length ? from : 0; ; attempt++) {
+    const place = candidates[attempt] as Placement
     const subnet = network.own === undefined ? network.subnet : await ownSubnet(lab, zones && place.zone)
     const record = () => journal.next(what, attempt, place.zone)
     const { nonce } = record()
     const ClientToken = tokenOf(prefix(lab), spec.name, nonce, attempt)
-    const request = { ...instanceRequest(lab, spec, { ...ingredients, subnet }), ...placed(place), ClientToken }
+    const request = { ...instanceRequest(lab, spec, { ...inputs, subnet }), ...placed(place), ClientToken }
     try {
-      return await run(lab, request, record)
+      return await runInstance(lab, request, record)
     } catch (error) {
-      if (isService(error, 'IdempotentParameterMismatch')) return await launchedBefore(lab, spec.name, ClientToken)
-      if (isService(error, 'IdempotentInstanceTerminated')) return await endedBefore(lab, ClientToken)
+      if (isService(error, 'IdempotentParameterMismatch')) return await findLaunchedByToken(lab, spec.name, ClientToken)
+      if (isService(error, 'IdempotentInstanceTerminated')) return await findTerminatedByToken(lab, ClientToken)
       const why = notHere(error, place)
-      if (why !== undefined && attempt + 1 < places.length) {
-        const text = `${spec.name}: ${why}; trying ${describePlacement(places[attempt + 1] as Placement)}`
+      if (why !== undefined && attempt + 1 < candidates.length) {
+        const text = `${spec.name}: ${why}; trying ${describePlacement(candidates[attempt + 1] as Placement)}`
         lab.emit({ type: 'notice', level: 'warning', text })
         continue
       }
-      // If AWS refuses, nothing was made. Without an answer, something may have been.
+      // After a refusal nothing was created. Without a response, that is unknown.
       if (error instanceof ServiceError && error.answered) journal.settled(what)
-      throw zones && zones.length > 1 ? error : inItsZone(lab, error)
+      throw zones && zones.length > 1 ? error : addSubnetAdvice(lab, error)
     } finally {
       account.instances.outdated()
     }
@@ -130,7 +130,7 @@ export function notHere(error: unknown, place: Placement): string | undefined {
 }
 
 /** The same error with advice for hosts that share one subnet: they cannot move to another zone. */
-function inItsZone({ account: { region }, network }: Ec2Lab, error: unknown): unknown {
+function addSubnetAdvice({ account: { region }, network }: Ec2Lab, error: unknown): unknown {
   if ((network.subnet ?? network.own) === undefined || !(error instanceof ServiceError)) return error
   const { failure } = error
   const offers = `aws ec2 describe-instance-type-offerings --region ${region} --location-type availability-zone`
@@ -147,37 +147,37 @@ export const placed = ({ type, zone }: Placement): Partial<RunInstancesRequest> 
   ...(zone ? { Placement: { AvailabilityZone: zone } } : {}),
 })
 
-async function run(
+async function runInstance(
   lab: Ec2Lab,
   request: RunInstancesRequest,
-  asking: () => unknown,
+  recordAttempt: () => unknown,
 ): Promise<SeenInstance | undefined> {
   const { Instances = [] } = await lab.account.call('runInstances', api => {
-    // Update the time with every attempt: what is sent late appears late.
-    asking()
+    // Refresh the timestamp on each attempt: a late request is listed late.
+    recordAttempt()
     return api.runInstances(request)
   })
   return Instances[0] && seenInstance(Instances[0])
 }
 
 /** Finds the instance whose token was used with other parameters: a killed run launched it before these changed. */
-async function launchedBefore(lab: Ec2Lab, host: string, token: string): Promise<SeenInstance | undefined> {
+async function findLaunchedByToken(lab: Ec2Lab, host: string, token: string): Promise<SeenInstance | undefined> {
   const wait = { who: host, what: 'an instance that was asked for before', limitSeconds: visibilitySeconds }
   return lab.account.poll(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
 }
 
 /** Returns the instance of a token as terminated, because EC2's list may still show an older state. */
-async function endedBefore({ account }: Ec2Lab, token: string): Promise<SeenInstance | undefined> {
+async function findTerminatedByToken({ account }: Ec2Lab, token: string): Promise<SeenInstance | undefined> {
   const seen = (await account.instances.now()).find(instance => instance.token === token)
   return seen && { ...seen, state: 'terminated' }
 }
 
-async function ingredientsOf(lab: Ec2Lab, spec: HostSpec, since: number): Promise<Omit<Ingredients, 'subnet'>> {
+async function gatherInputs(lab: Ec2Lab, spec: HostSpec, since: number): Promise<Omit<LaunchInputs, 'subnet'>> {
   const { account, layout } = lab
   const idsIn = (seen: readonly SeenGroup[]) =>
     spec.groups.flatMap(group => seen.find(known => known.group === group)?.id ?? [])
-  const whole = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
-  await mustShow(lab, account.groups, whole, 'security groups')
+  const hasAllGroups = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
+  await mustShow(lab, account.groups, hasAllGroups, 'security groups')
   const seen = ours(lab, await account.groups.now())
   const image = pinned(lab, seen)
   if (image === undefined) throw new Error('no image is pinned for the lab')
@@ -186,8 +186,8 @@ async function ingredientsOf(lab: Ec2Lab, spec: HostSpec, since: number): Promis
   return { image: await imageOf(lab, image), groups: idsIn(seen), keyPair: prefix(lab), hostKey, since }
 }
 
-/** Things that an instance depends on. Missing ones do not exist yet; then only a dry run is possible. */
-interface Ingredients {
+/** What an instance depends on. If any does not exist yet, only a dry run is possible. */
+interface LaunchInputs {
   readonly image: Image
   /** Security groups, by id. */
   readonly groups: readonly string[]
@@ -205,7 +205,7 @@ interface Ingredients {
 export function instanceRequest(
   lab: Identity,
   spec: HostSpec,
-  { image, groups, subnet, keyPair, hostKey, since }: Ingredients,
+  { image, groups, subnet, keyPair, hostKey, since }: LaunchInputs,
 ): RunInstancesRequest {
   const expires = spec.expiry && expiryFrom(since, spec.expiry.hours)
   const data = userData({ host: spec.name, hostKey, expires })
@@ -238,16 +238,16 @@ export function instanceRequest(
   }
 }
 
-/** In a subnet of the user, the request decides about the public address, not the subnet's default. */
+/** In an explicit subnet, the request overrides the subnet's public IP default. */
 function networkOf(subnet: string | undefined, ids: string[], publicAddress: boolean): Partial<RunInstancesRequest> {
-  // Without any, AWS uses the network's default group.
+  // With none, AWS uses the VPC's default security group.
   const groups = ids.length > 0 ? ids : undefined
   if (subnet === undefined) return groups ? { SecurityGroupIds: groups } : {}
-  const card = { DeviceIndex: 0, SubnetId: subnet, AssociatePublicIpAddress: publicAddress }
-  return { NetworkInterfaces: [{ ...card, ...(groups ? { Groups: groups } : {}) }] }
+  const nic = { DeviceIndex: 0, SubnetId: subnet, AssociatePublicIpAddress: publicAddress }
+  return { NetworkInterfaces: [{ ...nic, ...(groups ? { Groups: groups } : {}) }] }
 }
 
-const ended = (lab: Ec2Lab, { name }: HostSpec, instance: SeenInstance | undefined): AndamioError =>
+const terminatedAtLaunch = (lab: Ec2Lab, { name }: HostSpec, instance: SeenInstance | undefined): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-ended',
     message: `The instance of ${name} ended as soon as it was made`,
@@ -264,7 +264,7 @@ export interface HostSpec {
   readonly otherTypes: readonly string[]
   /** Zones to try, in this order; empty: AWS chooses. */
   readonly zones: readonly string[]
-  /** The group of several hosts with which it is spread over zones. */
+  /** The group whose hosts, including this one, are spread over zones. */
   readonly spread?: string | undefined
   /** GiB. */
   readonly disk: number
@@ -294,11 +294,11 @@ export function placements({ type, otherTypes, zones }: HostSpec, network: Ec2La
 const spreadPlacements = ({ type, otherTypes }: HostSpec, zones: readonly string[]): readonly Placement[] =>
   zones.flatMap(zone => [type, ...otherTypes].map(type => ({ type, zone })))
 
-const defaultSize = 20
+const defaultDiskGib = 20
 
 /** Converts `20G` or `20480M` to whole GiB. */
 export function gibibytes(disk: string | undefined): number {
-  if (disk === undefined) return defaultSize
+  if (disk === undefined) return defaultDiskGib
   const size = Number(disk.slice(0, -1))
   return disk.endsWith('G') ? size : Math.ceil(size / 1024)
 }

@@ -15,8 +15,8 @@ import type { HostSpec } from './launch.ts'
 import { isAlive, type SeenInstance } from './seen.ts'
 
 /**
- * Login for the lab's hosts. Jump hosts are logged in to as ssh does it, with the operator's own configuration and
- * keys. Without a configured user the local user is taken, never the user of the lab's hosts.
+ * Login for the lab's hosts. Jump hosts use the operator's own ssh configuration and keys. Their user defaults to the
+ * local user, never to the user of the lab's hosts.
  */
 export function loginOf(user: string, jump: readonly string[] = []): Login {
   if (jump.length === 0) return { user, jump: [] }
@@ -28,7 +28,7 @@ export function loginOf(user: string, jump: readonly string[] = []): Login {
   }
 }
 
-/** Waits for the first answer of a host's SSH server, through its jump hosts. Returns false after the limit. */
+/** Waits until a host's SSH server responds, through its jump hosts. Returns false on timeout. */
 export async function answers(
   host: string,
   endpoint: SshEndpoint,
@@ -47,14 +47,14 @@ export async function answers(
   }
 }
 
-/** State of the hosts, as the account shows it. */
+/** State of the hosts, as EC2 lists them. */
 export function findHosts(
   lab: Ec2Lab,
   hosts: readonly string[],
   seen: readonly SeenInstance[],
 ): ReadonlyMap<string, Found> {
-  const there = seen.filter(isAlive)
-  return new Map(hosts.map(host => [host, findHost(lab, host, mineOf(lab, there, host))]))
+  const alive = seen.filter(isAlive)
+  return new Map(hosts.map(host => [host, findHost(lab, host, mineOf(lab, alive, host))]))
 }
 
 function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {
@@ -73,14 +73,14 @@ export function endpointTo(
   host: string,
   { address, publicAddress }: SeenInstance,
 ): SshEndpoint | undefined {
-  const reached = login.jump.length > 0 ? address : (publicAddress ?? address)
-  if (reached === undefined) return undefined
-  return labEndpoint(host, layout.host(host), reached, { ...login, identityFiles: [layout.loginKey] })
+  const target = login.jump.length > 0 ? address : (publicAddress ?? address)
+  if (target === undefined) return undefined
+  return labEndpoint(host, layout.host(host), target, { ...login, identityFiles: [layout.loginKey] })
 }
 
-const answerSeconds = 300
+const sshLimitSeconds = 300
 
-/** Waits for the first answer of a host's SSH server. Throws `ec2-host-silent` with the end of its console output. */
+/** Waits until a host's SSH server responds. Throws `ec2-host-silent` with the tail of its console output. */
 export async function firstAnswer(lab: Ec2Lab, { name }: HostSpec, id: string): Promise<void> {
   const seen = (await lab.account.instances.now()).find(instance => instance.id === id)
   const endpoint = seen && endpointTo(lab, name, seen)
@@ -89,17 +89,17 @@ export async function firstAnswer(lab: Ec2Lab, { name }: HostSpec, id: string): 
     type: 'wait',
     host: name,
     what: 'the first answer of its SSH server',
-    limitSeconds: answerSeconds,
+    limitSeconds: sshLimitSeconds,
     seconds: 0,
   })
-  if (await lab.answers(name, endpoint, answerSeconds, lab.signal)) return
+  if (await lab.answers(name, endpoint, sshLimitSeconds, lab.signal)) return
   const { address, port, jump } = endpoint
-  const way = jump.map(hop => `, through ${hop.address}`).join('')
+  const via = jump.map(hop => `, through ${hop.address}`).join('')
   throw new AndamioError({
     code: 'ec2-host-silent',
     message: `Instance ${id} of ${name} runs, but its SSH server does not answer`,
-    place: `${address}:${port}${way}`,
-    cause: `no answer within ${answerSeconds} s; SSH is open for ${(await lab.networks()).operators}`,
+    place: `${address}:${port}${via}`,
+    cause: `no answer within ${sshLimitSeconds} s; SSH is open for ${(await lab.networks()).operators}`,
     stderr: (await consoleOf(lab.account, id)).trim().split('\n').slice(-12),
     next: 'Check that the public address of this machine is in that network (`operators` under `ec2`) and that the subnet has a route to the internet; then run the same command again.',
   })

@@ -38,11 +38,11 @@ export function problemOfNetwork(
 ): { readonly message: string; readonly hint: string } | undefined {
   const [address = '', length = ''] = network.split('/')
   const prefix = Number(length)
-  const meant = networkOf(network)
-  if (meant !== network)
+  const canonical = networkOf(network)
+  if (canonical !== network)
     return {
       message: `${network} is an address, not a network`,
-      hint: `write ${address}/32 for this address, or ${meant} for its network`,
+      hint: `write ${address}/32 for this address, or ${canonical} for its network`,
     }
   if (prefix >= widestPrefix || openToTheWorld) return undefined
   return {
@@ -51,23 +51,23 @@ export function problemOfNetwork(
   }
 }
 
-interface Form {
+interface Format {
   readonly pattern: RegExp
   readonly what: string
 }
 
-const forms = {
-  // Check only the form: AWS adds regions and whole partitions (eusc-de-east-1) over time.
+const formats = {
+  // Check only the format: AWS adds regions and partitions (eusc-de-east-1) over time.
   region: { pattern: /^[a-z]{2,}(-[a-z]+)+-\d+$/, what: 'a region of AWS such as eu-west-1' },
   image: { pattern: /^ami-[0-9a-f]{8,17}$/, what: 'the id of an image such as ami-0123456789abcdef0' },
   vpc: { pattern: /^vpc-[0-9a-f]{8,17}$/, what: 'the id of a network such as vpc-0123456789abcdef0' },
   subnet: { pattern: /^subnet-[0-9a-f]{8,17}$/, what: 'the id of a subnet such as subnet-0123456789abcdef0' },
-} as const satisfies Record<string, Form>
+} as const satisfies Record<string, Format>
 
-const typeForm = /^[a-z][a-z0-9-]*\.(nano|micro|small|medium|large|\d*xlarge|metal(-\d+xl)?)$/
+const typeFormat = /^[a-z][a-z0-9-]*\.(nano|micro|small|medium|large|\d*xlarge|metal(-\d+xl)?)$/
 
 /** Part of a zone's name after the region: `a`, for a Local Zone `-lax-1a`, for a Wavelength Zone `-wl1-bos-wlz-1`. */
-const zoneForm = /^([a-z]|(-[a-z0-9]+){2,})$/
+const zoneFormat = /^([a-z]|(-[a-z0-9]+){2,})$/
 
 /** Limits of a gp3 disk in GiB: the lower one is the size of the image, the upper one is from CreateVolume. */
 const disk = { least: 8, most: 65536 }
@@ -76,61 +76,61 @@ const disk = { least: 8, most: 65536 }
 export function ec2Needs(lab: LabHosts, refuse: RefuseHost): void {
   if (lab.provider !== 'ec2') return
   const settings = lab.settings as SettingsOf<'ec2'>
-  const setting = (field: string, message: string, hint: string) => refuse(undefined, message, hint, field)
+  const refuseSetting = (field: string, message: string, hint: string) => refuse(undefined, message, hint, field)
   const { region } = settings
-  if (region === undefined) setting('region', 'is missing', 'say where: ec2: { region: eu-west-1 }')
-  // Other types of value are refused by the general check of fields.
+  if (region === undefined) refuseSetting('region', 'is missing', 'say where: ec2: { region: eu-west-1 }')
+  // The schema check rejects values that are not strings.
   if (typeof region !== 'string') return
-  for (const [field, { pattern, what }] of Object.entries(forms)) {
-    const value = settings[field as keyof typeof forms]
+  for (const [field, { pattern, what }] of Object.entries(formats)) {
+    const value = settings[field as keyof typeof formats]
     if (typeof value === 'string' && !pattern.test(value))
-      setting(field, `expected ${what}, got "${value}"`, 'see the console')
+      refuseSetting(field, `expected ${what}, got "${value}"`, 'see the console')
   }
   for (const zone of Array.isArray(settings.zones) ? settings.zones : [])
-    if (typeof zone === 'string' && (!zone.startsWith(region) || !zoneForm.test(zone.slice(region.length))))
-      setting('zones', `${zone} is not a zone of ${region}`, `zones are ${region}a, ${region}b ...`)
+    if (typeof zone === 'string' && (!zone.startsWith(region) || !zoneFormat.test(zone.slice(region.length))))
+      refuseSetting('zones', `${zone} is not a zone of ${region}`, `zones are ${region}a, ${region}b ...`)
   if (settings.zones && settings.subnet !== undefined)
-    setting('zones', 'a subnet lies in one zone', 'leave `zones` out, or `subnet`')
+    refuseSetting('zones', 'a subnet lies in one zone', 'leave `zones` out, or `subnet`')
   if (settings.vpc !== undefined && settings.subnet === undefined)
-    setting('vpc', 'needs a subnet too', 'name a subnet of it: `subnet` alone is enough')
-  ownNetworkNeeds(settings, lab.hosts.length, setting)
+    refuseSetting('vpc', 'needs a subnet too', 'name a subnet of it: `subnet` alone is enough')
+  validateOwnNetwork(settings, lab.hosts.length, refuseSetting)
   if (settings.jump?.length) {
     if (settings.subnet === undefined)
-      setting('jump', 'needs a subnet of yours', 'name it in `subnet`; it needs a route to the internet')
+      refuseSetting('jump', 'needs a subnet of yours', 'name it in `subnet`; it needs a route to the internet')
     if (settings.operators === undefined)
-      setting('jump', 'the hosts see connections from the last jump host', 'name its network in `operators`')
+      refuseSetting('jump', 'the hosts see connections from the last jump host', 'name its network in `operators`')
   }
   for (const field of ['operators', 'clients'] as const) {
     const network = settings[field]
     if (!z.cidrv4().safeParse(network).success) continue
     const problem = problemOfNetwork(network as string, settings.openToTheWorld === true)
-    if (problem) setting(field, problem.message, problem.hint)
+    if (problem) refuseSetting(field, problem.message, problem.hint)
   }
   const firstType = String(lab.hosts[0]?.size.type)
-  for (const host of lab.hosts) hostNeeds(host, firstType, refuse)
+  for (const host of lab.hosts) validateHost(host, firstType, refuse)
 }
 
-/** AWS's limits for a network and a subnet. */
+/** AWS's prefix lengths for VPCs and subnets. */
 const prefixes = { widest: 16, narrowest: 28 }
 /** AWS reserves the first four addresses of each subnet and its last one (VPC user guide, "Subnet sizing"). */
-const keptAddresses = 5
+const reservedAddresses = 5
 
-function ownNetworkNeeds(
+function validateOwnNetwork(
   { region, network, vpc, subnet, zones }: SettingsOf<'ec2'>,
   hosts: number,
   refuse: (field: string, message: string, hint: string) => void,
 ): void {
   if (network === undefined || !z.cidrv4().safeParse(network).success) return
-  const meant = networkOf(network)
-  if (meant !== network) refuse('network', `${network} is an address, not a network`, `write ${meant}`)
+  const canonical = networkOf(network)
+  if (canonical !== network) refuse('network', `${network} is an address, not a network`, `write ${canonical}`)
   const prefix = Number(network.split('/')[1])
   if (prefix < prefixes.widest || prefix > prefixes.narrowest)
     refuse('network', `AWS makes networks of /${prefixes.widest} to /${prefixes.narrowest}`, 'such as 10.60.0.0/24')
-  else if (roomIn(prefix) < hosts)
+  else if (countUsableAddresses(prefix) < hosts)
     refuse(
       'network',
-      `${network} has room for ${roomIn(prefix)} hosts, and the lab has ${hosts}`,
-      `AWS keeps ${keptAddresses} addresses of each subnet: write a /${prefixWith(hosts)} or wider`,
+      `${network} has room for ${countUsableAddresses(prefix)} hosts, and the lab has ${hosts}`,
+      `AWS keeps ${reservedAddresses} addresses of each subnet: write a /${prefixForHosts(hosts)} or wider`,
     )
   for (const [field, other] of Object.entries({ vpc, subnet }))
     if (other !== undefined)
@@ -140,16 +140,16 @@ function ownNetworkNeeds(
       refuse('zones', `a network of the lab gets no further subnet in ${zone}`, `name it first, or take ${region}a ...`)
 }
 
-const roomIn = (prefix: number): number => 2 ** (32 - prefix) - keptAddresses
-const prefixWith = (hosts: number): number => 32 - Math.ceil(Math.log2(hosts + keptAddresses))
+const countUsableAddresses = (prefix: number): number => 2 ** (32 - prefix) - reservedAddresses
+const prefixForHosts = (hosts: number): number => 32 - Math.ceil(Math.log2(hosts + reservedAddresses))
 
-function hostNeeds({ name, size }: InventoryHost, firstType: string, refuse: RefuseHost): void {
+function validateHost({ name, size }: InventoryHost, firstType: string, refuse: RefuseHost): void {
   const { type, otherTypes, disk: desired } = size as SizeOf<'ec2'>
   const others = Array.isArray(otherTypes) ? otherTypes : []
   const named = [['type', type], ...others.map(other => ['otherTypes', other])] as const
   for (const [field = '', one] of named) {
     if (typeof one !== 'string') continue
-    if (!typeForm.test(one))
+    if (!typeFormat.test(one))
       refuse(
         name,
         `expected a type of instance such as t3.medium, got "${one}"`,
@@ -164,7 +164,7 @@ function hostNeeds({ name, size }: InventoryHost, firstType: string, refuse: Ref
         field,
       )
   }
-  const gigabytes = gibibytes(typeof desired === 'string' ? desired : undefined)
-  if (gigabytes < disk.least || gigabytes > disk.most)
-    refuse(name, `a disk is ${disk.least} to ${disk.most} GiB, not ${gigabytes}`, 'leave it out for 20G', 'disk')
+  const diskGib = gibibytes(typeof desired === 'string' ? desired : undefined)
+  if (diskGib < disk.least || diskGib > disk.most)
+    refuse(name, `a disk is ${disk.least} to ${disk.most} GiB, not ${diskGib}`, 'leave it out for 20G', 'disk')
 }

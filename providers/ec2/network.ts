@@ -16,12 +16,12 @@ import { removeAll } from './removal.ts'
 import { tagged, zoneTag } from './seen.ts'
 import { isService } from './service-error.ts'
 
-/** A part of the lab's own network: how it is created and removed. The part that contains it exists before it. */
+/** How to create and remove a VPC, subnet or gateway. The part that contains it is created first. */
 interface NetworkPart {
   readonly kind: string
   /** Default: the lab's name. */
   readonly id?: string
-  /** Tells it from the lab's other parts of this kind. */
+  /** Distinguishes it from other parts of this kind. */
   readonly is?: (seen: SeenPart) => boolean
   /** Settings that a plan shows. */
   readonly changes?: (lab: Ec2Lab) => readonly Change[]
@@ -31,24 +31,24 @@ interface NetworkPart {
   /** EC2's error code if the part exists and is not listed yet; undefined if EC2 would make a second one. */
   readonly already?: string
   reading(lab: Ec2Lab): Reading<readonly SeenPart[]>
-  /** Id of a part that another reading already shows in use: saves one request per run. */
+  /** Id of the part if another read already shows it in use; saves one request per run. */
   inUse?(lab: Ec2Lab): Promise<string | undefined>
   make(lab: Ec2Lab): Promise<(api: Ec2Api) => Promise<unknown>>
-  /** Attaches a part to the lab's network. */
+  /** Attaches a part to the lab's VPC. */
   attach?(lab: Ec2Lab, id: string): Promise<unknown>
   remove(lab: Ec2Lab, part: SeenPart): Promise<unknown>
 }
 
-const named = (lab: Identity) => marks(lab, { Name: `andamio-${lab.name}` })
+const nameTags = (lab: Identity) => marks(lab, { Name: `andamio-${lab.name}` })
 
-/** Id of the network that was made for the lab. Throws if it does not exist yet. */
+/** Id of the lab's own VPC. Throws if it does not exist yet. */
 export async function ownVpc(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<string> {
   const [vpc] = ours(lab, await lab.account.network.vpcs.now())
   if (vpc) return vpc.id
   throw new Error(`the network of lab ${lab.name} is not there yet`)
 }
 
-/** The subnet of all hosts that are not spread over zones. It has all addresses of the inventory's `network`. */
+/** The subnet of hosts that are not spread over zones. It covers the inventory's whole `network`. */
 export const isFirstSubnet = ({ isAdded }: SeenPart): boolean => !isAdded
 
 /** Id of the lab's subnet in a zone; without a zone, of the first. */
@@ -62,7 +62,7 @@ export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<
 /** Used for the real request and for the dry run. */
 export const vpcRequest = (lab: Identity & Pick<Ec2Lab, 'network'>): CreateVpcRequest => ({
   CidrBlock: lab.network.own,
-  TagSpecifications: tagged(named(lab), 'vpc'),
+  TagSpecifications: tagged(nameTags(lab), 'vpc'),
 })
 
 const vpc: NetworkPart = {
@@ -92,7 +92,7 @@ const subnet: NetworkPart = {
       CidrBlock: lab.network.own,
       ...(zone === undefined ? {} : { AvailabilityZone: zone }),
     }
-    const spec = { ...place, TagSpecifications: tagged(named(lab), 'subnet') }
+    const spec = { ...place, TagSpecifications: tagged(nameTags(lab), 'subnet') }
     return api => api.createSubnet(spec)
   },
   remove: ({ account }, { id: SubnetId }) => account.call('deleteSubnet', api => api.deleteSubnet({ SubnetId })),
@@ -106,7 +106,7 @@ const gateway: NetworkPart = {
   // If the default route has a gateway, that gateway exists.
   inUse: async ({ account }) => (await account.network.routes.now())[0]?.gateway,
   make: async lab => {
-    const spec = { TagSpecifications: tagged(named(lab), 'internet-gateway') }
+    const spec = { TagSpecifications: tagged(nameTags(lab), 'internet-gateway') }
     return api => api.createInternetGateway(spec)
   },
   attach: async (lab, InternetGatewayId) => {
@@ -117,20 +117,20 @@ const gateway: NetworkPart = {
     if (VpcId !== undefined)
       await account
         .call('detachInternetGateway', api => api.detachInternetGateway({ InternetGatewayId, VpcId }))
-        .catch(unlessDetached)
+        .catch(ignoreNotAttached)
     await account.call('deleteInternetGateway', api => api.deleteInternetGateway({ InternetGatewayId }))
   },
 }
 
 /**
- * The first subnet fills the network, and subnets cannot shrink, so further ones need a second range. AWS permits
- * 100.64.0.0/10 beside any first range, and other private networks rarely use it.
+ * The first subnet fills the VPC and cannot shrink, so more subnets need a secondary CIDR block. AWS allows
+ * 100.64.0.0/10 with any primary block, and other private networks rarely use it.
  */
 const addedPrefix = ({ network }: Ec2Lab): string => (network.own?.startsWith('100.64.') ? '100.65' : '100.64')
 
 const addedSubnet = 'subnet in '
 
-/** Its addresses follow from the zone's letter, so AWS refuses to make it twice. */
+/** Its CIDR block derives from the zone's letter, so AWS refuses a duplicate. */
 function subnetIn(zone: string): NetworkPart {
   const addresses = (lab: Ec2Lab) => `${addedPrefix(lab)}.${zone.charCodeAt(zone.length - 1) - 'a'.charCodeAt(0)}.0/24`
   return {
@@ -147,7 +147,7 @@ function subnetIn(zone: string): NetworkPart {
   }
 }
 
-/** The lab's own network, with a further subnet in each of `zones`. */
+/** The lab's own VPC, with an extra subnet in each of `zones`. */
 export const ownNetwork = (lab: Ec2Lab, zones: readonly string[]): readonly AnyResource[] => [
   ...[vpc, subnet, gateway].map(part => networkPart(lab, part)),
   internetRoute(lab),
@@ -164,7 +164,7 @@ export function noOwnNetwork(lab: Ec2Lab): readonly AnyResource[] {
   return [gateway, ...awaited, others, vpc].map(part => noNetworkPart(lab, part))
 }
 
-/** The second address range of the lab's own network. It is deleted with the network. */
+/** The secondary CIDR block of the lab's VPC. It is deleted with the VPC. */
 function addedRange(lab: Ec2Lab): Resource<true, undefined> {
   const { account } = lab
   const CidrBlock = `${addedPrefix(lab)}.0.0/19`
@@ -187,7 +187,7 @@ function addedRange(lab: Ec2Lab): Resource<true, undefined> {
   }
 }
 
-function unlessDetached(error: unknown): void {
+function ignoreNotAttached(error: unknown): void {
   if (!isService(error, 'Gateway.NotAttached', 'InvalidVpcID.NotFound')) throw error
 }
 
@@ -218,15 +218,15 @@ function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefi
       return is.state.attached ? [] : [{ attribute: 'in the network', before: false, after: true }]
     },
     async apply() {
-      const [there] = await find()
-      if (!there && !(await lateComer(lab, part))) {
+      const [existing] = await find()
+      if (!existing && !(await waitForRequested(lab, part))) {
         const send = await part.make(lab)
         await make(lab, what, part.call, send, part.already)
       }
       await mustShow(lab, reading, seen => seen.some(matches), what)
-      const [made] = await find()
-      if (made?.vpc !== undefined || !part.attach) return
-      await part.attach(lab, made?.id ?? '').catch(unlessAttached)
+      const [created] = await find()
+      if (created?.vpc !== undefined || !part.attach) return
+      await part.attach(lab, created?.id ?? '').catch(ignoreAlreadyAttached)
       await mustShow(lab, reading, seen => seen.some(({ vpc }) => vpc !== undefined), what)
     },
   }
@@ -248,28 +248,28 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
         ? []
         : [{ attribute: 'id', before: is.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     apply: () =>
-      removeAll(lab, { what, reading, is: matches, remove: seen => part.remove(lab, seen).catch(unlessGone) }),
+      removeAll(lab, { what, reading, is: matches, remove: seen => part.remove(lab, seen).catch(ignoreNotFound) }),
   }
 }
 
 /** Waits for a part that an earlier run has requested: AWS would make a second one. */
-async function lateComer(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
+async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
   const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
   return lab.account.poll(part.reading(lab), seen => mine(lab, seen).find(part.is ?? Boolean), wait)
 }
 
-function unlessAttached(error: unknown): void {
+function ignoreAlreadyAttached(error: unknown): void {
   if (!isService(error, 'Resource.AlreadyAssociated')) throw error
 }
 
-function unlessGone(error: unknown): void {
+function ignoreNotFound(error: unknown): void {
   if (!isService(error, /^Invalid(VpcID|SubnetID|InternetGatewayID)\.NotFound$/)) throw error
 }
 
 type RouteState = { readonly gateway: string | null }
 
-/** The default route of the lab's own network. It is deleted with the network. */
+/** The default route of the lab's VPC. It is deleted with the VPC. */
 function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
   const { network } = lab.account
   return {
@@ -285,7 +285,7 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
         : [{ attribute: 'gateway', before: null, after: { late: "the lab's internet gateway" } }],
     async apply() {
       const { account } = lab
-      // While a thing is new, one answer of EC2 may show it and the next one may lack it.
+      // A new resource may be in one EC2 response and missing from the next.
       await mustShow(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
       await mustShow(lab, network.routes, seen => seen.length > 0, 'route table')
       const [gateway] = ours(lab, await network.gateways.now())

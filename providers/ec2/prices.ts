@@ -1,6 +1,6 @@
 /**
- * When these prices were last compared. AWS's own page, aws.amazon.com/ec2/pricing/on-demand, could not be opened then:
- * these are the prices that ten other tables agree on.
+ * When these prices were last checked. aws.amazon.com/ec2/pricing/on-demand was unreachable then, so these are the
+ * prices that ten other tables agree on.
  */
 export const pricesOf = '2026-11'
 
@@ -23,20 +23,20 @@ const families: Readonly<Record<string, number>> = {
   r6i: 0.126,
 }
 /** Families with smaller sizes, each at half the price of the next. */
-const small = ['medium', 'small', 'micro', 'nano'] as const
+const smallSizes = ['medium', 'small', 'micro', 'nano'] as const
 
 /** USD per hour in us-east-1, by type. */
 const hourly = new Map(
   Object.entries(families).flatMap(([family, large]) => [
     ...sizes.map((size, index): [string, number] => [`${family}.${size}`, large * 2 ** index]),
-    ...small.flatMap((size, index): [string, number][] =>
+    ...smallSizes.flatMap((size, index): [string, number][] =>
       family.startsWith('t') ? [[`${family}.${size}`, large / 2 ** (index + 1)]] : [],
     ),
   ]),
 )
 /** The most expensive type with a known price; the first type if no price is known. */
 export const dearestOf = (types: readonly [string, ...string[]]): string =>
-  types.reduce((dearest, type) => ((hourly.get(type) ?? 0) > (hourly.get(dearest) ?? 0) ? type : dearest))
+  types.reduce((priciest, type) => ((hourly.get(type) ?? 0) > (hourly.get(priciest) ?? 0) ? type : priciest))
 export const pricedTypes: readonly string[] = [...hourly.keys()]
 
 /**
@@ -73,14 +73,14 @@ const regions: Readonly<Record<string, { readonly typical: number; readonly high
   'us-west-1': { typical: 1.19, highest: 1.25 },
   'us-west-2': { typical: 1, highest: 1 },
 }
-const elsewhere = { typical: 1.25, highest: 2 }
+const unknownRegion = { typical: 1.25, highest: 2 }
 /** The surcharge on disks is up to this much larger than on instances: 1.9 against 1.62 in sa-east-1. */
 const diskMargin = 1.2
 
 /** USD per hour for a public IPv4 address, in every region. */
-const address = 0.005
+const publicAddressHourly = 0.005
 /** USD per month for a GiB of gp3 in us-east-1. */
-const gibibyte = 0.08
+const gibibyteMonthly = 0.08
 export const hoursOfMonth = 730
 
 interface Priced {
@@ -103,13 +103,13 @@ export function estimate(
   hosts: readonly Priced[],
   { disksAlone = false, upperBound = false } = {},
 ): Estimate {
-  const { typical, highest } = regions[region] ?? elsewhere
+  const { typical, highest } = regions[region] ?? unknownRegion
   const factor = upperBound ? highest : typical
   const diskFactor = upperBound && factor > 1 ? factor * diskMargin : factor
-  const each = hosts.map(({ type, disk, publicAddress }) => {
+  const costs = hosts.map(({ type, disk, publicAddress }) => {
     const machine = disksAlone ? 0 : (hourly.get(type) ?? 0) * factor
-    return machine + (disk * gibibyte * diskFactor) / hoursOfMonth + (publicAddress ? address : 0)
+    return machine + (disk * gibibyteMonthly * diskFactor) / hoursOfMonth + (publicAddress ? publicAddressHourly : 0)
   })
   const unpriced = [...new Set(hosts.flatMap(({ type }) => (hourly.has(type) || disksAlone ? [] : [type])))]
-  return { hourly: each.reduce((sum, one) => sum + one, 0), unpriced }
+  return { hourly: costs.reduce((sum, one) => sum + one, 0), unpriced }
 }

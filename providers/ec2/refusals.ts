@@ -10,7 +10,7 @@ import { isIneligible, isService, type ServiceError } from './service-error.ts'
 import { refuseElsewhere, refuseFullSubnet, refuseTypesElsewhere } from './vpc.ts'
 
 /** After one of these errors all other calls would fail too. */
-const noAnswer = /^ec2-(busy|not-reached|no-credentials|credentials-\w+)$/
+const fatalCodes = /^ec2-(busy|not-reached|no-credentials|credentials-\w+)$/
 
 /**
  * Collects problems with the existing lab, and AWS's reasons for refusing what is missing. Network, image and each type
@@ -24,46 +24,47 @@ export async function refusals(
 ): Promise<readonly AndamioError[]> {
   const { account, network } = lab
   const found: AndamioError[] = []
-  const hear = async (ask: () => Promise<unknown>): Promise<void> => {
-    if (found.some(({ failure }) => noAnswer.test(failure.code))) return
+  const collect = async (check: () => Promise<unknown>): Promise<void> => {
+    if (found.some(({ failure }) => fatalCodes.test(failure.code))) return
     try {
-      await ask()
+      await check()
     } catch (error) {
       if (!(error instanceof AndamioError)) throw error
       if (!found.some(one => hasSameMessage(one, error))) found.push(error)
     }
   }
-  await hear(async () => {
+  await collect(async () => {
     const taken = await findNameConflict(lab)
     if (taken) throw new AndamioError(taken)
   })
   if (found.length > 0) return found
-  await hear(checkLimits)
-  await hear(() => refuseElsewhere(lab))
+  await collect(checkLimits)
+  await collect(() => refuseElsewhere(lab))
   if (specs.length === 0 || found.some(({ failure }) => failure.code === 'ec2-network-differs')) return found
   let vpcs: readonly Marked[] | undefined
-  await hear(async () => {
+  await collect(async () => {
     vpcs = network.own === undefined ? [] : await account.network.vpcs.now()
   })
   if (vpcs === undefined) return found
   const groups = await account.groups.now()
   // The resources report another lab of this name.
   if (foreign(lab, [...groups, ...vpcs]) !== undefined) return []
-  const toCome = network.own !== undefined && vpcs.length === 0
-  if (toCome) await hear(() => mayMakeNetwork(lab))
-  else if (groups.length === 0) await hear(() => mayMakeGroup(lab))
-  if (network.subnet !== undefined) await hear(() => refuseFullSubnet(lab, specs))
-  await hear(() => refuseTypesElsewhere(lab, specs))
-  // If there is no network yet, AWS complains about that only after it has checked the permissions.
-  const butFor = toCome || found.length > 0 ? ['VPCIdNotSpecified', 'MissingInput'] : []
+  const needsVpc = network.own !== undefined && vpcs.length === 0
+  if (needsVpc) await collect(() => dryRunVpc(lab))
+  else if (groups.length === 0) await collect(() => dryRunGroup(lab))
+  if (network.subnet !== undefined) await collect(() => refuseFullSubnet(lab, specs))
+  await collect(() => refuseTypesElsewhere(lab, specs))
+  // AWS reports a missing VPC only after it has checked the permissions.
+  const ignoredCodes = needsVpc || found.length > 0 ? ['VPCIdNotSpecified', 'MissingInput'] : []
   const images: Image[] = []
-  await hear(async () => images.push(await imageToTake(lab)))
+  await collect(async () => images.push(await imageToTake(lab)))
   const [image] = images
   if (image === undefined) return found
-  await hear(async () => refuseSmallDisks(account.region, specs, image))
+  await collect(async () => refuseSmallDisks(account.region, specs, image))
   // One host per list of types: AWS does not check the other differences between hosts.
   const byType = new Map(specs.toReversed().map(spec => [[spec.type, ...spec.otherTypes].join(), spec]))
-  for (const spec of [...byType.values()].toReversed()) await hear(() => mayRun(lab, spec, image, butFor))
+  for (const spec of [...byType.values()].toReversed())
+    await collect(() => dryRunInstance(lab, spec, image, ignoredCodes))
   return found
 }
 
@@ -73,20 +74,25 @@ const hasSameMessage = ({ failure: one }: AndamioError, { failure: other }: Anda
 
 const DryRun = true
 /** A lab has no id before its first resource is created. */
-const named = ({ name, network, journal }: Ec2Lab) => ({ name, network, journal: { id: journal.id ?? 'dry-run' } })
+const identityOf = ({ name, network, journal }: Ec2Lab) => ({ name, network, journal: { id: journal.id ?? 'dry-run' } })
 
-async function mayMakeNetwork(lab: Ec2Lab): Promise<void> {
-  const spec = { DryRun, ...vpcRequest(named(lab)) }
-  await wouldSucceed(lab.account.call('createVpc', api => api.createVpc(spec)))
+async function dryRunVpc(lab: Ec2Lab): Promise<void> {
+  const spec = { DryRun, ...vpcRequest(identityOf(lab)) }
+  await expectDryRun(lab.account.call('createVpc', api => api.createVpc(spec)))
 }
 
-async function mayMakeGroup(lab: Ec2Lab): Promise<void> {
-  const spec = { DryRun, ...groupRequest(named(lab), everyHost, await lab.vpc()) }
-  await wouldSucceed(lab.account.call('createSecurityGroup', api => api.createSecurityGroup(spec)))
+async function dryRunGroup(lab: Ec2Lab): Promise<void> {
+  const spec = { DryRun, ...groupRequest(identityOf(lab), everyHost, await lab.vpc()) }
+  await expectDryRun(lab.account.call('createSecurityGroup', api => api.createSecurityGroup(spec)))
 }
 
 /** Tries the placements as `launch` does, until AWS accepts one. */
-async function mayRun(lab: Ec2Lab, spec: HostSpec, image: Image, butFor: readonly string[]): Promise<void> {
+async function dryRunInstance(
+  lab: Ec2Lab,
+  spec: HostSpec,
+  image: Image,
+  ignoredCodes: readonly string[],
+): Promise<void> {
   const { account, network } = lab
   const [groups, keys, subnets] = await Promise.all([
     account.groups.now(),
@@ -96,20 +102,26 @@ async function mayRun(lab: Ec2Lab, spec: HostSpec, image: Image, butFor: readonl
   const ids = mine(lab, groups).flatMap(({ id, group }) => (spec.groups.includes(group) ? id : []))
   const subnet = network.subnet ?? mine(lab, subnets).find(isFirstSubnet)?.id
   const keyPair = mine(lab, keys).length > 0 ? prefix(lab) : undefined
-  const request = instanceRequest(named(lab), spec, { image, groups: ids, subnet, keyPair, since: account.clock.now() })
-  // Until the lab's own exist, AWS checks the defaults.
+  const request = instanceRequest(identityOf(lab), spec, {
+    image,
+    groups: ids,
+    subnet,
+    keyPair,
+    since: account.clock.now(),
+  })
+  // Until the lab has its own security group and subnet, AWS checks the defaults.
   const defaults = [...(ids.length === 0 ? ['security-group'] : []), ...(subnet === undefined ? ['subnet', 'vpc'] : [])]
   const places = placements(spec, network)
   for (const [index, place] of places.entries()) {
     const trial = { DryRun, ...request, ...placed(place) }
     try {
-      await wouldSucceed(
+      await expectDryRun(
         account.call('runInstances', api => api.runInstances(trial)),
-        ...butFor,
+        ...ignoredCodes,
       )
       return
     } catch (error) {
-      if (isService(error, 'UnauthorizedOperation') && defaults.includes(refusedThing(error))) return
+      if (isService(error, 'UnauthorizedOperation') && defaults.includes(findDeniedKind(error))) return
       if (isIneligible(error)) lab.ineligibleTypes.add(place.type)
       if (notHere(error, place) === undefined || index + 1 === places.length) throw error
     }
@@ -120,7 +132,7 @@ async function mayRun(lab: Ec2Lab, spec: HostSpec, image: Image, butFor: readonl
  * The kind of resource that a policy refuses, from AWS's message: `... is not authorized to perform: ec2:RunInstances
  * on resource: arn:aws:ec2:eu-west-1:123456789012:security-group/sg-0123 ...`. '' if it names none.
  */
-const refusedThing = ({ said }: ServiceError): string =>
+const findDeniedKind = ({ said }: ServiceError): string =>
   /on resource: arn:[\w-]+:ec2:[\w-]*:\d*:([\w-]+)\//.exec(said)?.[1] ?? ''
 
 /** A disk can be larger than its image, but not smaller. */
@@ -139,10 +151,10 @@ function refuseSmallDisks(region: string, specs: readonly HostSpec[], image: Ima
   })
 }
 
-async function wouldSucceed(asked: Promise<unknown>, ...butFor: readonly string[]): Promise<void> {
+async function expectDryRun(response: Promise<unknown>, ...ignoredCodes: readonly string[]): Promise<void> {
   try {
-    await asked
+    await response
   } catch (error) {
-    if (!isService(error, 'DryRunOperation', ...butFor)) throw error
+    if (!isService(error, 'DryRunOperation', ...ignoredCodes)) throw error
   }
 }

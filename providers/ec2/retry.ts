@@ -16,7 +16,7 @@ export const realClock: Clock = {
   },
 }
 
-interface PatienceParts {
+interface RetryOptions {
   readonly clock: Clock
   readonly region: string
   readonly signal?: AbortSignal | undefined
@@ -24,7 +24,7 @@ interface PatienceParts {
   readonly once?: boolean
   /** The call changes nothing. It is sent once even after an interrupt, to see what was done until then. */
   readonly reads?: boolean
-  /** EC2's codes for an unknown thing, when the lab has made that thing itself. */
+  /** EC2's "not found" codes for resources that the lab itself created. */
   readonly made?: RegExp | undefined
   /** Reports each retry with its reason. */
   waiting(what: string, limitSeconds: number, detail: string): void
@@ -47,45 +47,45 @@ const codesOf = (error: unknown): readonly string[] => {
   return [name ?? '', code ?? '']
 }
 
-const status = (error: unknown): number | undefined =>
+const httpStatusOf = (error: unknown): number | undefined =>
   (error as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode
 
 /** The address that Node connected to, if the error has one. For a name with several addresses, the first. */
-function calledOf(error: unknown): string | undefined {
-  const { address, port, hostname, errors = [] } = error as Called & { errors?: readonly Called[] }
+function findRemoteAddress(error: unknown): string | undefined {
+  const { address, port, hostname, errors = [] } = error as RemoteAddress & { errors?: readonly RemoteAddress[] }
   if (address !== undefined) return port === undefined ? address : `${address}:${port}`
-  return hostname ?? (errors[0] === undefined ? undefined : calledOf(errors[0]))
+  return hostname ?? (errors[0] === undefined ? undefined : findRemoteAddress(errors[0]))
 }
 
-interface Called {
+interface RemoteAddress {
   readonly address?: string
   readonly port?: number
   readonly hostname?: string
 }
 
-/** Names of errors that say nothing. */
-const nameless = /^(|Error|AggregateError|TypeError)$/
+/** Error names that carry no information. */
+const genericNames = /^(|Error|AggregateError|TypeError)$/
 
-/** Has status 5xx, but is a definite answer. */
-const answered = /Capacity/
+/** Has status 5xx, but is not transient. */
+const capacityError = /Capacity/
 
 /** Why a call should be repeated; undefined if that would not help. */
 export function passing(error: unknown): string | undefined {
   const codes = codesOf(error)
-  if (codes.some(code => answered.test(code))) return undefined
-  const code = codes.find(code => !nameless.test(code))
+  if (codes.some(code => capacityError.test(code))) return undefined
+  const code = codes.find(code => !genericNames.test(code))
   if (codes.some(code => throttled.test(code))) return `AWS throttles requests (${code})`
-  if (codes.some(code => transient.test(code)) || (status(error) ?? 0) >= 500)
-    return `no answer (${[code ?? `HTTP ${status(error)}`, calledOf(error) ?? []].flat().join(', ')})`
+  if (codes.some(code => transient.test(code)) || (httpStatusOf(error) ?? 0) >= 500)
+    return `no answer (${[code ?? `HTTP ${httpStatusOf(error)}`, findRemoteAddress(error) ?? []].flat().join(', ')})`
   return undefined
 }
 
 /**
- * Repeats a call, with exponential backoff, while AWS throttles it, does not answer, or does not know yet what the lab
- * has just made. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
+ * Retries a call with exponential backoff while AWS throttles it, does not respond, or does not know a new resource
+ * yet. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
  */
-export async function withRetries<T>(call: CallName, work: () => Promise<T>, parts: PatienceParts): Promise<T> {
-  const { clock, signal, region, once = false, reads = false, made, random = Math.random } = parts
+export async function withRetries<T>(call: CallName, work: () => Promise<T>, options: RetryOptions): Promise<T> {
+  const { clock, signal, region, once = false, reads = false, made, random = Math.random } = options
   const deadline = clock.now() + limitSeconds * 1000
   for (let attempt = 0; ; attempt++) {
     if (!reads || attempt > 0) signal?.throwIfAborted()
@@ -96,17 +96,17 @@ export async function withRetries<T>(call: CallName, work: () => Promise<T>, par
       const why = unknown === undefined ? passing(error) : `not all EC2 servers know yet what was made (${unknown})`
       if (why === undefined) throw error
       if (once && unknown === undefined && !codesOf(error).some(code => throttled.test(code)))
-        throw unanswered(actionOf(call), region, why, error)
+        throw noResponseError(actionOf(call), region, why, error)
       const pause = Math.min(longestPauseSeconds, 2 ** attempt * 0.5) * (0.5 + random() / 2) * 1000
       if (clock.now() + pause > deadline)
-        throw (unknown === undefined ? busy : notKnown)(actionOf(call), region, why, error)
-      parts.waiting(`EC2 to answer ${actionOf(call)}`, limitSeconds, why)
+        throw (unknown === undefined ? timeoutError : notFoundError)(actionOf(call), region, why, error)
+      options.waiting(`EC2 to answer ${actionOf(call)}`, limitSeconds, why)
       await clock.sleep(pause, signal)
     }
   }
 }
 
-const busy = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+const timeoutError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
   new AndamioError(
     {
       code: 'ec2-busy',
@@ -119,7 +119,7 @@ const busy = (action: string, region: string, why: string, cause: unknown): Anda
     { cause },
   )
 
-const notKnown = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+const notFoundError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
   new AndamioError(
     {
       code: 'ec2-not-shown',
@@ -132,7 +132,7 @@ const notKnown = (action: string, region: string, why: string, cause: unknown): 
     { cause },
   )
 
-const unanswered = (action: string, region: string, why: string, cause: unknown): AndamioError =>
+const noResponseError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
   new AndamioError(
     {
       code: 'ec2-busy',

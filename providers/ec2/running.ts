@@ -30,12 +30,12 @@ type RunningState = {
 
 const stateLimitSeconds = 600
 
-/** A host's instance runs and answers on its SSH port. A stopped instance is started, never replaced. */
+/** A host's instance runs and accepts SSH connections. A stopped instance is started, never replaced. */
 export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, undefined> {
   return {
     kind: 'ec2-running',
     id: spec.name,
-    probe: onOperator(() => look(lab, spec)),
+    probe: onOperator(() => readState(lab, spec)),
     diff(is) {
       const toRun = { attribute: 'running', before: false, after: true }
       if (is.is === 'absent') return [toRun]
@@ -43,15 +43,15 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
       const after = spec.expiry ? { late: `in ${spec.expiry.hours} hours` } : null
       return [
         ...(state === 'running' ? [] : [toRun]),
-        ...posture(spec, is.state),
+        ...diffSecuritySettings(spec, is.state),
         ...(expiryDue ? [{ attribute: 'expires', before, after }] : []),
         ...(known ? [] : [{ attribute: 'host key known', before: false, after: true }]),
       ]
     },
     async apply() {
-      const { id } = await theOne(lab, spec)
-      await mustRun(lab, spec, id)
-      await correctPosture(lab, spec, id)
+      const { id } = await requireInstance(lab, spec)
+      await ensureRunning(lab, spec, id)
+      await correctSecuritySettings(lab, spec, id)
       await correctExpiry(lab, spec, id)
       await knowByConsole(lab, spec, id)
       await firstAnswer(lab, spec, id)
@@ -59,17 +59,17 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
   }
 }
 
-/** The host's instance. Throws if it has ended since it was created. */
-async function theOne(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
+/** The host's instance. Throws if it was terminated after launch. */
+async function requireInstance(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
   const seen = await lab.account.instances.now()
-  const [there] = alive(lab, seen, spec.name)
-  if (there) return there
+  const [existing] = alive(lab, seen, spec.name)
+  if (existing) return existing
   const ended = seen.findLast(({ lab: id, host }) => id === lab.journal.id && host === spec.name)
-  throw neverRan(lab, spec, ended?.id ?? 'that was made', ended)
+  throw notRunningError(lab, spec, ended?.id ?? 'that was made', ended)
 }
 
 /** Waits until the instance runs and has its addresses. Starts a stopped one. Throws if it ends instead. */
-async function mustRun(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
+async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
   const { account } = lab
   const wait = { who: spec.name, what: `instance ${id} to run`, limitSeconds: visibilitySeconds + stateLimitSeconds }
   for (;;) {
@@ -80,14 +80,14 @@ async function mustRun(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
     )
     // The ended instance is listed, so the next run requests a new one.
     if (settled && isGone(settled)) lab.journal.settled(whatOf(spec.name))
-    if (!settled || isGone(settled)) throw neverRan(lab, spec, id, settled)
+    if (!settled || isGone(settled)) throw notRunningError(lab, spec, id, settled)
     if (settled.state === 'running') return lab.journal.settled(whatOf(spec.name))
     // Its old timer must not terminate it before this run has renewed the timer.
     if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
     await account
       .call('startInstances', api => api.startInstances({ InstanceIds: [id] }))
       .catch(error => {
-        throw isService(error, /Capacity/) ? noRoomToStart(error, id) : error
+        throw isService(error, /Capacity/) ? noCapacityToStart(error, id) : error
       })
     const started = (seen: readonly SeenInstance[]) => seen.find(one => one.id === id && one.state !== 'stopped')
     await account.poll(account.instances, started, wait)
@@ -95,7 +95,7 @@ async function mustRun(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
 }
 
 /** A stopped instance keeps its zone and type, so changing the inventory does not help. */
-const noRoomToStart = ({ failure }: ServiceError, id: string): AndamioError =>
+const noCapacityToStart = ({ failure }: ServiceError, id: string): AndamioError =>
   new AndamioError({
     ...failure,
     next: `Run the same command again later; or give ${id} another type while it is stopped: aws ec2 modify-instance-attribute.`,
@@ -104,7 +104,7 @@ const noRoomToStart = ({ failure }: ServiceError, id: string): AndamioError =>
 const isSettled = (seen: SeenInstance): boolean =>
   (seen.state === 'running' && seen.address !== undefined) || seen.state === 'stopped' || isGone(seen)
 
-const neverRan = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: SeenInstance | undefined): AndamioError =>
+const notRunningError = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: SeenInstance | undefined): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-ended',
     message: `Instance ${id} of ${name} does not run`,
@@ -113,7 +113,7 @@ const neverRan = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: SeenInstanc
     next: 'Fix the cause above (a volume quota, an encryption key), then run the same command again.',
   })
 
-async function look(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<RunningState>> {
+async function readState(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<RunningState>> {
   const groups = await lab.account.groups.now()
   const nameOf = (id: string) => groups.find(group => group.id === id)?.group ?? id
   return lookAt(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
@@ -129,11 +129,11 @@ async function look(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<Run
   )
 }
 
-/** The metadata service requires a token and is out of reach for pods behind a bridge. */
+/** IMDSv2 with hop limit 1: pods behind a bridge cannot reach the metadata service. */
 const safeMetadata = 'tokens required, hops 1'
 
 /** Security settings of an instance that differ from the required ones. */
-const posture = ({ groups }: HostSpec, is: RunningState): readonly Change[] => {
+const diffSecuritySettings = ({ groups }: HostSpec, is: RunningState): readonly Change[] => {
   const desired = [...groups].sort()
   const same = desired.join() === is.groups.join()
   return [
@@ -142,7 +142,7 @@ const posture = ({ groups }: HostSpec, is: RunningState): readonly Change[] => {
   ]
 }
 
-async function correctPosture(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
+async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
   const { account } = lab
   const [instances, known] = await Promise.all([account.instances.now(), account.groups.now()])
   const seen = instances.find(one => one.id === id)
@@ -161,8 +161,8 @@ async function correctPosture(lab: Ec2Lab, spec: HostSpec, id: string): Promise<
     [...one.groups].sort().join() === [...Groups].sort().join() &&
     one.metadata.tokens === 'required' &&
     one.metadata.hops === 1
-  const shows = (now: typeof instances) => now.some(one => one.id === id && corrected(one))
-  await mustShow(lab, account.instances, shows, `security settings of instance ${id}`)
+  const isListed = (now: typeof instances) => now.some(one => one.id === id && corrected(one))
+  await mustShow(lab, account.instances, isListed, `security settings of instance ${id}`)
 }
 
 /** Extends a host's time when it is due; removes the expiry if the inventory has none. */

@@ -27,10 +27,10 @@ export function desiredRules(
   hosts: ReadonlyMap<string, readonly string[]>,
   networks: Networks,
 ): ReadonlyMap<RuleLine, string> {
-  const there = new Set(groupsOf(table, hosts))
+  const existing = new Set(groupsOf(table, hosts))
   return new Map(
     table
-      .filter(({ to, from }) => to === group && (typeof from === 'string' || there.has(from.group)))
+      .filter(({ to, from }) => to === group && (typeof from === 'string' || existing.has(from.group)))
       .map(({ from, protocol, ports, what }) => [
         `${protocol} ${formatPorts(ports)} ${typeof from === 'object' ? `group ${from.group}` : networks[from]}`,
         what,
@@ -94,7 +94,7 @@ export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, 
   return {
     kind: 'ec2-security-group',
     id: group,
-    probe: onOperator(async () => look(ours(lab, await lab.account.groups.now()), group)),
+    probe: onOperator(async () => readState(ours(lab, await lab.account.groups.now()), group)),
     diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }]),
     async apply() {
       const { account } = lab
@@ -110,7 +110,9 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
   return {
     kind: 'ec2-security-group',
     id: group,
-    probe: onOperator(async () => look(mine(lab, await lab.account.groups.now()), group, lab.journal.mayCome(what))),
+    probe: onOperator(async () =>
+      readState(mine(lab, await lab.account.groups.now()), group, lab.journal.mayCome(what)),
+    ),
     diff: is =>
       is.is === 'absent'
         ? []
@@ -121,7 +123,7 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
         reading: lab.account.groups,
         is: seen => seen.group === group,
         remove: ({ id: GroupId }) =>
-          lab.account.call('deleteSecurityGroup', api => api.deleteSecurityGroup({ GroupId })).catch(unlessGone),
+          lab.account.call('deleteSecurityGroup', api => api.deleteSecurityGroup({ GroupId })).catch(ignoreNotFound),
       }),
   }
 }
@@ -131,13 +133,13 @@ const idsOf = (groups: readonly SeenGroup[], group: string): readonly string[] |
   return ids.length > 0 ? ids : undefined
 }
 
-function look(groups: readonly SeenGroup[], group: string, mayCome = false): Answer<GroupState> {
+function readState(groups: readonly SeenGroup[], group: string, mayCome = false): Answer<GroupState> {
   const ids = idsOf(groups, group)
   if (!ids && !mayCome) return absent
   return present({ ids: ids ?? [] })
 }
 
-function unlessGone(error: unknown): void {
+function ignoreNotFound(error: unknown): void {
   if (!isService(error, 'InvalidGroup.NotFound', 'InvalidGroupId.Malformed')) throw error
 }
 
@@ -150,8 +152,8 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
     id: group,
     probe: onOperator(async () => {
       const groups = ours(lab, await lab.account.groups.now())
-      const desired = [...(await specOf(lab, group)).keys()]
-      return present({ open: [...openIn(groups, group).keys()], desired })
+      const desired = [...(await loadDesiredRules(lab, group)).keys()]
+      return present({ open: [...listRules(groups, group).keys()], desired })
     }),
     diff(is) {
       if (is.is === 'absent') return []
@@ -165,8 +167,8 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
       const { account } = lab
       const groups = ours(lab, await account.groups.now())
       const GroupId = idOf(groups, group)
-      const open = openIn(groups, group)
-      const desired = await specOf(lab, group)
+      const open = listRules(groups, group)
+      const desired = await loadDesiredRules(lab, group)
       const missing = [...desired].filter(([line]) => !open.has(line))
       // One call per rule: AWS accepts all rules of a list or none, and one that exists already would make it refuse
       // the others.
@@ -184,7 +186,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
         [...open].flatMap(([line, permission]) => (desired.has(line) ? [] : [permission])),
       )
       const asDesired = (seen: readonly SeenGroup[]): boolean => {
-        const now = openIn(seen, group)
+        const now = listRules(seen, group)
         return now.size === desired.size && [...desired.keys()].every(line => now.has(line))
       }
       await mustShow(lab, account.groups, asDesired, `rules of security group ${group}`)
@@ -197,14 +199,14 @@ export function noGroupRules(lab: Ec2Lab, group: string): Resource<RulesState, u
   return {
     ...groupRules(lab, group),
     probe: onOperator(async (): Promise<Answer<RulesState>> => {
-      const open = [...openIn(mine(lab, await lab.account.groups.now()), group).keys()]
+      const open = [...listRules(mine(lab, await lab.account.groups.now()), group).keys()]
       return open.length === 0 ? absent : present({ open, desired: [] })
     }),
     async apply() {
       const groups = mine(lab, await lab.account.groups.now())
       for (const { id } of groups.filter(seen => seen.group === group))
-        await revoke(lab, id, [...openIn(groups, group).values()])
-      await mustShow(lab, lab.account.groups, seen => openIn(mine(lab, seen), group).size === 0, `rules of ${group}`)
+        await revoke(lab, id, [...listRules(groups, group).values()])
+      await mustShow(lab, lab.account.groups, seen => listRules(mine(lab, seen), group).size === 0, `rules of ${group}`)
     },
   }
 }
@@ -218,10 +220,10 @@ async function revoke(lab: Ec2Lab, GroupId: string, IpPermissions: IpPermission[
     })
 }
 
-const specOf = async (lab: Ec2Lab, group: string): Promise<ReadonlyMap<string, string>> =>
+const loadDesiredRules = async (lab: Ec2Lab, group: string): Promise<ReadonlyMap<string, string>> =>
   desiredRules(group, lab.table, lab.groups, await lab.networks())
 
-function openIn(groups: readonly SeenGroup[], group: string) {
+function listRules(groups: readonly SeenGroup[], group: string) {
   const nameOf = (id: string) => groups.find(seen => seen.id === id)?.group
   return seenRules(
     groups.filter(seen => seen.group === group).flatMap(seen => seen.permissions),

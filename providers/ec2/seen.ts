@@ -9,7 +9,7 @@ import type {
   TagSpecification,
 } from '@aws-sdk/client-ec2'
 
-/** Identifies the owner of a thing. */
+/** An AWS resource and its owner. */
 export interface Marked {
   readonly id: string
   /** Id of the lab that it belongs to. */
@@ -55,7 +55,7 @@ export interface SeenKey extends Marked {
 /** AWS lists terminated instances for about an hour. */
 export const isGone = ({ state }: SeenInstance): boolean => state === 'terminated' || state === 'shutting-down'
 export const isAlive = (instance: SeenInstance): boolean => !isGone(instance)
-/** Includes instances that are shutting down. */
+/** Includes instances that are still stopping. */
 export const isStopped = ({ state }: SeenInstance): boolean => /^stop/.test(state)
 
 /** Attachment of a disk or a network interface to an instance. */
@@ -65,8 +65,8 @@ interface Attachment {
 }
 
 /**
- * Whether AWS removes a disk or a network interface by itself: it is being deleted, or it is deleted together with an
- * instance that has ended (`ended`).
+ * Whether AWS removes a volume or network interface by itself: it is being deleted, or is deleted along with a
+ * terminated instance (`ended`).
  */
 export const goesByItself = (
   state: string | undefined,
@@ -120,9 +120,9 @@ export function seenKey(key: KeyPairInfo): SeenKey {
   return { id: key.KeyPairId ?? '', name: key.KeyName ?? '', lab: tags[idTag], fingerprint: tags[fingerprintTag] }
 }
 
-/** The lab's name. Only things with this tag are looked at. */
+/** The lab's name. Only resources with this tag are read. */
 export const labTag = 'andamio:lab'
-/** The lab's id. Only things with our id are changed. */
+/** The lab's id. Only resources with our id are changed. */
 export const idTag = 'andamio:id'
 export const hostTag = 'andamio:host'
 export const groupTag = 'andamio:group'
@@ -149,7 +149,7 @@ export const readTags = (tags: readonly Tag[] | undefined): Tags =>
 
 export const tagList = (tags: Tags): Tag[] => Object.entries(tags).map(([Key, Value]) => ({ Key, Value }))
 
-/** Sent with the call that creates the thing, so that it never exists without tags. */
+/** Sent with the create call, so that a resource never exists without tags. */
 export const tagged = (tags: Tags, ...kinds: readonly ResourceType[]): TagSpecification[] =>
   kinds.map(ResourceType => ({ ResourceType, Tags: tagList(tags) }))
 

@@ -2,14 +2,14 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { actionOf, type CallName } from './api.ts'
 
-/** An error answer of EC2, with a readable message. `service` is EC2's own error code. */
+/** An EC2 error response, with a readable message. `service` is EC2's own error code. */
 export class ServiceError extends AndamioError {
   readonly service: string
   /** EC2's message, in one line. */
   readonly said: string
   /** EC2 itself refused: the call was not carried out. */
   readonly answered: boolean
-  /** Every further call would fail too, so a probe ends with this error and does not answer `unknown`. */
+  /** Every further call would fail too, so a probe throws this instead of reporting `unknown`. */
   readonly fatal: boolean
 
   constructor(service: string, said: string, failure: Failure, cause: unknown) {
@@ -36,34 +36,34 @@ const renewAcademySession =
 
 const denied = /^(UnauthorizedOperation|AccessDenied(Exception)?|Client\.UnauthorizedOperation)$/
 
-interface Kind {
+interface Translation {
   readonly codes: RegExp
   /** Needed if the code alone is ambiguous. */
   readonly says?: RegExp
-  readonly make: (said: Said) => Failure
+  readonly make: (said: ErrorContext) => Failure
 }
 
-interface Said {
+interface ErrorContext {
   readonly action: string
   readonly region: string
   readonly service: string
   readonly message: string
 }
 
-const place = ({ region, action }: Said): string => `EC2 in ${region}, ${action}`
+const place = ({ region, action }: ErrorContext): string => `EC2 in ${region}, ${action}`
 
 /** The SDK reports a missing profile in the same way as missing credentials. */
 const describeProfile = (profile: string | undefined): string =>
   profile ? `; AWS_PROFILE is ${profile}: is it in ~/.aws/config or ~/.aws/credentials?` : ''
 
 /** Keys in the environment hide a profile that would work. */
-const whichKeys = (): string =>
+const adviseOnKeys = (): string =>
   process.env.AWS_ACCESS_KEY_ID && process.env.AWS_PROFILE
     ? ' AWS_ACCESS_KEY_ID comes before AWS_PROFILE: unset it, and the profile is used.'
     : ''
 
 /** From specific to general. The last one matches everything. */
-const kinds: readonly Kind[] = [
+const translations: readonly Translation[] = [
   {
     codes: /^CredentialsProviderError$|^CredentialsError$/,
     make: said => ({
@@ -81,7 +81,7 @@ const kinds: readonly Kind[] = [
       message: 'The credentials for AWS have expired',
       place: place(said),
       cause: said.message,
-      next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${whichKeys()}`,
+      next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${adviseOnKeys()}`,
     }),
   },
   {
@@ -92,7 +92,7 @@ const kinds: readonly Kind[] = [
       message: 'AWS does not accept the credentials',
       place: place(said),
       cause: said.message,
-      next: `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${whichKeys()}`,
+      next: `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${adviseOnKeys()}`,
     }),
   },
   {
@@ -114,7 +114,7 @@ const kinds: readonly Kind[] = [
       message: 'The AWS Academy session has ended',
       place: place(said),
       cause: said.message,
-      next: `${renewAcademySession} Then run the same command again: it continues.${whichKeys()}`,
+      next: `${renewAcademySession} Then run the same command again: it continues.${adviseOnKeys()}`,
     }),
   },
   {
@@ -250,6 +250,6 @@ export function serviceError(error: unknown, call: CallName, region: string): Se
   const service = (name === 'Error' || name === 'TypeError' ? code : name) ?? code ?? 'Error'
   // Messages may have several lines.
   const said = (message ?? String(error)).replace(/\s+/g, ' ')
-  const kind = kinds.find(({ codes, says }) => codes.test(service) && (says?.test(said) ?? true)) as Kind
+  const kind = translations.find(({ codes, says }) => codes.test(service) && (says?.test(said) ?? true)) as Translation
   return new ServiceError(service, said, kind.make({ action: actionOf(call), region, service, message: said }), error)
 }

@@ -28,20 +28,20 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
   const { usable, ready } = await listZones(lab, offers)
   if (usable.length === 0) return `${notSpread}, because none is known. Name them: \`zones\` under \`ec2\`.`
 
-  const taken = await zonesTaken(lab, members)
+  const taken = await findOccupiedZones(lab, members)
   const countIn = (zone: string): number => [...taken.values()].filter(one => one === zone).length
-  const ranked = (spec: HostSpec): readonly string[] =>
-    offering(usable, spec, offers).toSorted(
+  const rankZones = (spec: HostSpec): readonly string[] =>
+    filterByOffers(usable, spec, offers).toSorted(
       (one, other) => countIn(one) - countIn(other) || Number(ready.includes(other)) - Number(ready.includes(one)),
     )
   for (const spec of missing) {
-    const [zone] = ranked(spec)
+    const [zone] = rankZones(spec)
     if (zone !== undefined && !taken.has(spec.name)) taken.set(spec.name, zone)
   }
   for (const spec of missing) {
     const zone = taken.get(spec.name)
     // No subnet is made for a zone that is only a fallback.
-    const others = ranked(spec).filter(other => other !== zone && (ready.includes(other) || countIn(other) > 0))
+    const others = rankZones(spec).filter(other => other !== zone && (ready.includes(other) || countIn(other) > 0))
     if (zone !== undefined) lab.zonesOf.set(spec.name, [zone, ...others])
   }
 
@@ -53,7 +53,7 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
  * The zone of each member that exists, or that a killed run has requested and EC2 does not list yet. Hosts that have
  * left the inventory do not count, so their successors take their zones.
  */
-async function zonesTaken(lab: Ec2Lab, members: readonly string[]): Promise<Map<string, string>> {
+async function findOccupiedZones(lab: Ec2Lab, members: readonly string[]): Promise<Map<string, string>> {
   const { account, journal } = lab
   const instances = mine(lab, await account.instances.now()).filter(isAlive)
   return new Map(
@@ -68,32 +68,32 @@ async function zonesTaken(lab: Ec2Lab, members: readonly string[]): Promise<Map<
 interface Zones {
   /** In order of preference. */
   readonly usable: readonly string[]
-  /** Those that need no further subnet. */
+  /** Zones that need no new subnet. */
   readonly ready: readonly string[]
 }
 
 async function listZones(lab: Ec2Lab, offers: Offers | undefined): Promise<Zones> {
   const { account, network } = lab
   const typesIn = (zone: string): number => offers?.get(zone)?.size ?? 0
-  const orNamed = (zones: readonly string[]): readonly string[] =>
+  const chooseCandidates = (zones: readonly string[]): readonly string[] =>
     network.zones.length > 0
       ? network.zones
       : zones
           .filter(zone => isStandardZone(account.region, zone))
           .sort((one, other) => typesIn(other) - typesIn(one) || one.localeCompare(other))
   if (network.own === undefined) {
-    const usable = orNamed(network.zones.length > 0 ? [] : await zonesOfDefaultNetwork(lab))
+    const usable = chooseCandidates(network.zones.length > 0 ? [] : await listDefaultVpcZones(lab))
     return { usable, ready: usable }
   }
   const subnets = mine(lab, await account.network.subnets.now())
   const first = subnets.find(isFirstSubnet)?.zone ?? (await lab.zone())
-  const others = orNamed([...(offers?.keys() ?? [])]).filter(zone => zone !== first)
+  const others = chooseCandidates([...(offers?.keys() ?? [])]).filter(zone => zone !== first)
   if (first === undefined || (offers === undefined && others.length === 0)) return { usable: [], ready: [] }
   return { usable: [first, ...others], ready: [first, ...subnets.flatMap(({ zone }) => zone ?? [])] }
 }
 
-/** None if these credentials do not permit the request. */
-async function zonesOfDefaultNetwork({ account }: Ec2Lab): Promise<readonly string[]> {
+/** Empty if the credentials do not permit the request. */
+async function listDefaultVpcZones({ account }: Ec2Lab): Promise<readonly string[]> {
   const Filters = [{ Name: 'default-for-az', Values: ['true'] }]
   try {
     const pages = await account.pages('describeSubnets', (api, next) => api.describeSubnets({ Filters, ...next }))
@@ -104,8 +104,8 @@ async function zonesOfDefaultNetwork({ account }: Ec2Lab): Promise<readonly stri
   }
 }
 
-/** The zones with the first of the host's types that any of them has, because the price is estimated by that type. */
-function offering(zones: readonly string[], { type, otherTypes }: HostSpec, offers: Offers | undefined) {
+/** Zones that offer the host's first available type, because the cost estimate uses that type. */
+function filterByOffers(zones: readonly string[], { type, otherTypes }: HostSpec, offers: Offers | undefined) {
   if (offers === undefined) return zones
   const byType = [type, ...otherTypes].map(one => zones.filter(zone => offers.get(zone)?.has(one)))
   return byType.find(some => some.length > 0) ?? []

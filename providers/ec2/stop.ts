@@ -52,13 +52,13 @@ export async function setShutdownBehavior(lab: Ec2Lab, id: string, Value: Expiry
     api.modifyInstanceAttribute({ InstanceId: id, InstanceInitiatedShutdownBehavior: { Value } }),
   )
   await account.call('createTags', api => api.createTags({ Resources: [id], Tags: tagList({ [atEndTag]: Value }) }))
-  const shows = (seen: readonly SeenInstance[]) => seen.some(one => one.id === id && one.atEnd === Value)
-  await mustShow(lab, account.instances, shows, `shutdown behavior of ${id}`)
+  const isListed = (seen: readonly SeenInstance[]) => seen.some(one => one.id === id && one.atEnd === Value)
+  await mustShow(lab, account.instances, isListed, `shutdown behavior of ${id}`)
 }
 
 /**
- * An existing instance is terminated when its timer powers it off. A stopped host boots with its old timer, which may be
- * about to fire. So it is started with the behavior `stop`, and this resource comes after the timer was renewed.
+ * An existing instance is terminated when its timer powers it off. A stopped host boots with its old timer, which may
+ * be about to fire. So it starts with shutdown behaviour `stop`, and this resource follows the timer's renewal.
  */
 export const terminatedAtExpiry = (lab: Ec2Lab, host: string): Resource<{ id: string; atEnd: string }, undefined> => ({
   kind: 'ec2-shutdown-behavior',

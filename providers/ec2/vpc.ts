@@ -4,24 +4,24 @@ import { type Ec2Lab, mine } from './lab.ts'
 import type { HostSpec } from './launch.ts'
 import { isFirstSubnet, ownVpc } from './network.ts'
 
-type Place = Pick<Ec2Lab, 'account' | 'journal' | 'name' | 'network' | 'once'>
+type VpcContext = Pick<Ec2Lab, 'account' | 'journal' | 'name' | 'network' | 'once'>
 
 /** The subnet from the inventory; undefined if AWS does not show it. Requested once per run. */
-const namedSubnet = ({ account, network, once }: Place): Promise<Subnet | undefined> =>
+const readNamedSubnet = ({ account, network, once }: VpcContext): Promise<Subnet | undefined> =>
   once('subnet', async () => {
     const SubnetIds = network.subnet === undefined ? [] : [network.subnet]
     const { Subnets = [] } = await account.call('describeSubnets', api => api.describeSubnets({ SubnetIds }))
     return Subnets[0]
   })
 
-/** Network of the hosts: the lab's own, the subnet's, the one in the inventory, or the region's default. */
-export async function vpcOf(lab: Place): Promise<string> {
+/** The hosts' VPC: the lab's own, the subnet's, the one in the inventory, or the region's default. */
+export async function vpcOf(lab: VpcContext): Promise<string> {
   const { account, network } = lab
   const { vpc, subnet, own } = network
   if (own !== undefined) return ownVpc(lab)
   const place = `EC2 in ${account.region}`
   if (subnet !== undefined) {
-    const found = (await namedSubnet(lab))?.VpcId
+    const found = (await readNamedSubnet(lab))?.VpcId
     if (found !== undefined && (vpc === undefined || vpc === found)) return found
     throw new AndamioError({
       code: 'ec2-subnet-elsewhere',
@@ -46,7 +46,7 @@ export async function vpcOf(lab: Place): Promise<string> {
 
 /** Throws `subnet-small` if the subnet from the inventory has too few free addresses for the missing hosts. */
 export async function refuseFullSubnet(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
-  const { SubnetId, AvailableIpAddressCount: free = missing.length } = (await namedSubnet(lab)) ?? {}
+  const { SubnetId, AvailableIpAddressCount: free = missing.length } = (await readNamedSubnet(lab)) ?? {}
   if (free >= missing.length) return
   throw new AndamioError({
     code: 'subnet-small',
@@ -98,10 +98,10 @@ export async function zoneOf(lab: Ec2Lab): Promise<string | undefined> {
     emit({ type: 'notice', level: 'warning', text })
     return undefined
   }
-  const desiredIn = (zone: string): number => types.filter(([desired = '']) => offers.get(zone)?.has(desired)).length
+  const countDesired = (zone: string): number => types.filter(([desired = '']) => offers.get(zone)?.has(desired)).length
   const [best] = [...offers.keys()]
-    .filter(zone => isStandardZone(account.region, zone) && types.every(some => has(offers, zone, some)))
-    .sort((one, other) => desiredIn(other) - desiredIn(one) || one.localeCompare(other))
+    .filter(zone => isStandardZone(account.region, zone) && types.every(some => offersAny(offers, zone, some)))
+    .sort((one, other) => countDesired(other) - countDesired(one) || one.localeCompare(other))
   if (best !== undefined) return best
   throw new AndamioError({
     code: 'ec2-type-unknown',
@@ -116,14 +116,16 @@ export async function zoneOf(lab: Ec2Lab): Promise<string | undefined> {
 export async function refuseTypesElsewhere(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
   const { account, network } = lab
   if ((network.own ?? network.subnet) === undefined) return
-  const there = network.own === undefined ? [] : mine(lab, await account.network.subnets.now()).filter(isFirstSubnet)
+  const existing = network.own === undefined ? [] : mine(lab, await account.network.subnets.now()).filter(isFirstSubnet)
   const zone =
-    network.own === undefined ? (await namedSubnet(lab))?.AvailabilityZone : (there[0]?.zone ?? (await lab.zone()))
+    network.own === undefined
+      ? (await readNamedSubnet(lab))?.AvailabilityZone
+      : (existing[0]?.zone ?? (await lab.zone()))
   const offers = zone === undefined ? undefined : await offersOf(lab)
   if (zone === undefined || offers === undefined) return
-  const host = missing.find(({ type, otherTypes }) => !has(offers, zone, [type, ...otherTypes]))
+  const host = missing.find(({ type, otherTypes }) => !offersAny(offers, zone, [type, ...otherTypes]))
   if (host === undefined) return
-  const movable = network.own !== undefined && there.length === 0
+  const movable = network.own !== undefined && existing.length === 0
   throw new AndamioError({
     code: 'ec2-type-unknown',
     message: `${host.name} cannot be made in ${zone}, where the lab's subnet is`,
@@ -133,7 +135,7 @@ export async function refuseTypesElsewhere(lab: Ec2Lab, missing: readonly HostSp
   })
 }
 
-const has = (offers: Offers, zone: string, types: readonly string[]): boolean =>
+const offersAny = (offers: Offers, zone: string, types: readonly string[]): boolean =>
   types.some(type => offers.get(zone)?.has(type))
 
 const describeOffers = (offers: Offers): string =>
@@ -142,31 +144,32 @@ const describeOffers = (offers: Offers): string =>
     : [...offers].map(([zone, types]) => `${zone} has ${[...types].sort().join(', ')}`).join('; ')
 
 /**
- * Throws `ec2-network-differs` if the lab is in another network than the inventory now names: security groups cannot
- * move, and a network keeps its addresses and its zone. Also throws if the network in the inventory does not exist.
+ * Throws `ec2-network-differs` if the inventory now names a different VPC: security groups cannot move, and a network
+ * keeps its CIDR block and zone. Also throws if the inventory's VPC does not exist.
  */
 export async function refuseElsewhere(lab: Ec2Lab): Promise<void> {
   const { account, network } = lab
   const groups = mine(lab, await account.groups.now())
   const vpcs = network.own === undefined ? [] : mine(lab, await account.network.vpcs.now())
   const other = vpcs.find(({ cidr }) => cidr !== undefined && cidr !== network.own)
-  if (other) throw differs(lab, `The lab's network is ${other.cidr}, and the inventory wants ${network.own}`)
+  if (other) throw mismatch(lab, `The lab's network is ${other.cidr}, and the inventory wants ${network.own}`)
   const [wanted] = network.zones
   if (network.own !== undefined && wanted !== undefined) {
     const zone = mine(lab, await account.network.subnets.now()).find(isFirstSubnet)?.zone
-    if (zone && zone !== wanted) throw differs(lab, `The lab's subnet is in ${zone}, and the inventory wants ${wanted}`)
+    if (zone && zone !== wanted)
+      throw mismatch(lab, `The lab's subnet is in ${zone}, and the inventory wants ${wanted}`)
   }
   if (groups.length === 0) return
   const desired = network.own === undefined ? [await lab.vpc()] : vpcs.map(({ id }) => id)
-  const there = groups.find(({ vpc = '' }) => !desired.includes(vpc))?.vpc
-  if (there === undefined) return
-  throw differs(
+  const existing = groups.find(({ vpc = '' }) => !desired.includes(vpc))?.vpc
+  if (existing === undefined) return
+  throw mismatch(
     lab,
-    `The lab is in the network ${there}, and the inventory wants ${desired[0] ?? 'a network of its own'}`,
+    `The lab is in the network ${existing}, and the inventory wants ${desired[0] ?? 'a network of its own'}`,
   )
 }
 
-const differs = ({ account }: Ec2Lab, message: string): AndamioError =>
+const mismatch = ({ account }: Ec2Lab, message: string): AndamioError =>
   new AndamioError({
     code: 'ec2-network-differs',
     message,

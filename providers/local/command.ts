@@ -13,8 +13,8 @@ const here = 'this machine'
 
 /**
  * Runs POSIX sh on this machine under `set -eu` and returns its stdout. The script goes through stdin, so that it does
- * not appear in the process list. `what` names it in errors. Throws `command-failed` with the last lines of stderr, and
- * `command-timeout` after its limit, when it is killed with all its children.
+ * not appear in the process list. `what` names it in errors. Throws `command-failed` with the last lines of stderr; on
+ * timeout, kills it with all its children and throws `command-timeout`.
  */
 export async function runHere(what: string, script: string, options: ScriptOptions = {}): Promise<string> {
   const { timeoutSeconds = 120, signal } = options

@@ -21,21 +21,21 @@ export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<Disk
   return {
     kind: 'host-disk',
     id: host,
-    probe: onOperator(() => look(layout.disk)),
+    probe: onOperator(() => readState(layout.disk)),
     diff: is =>
       is.is === 'present' ? [] : [{ attribute: 'content', before: null, after: { late: 'a copy of the base image' } }],
     async apply() {
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
       const from = image instanceof Late ? image.now() : image
       const script = sh`umask 077
-${raw(alone(layout))}
+${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk}.new*
 if [ -e ${layout.disk} ]; then exit 0; fi
 copy=${layout.disk}.new.$$
 cp --sparse=always --reflink=auto ${from} "$copy"
 ${raw(size ? sh`truncate --size=${`>${size}`} "$copy"` : '')}
 mv "$copy" ${layout.disk}`
-      await runHere(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + waitSeconds })
+      await runHere(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + lockWaitSeconds })
     },
   }
 }
@@ -44,28 +44,28 @@ export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState
   return {
     kind: 'host-disk',
     id: host,
-    probe: onOperator(() => look(layout.disk)),
+    probe: onOperator(() => readState(layout.disk)),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'bytes', before: is.state.bytes, after: null }]),
     async apply() {
-      const script = sh`${raw(alone(layout))}
+      const script = sh`${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk} ${layout.disk}.new*`
-      await runHere(`removing the disk of ${host}`, script, { timeoutSeconds: 60 + waitSeconds })
+      await runHere(`removing the disk of ${host}`, script, { timeoutSeconds: 60 + lockWaitSeconds })
     },
   }
 }
 
 /** Copying takes a minute at most. The limit is for disks that hang. */
-const waitSeconds = 300
+const lockWaitSeconds = 300
 
 /**
  * Shell code that locks this host's folder against other copies and removals of the disk. After a run is killed its
  * copy continues, and could replace a newer disk that a host already uses. So the next run waits for it and uses the
  * result. The lock is on the folder, because a lock file would need removal too.
  */
-const alone = ({ folder }: HostLayout): string => sh`exec 9<${folder}
-flock -w ${waitSeconds} 9 || { echo ${`an earlier copy in ${folder} has not ended`} >&2; exit 75; }`
+const lockFolderScript = ({ folder }: HostLayout): string => sh`exec 9<${folder}
+flock -w ${lockWaitSeconds} 9 || { echo ${`an earlier copy in ${folder} has not ended`} >&2; exit 75; }`
 
-async function look(path: string): Promise<Answer<DiskState>> {
+async function readState(path: string): Promise<Answer<DiskState>> {
   try {
     return present({ bytes: (await stat(path)).size })
   } catch (error) {

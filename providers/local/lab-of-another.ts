@@ -10,7 +10,7 @@ import { readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { listProcesses } from './host-process.ts'
 import { labNames, type NetworkSpec } from './names.ts'
 
-/** Files in which the kernel shows networks to every user; tests use other paths. */
+/** World-readable folders that list namespaces and links; tests use others. */
 export interface NetworkPlaces {
   readonly namespaces: string
   readonly links: string
@@ -18,7 +18,7 @@ export interface NetworkPlaces {
 
 const places: NetworkPlaces = { namespaces: '/run/netns', links: '/sys/class/net' }
 
-/** Which of the lab's two visible parts exist. */
+/** Whether the lab's namespace and uplink exist. */
 export async function visibleParts(lab: string, { namespaces, links }: NetworkPlaces = places) {
   const names = labNames(lab)
   const [namespace, uplink] = await Promise.all([
@@ -44,25 +44,25 @@ export async function findNameConflict(
     code: 'lab-name-taken',
     message: `This machine has a lab ${lab}, which was not made from this state folder`,
     place: `network namespace ${labNames(lab).namespace}`,
-    ...(uid === 0 ? ofAnyone : ofRoot),
+    ...(uid === 0 ? adviceForRoot : adviceForNonRoot),
   }
 }
 
-const ofAnyone = {
+const adviceForRoot = {
   cause: 'it belongs to another user or to another XDG_STATE_HOME, or that folder is lost',
   next: `Give this lab another name in its inventory, or run the same command with the user and state folder of the other lab. ${orphanAdvice}`,
 }
 
-const ofRoot = {
+const adviceForNonRoot = {
   cause: 'local labs belong to root, and this user cannot read them',
   next: 'Run the same command with sudo. For a second lab, give this one another name in its inventory.',
 }
 
-/** Names of the local labs of all users that have a network since this machine's boot. */
+/** Names of all users' local labs whose network was created since boot. */
 export const listLocalLabs = (): readonly string[] =>
   foldersIn(places.namespaces).flatMap(namespace => /^andamio-(.+)$/.exec(namespace)?.[1] ?? [])
 
-/** A host leads a session in the lab's namespace, and runs in its folder. Linux marks one that has been deleted. */
+/** A host is a session leader in the lab's namespace, with its folder as cwd. Linux marks a deleted cwd. */
 async function findRunningHosts(lab: string): Promise<{ name: string; pid: number; isDeleted: boolean }[]> {
   const leaders = (await listProcesses(labNames(lab).namespace)).filter(({ pid, session }) => pid === session)
   const hosts = leaders.map(async ({ pid }) => {
@@ -82,8 +82,8 @@ export async function isOrphaned(lab: string): Promise<boolean> {
 export async function recoverRecords(lab: string, layout: LabLayout): Promise<void> {
   const { namespace, uplink } = await visibleParts(lab)
   if (process.getuid?.() !== 0 || (!namespace && !uplink)) return
-  const [card] = networkInterfaces()[labNames(lab).uplink] ?? []
-  writeRecord(layout.network, { subnet: card?.cidr ?? 'unknown', addresses: {} })
+  const [nic] = networkInterfaces()[labNames(lab).uplink] ?? []
+  writeRecord(layout.network, { subnet: nic?.cidr ?? 'unknown', addresses: {} })
   for (const { name, pid } of await findRunningHosts(lab)) {
     const identity = await identify(pid)
     if (identity) writeFileAtomically(layout.host(name).process, JSON.stringify(identity))

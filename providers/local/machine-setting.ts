@@ -13,12 +13,12 @@ import type { NetworkSpec } from './names.ts'
 export const sharedFolder = '/run/andamio'
 
 /** Changing routes and rules takes a second, but much longer on a busy machine. */
-const limit = 300
+const lockLimitSeconds = 300
 
 export interface LockSpec {
   readonly folder?: string
   readonly limitSeconds?: number
-  /** Ends the wait for the lock, but not the work that holds it. */
+  /** Aborts the wait for the lock, but not the work done under it. */
   readonly signal?: AbortSignal | undefined
   /** Called if the lock is not free at once. */
   readonly waiting?: ((what: string, limitSeconds: number) => void) | undefined
@@ -30,7 +30,7 @@ export interface LockSpec {
  */
 export async function withMachineLock<T>(
   work: () => Promise<T>,
-  { folder = sharedFolder, limitSeconds = limit, signal, waiting }: LockSpec = {},
+  { folder = sharedFolder, limitSeconds = lockLimitSeconds, signal, waiting }: LockSpec = {},
 ): Promise<T> {
   const lock = ['-w', String(limitSeconds), await prepareLock(folder), 'sh', '-c', 'echo held; cat']
   // In its own session: an interrupt from the terminal must not release the lock before the work is finished.
@@ -39,12 +39,11 @@ export async function withMachineLock<T>(
   const report = setTimeout(() => waiting?.('another lab to change the network of this machine', limitSeconds), 1000)
   try {
     const held = await unlessAborted(signal, Promise.race([once(holder.stdout, 'data'), ended]), () => undefined)
-    if (!held) throw lockNotHad(folder, limitSeconds)
+    if (!held) throw lockTimeout(folder, limitSeconds)
     clearTimeout(report)
     return await work()
   } catch (error) {
-    // While flock waits it does not notice that its input has ended, so kill it. If it has got the lock by now, its
-    // shell ends with its input.
+    // A waiting flock ignores a closed stdin, so kill it. If it has the lock by now, its shell exits when stdin closes.
     holder.kill()
     throw error
   } finally {
@@ -54,7 +53,7 @@ export async function withMachineLock<T>(
   }
 }
 
-/** Every user may read the folder, so that a check without root has no unknowns. Only its owner may open the lock. */
+/** The folder is world-readable, so that a check without root has no unknowns. Only its owner may open the lock. */
 async function prepareLock(folder: string): Promise<string> {
   const file = join(folder, 'lock')
   await mkdir(folder, { recursive: true, mode: 0o700 })
@@ -64,7 +63,7 @@ async function prepareLock(folder: string): Promise<string> {
   return file
 }
 
-const lockNotHad = (folder: string, limitSeconds: number): AndamioError =>
+const lockTimeout = (folder: string, limitSeconds: number): AndamioError =>
   new AndamioError(
     {
       code: 'machine-locked',
@@ -104,13 +103,13 @@ export const mappings: MachineSetting = {
 }
 
 const pageBytes = 4096
-const leastMappings = 2 ** 20
+const minMappings = 2 ** 20
 
 /** One mapping for each page of the largest host: the maximum that a program can need. */
 export const mappingsFor = (hosts: readonly { readonly memory: string }[]): number =>
-  Math.max(leastMappings, ...hosts.map(({ memory }) => Math.ceil(inBytes(memory) / pageBytes)))
+  Math.max(minMappings, ...hosts.map(({ memory }) => Math.ceil(inBytes(memory) / pageBytes)))
 
-/** Not a valid name for a lab. */
+/** Holds the original value; not a valid lab name. */
 const before = '.before'
 
 export const currentValue = async ({ file }: MachineSetting): Promise<number> => Number(await readFile(file, 'utf8'))
@@ -131,8 +130,8 @@ export async function raiseSetting(lab: string, wanted: number, setting: Machine
 /** Restores the setting after the last lab. The caller holds the machine's lock. */
 export async function releaseSetting(lab: string, { file, ledger }: MachineSetting): Promise<void> {
   await rm(join(ledger, lab), { force: true })
-  const left = await readdir(ledger).catch(() => [])
-  if (left.length !== 1 || left[0] !== before) return
+  const remaining = await readdir(ledger).catch(() => [])
+  if (remaining.length !== 1 || remaining[0] !== before) return
   const old = (await readFile(join(ledger, before), 'utf8')).trim()
   if (/^\d+$/.test(old)) await writeFile(file, old)
   await rm(ledger, { recursive: true })
@@ -147,11 +146,11 @@ export async function lackOfSetting(wanted: number, setting: MachineSetting): Pr
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return undefined
   const value = await currentValue(setting)
   if (value >= wanted) return undefined
-  const may = await access(setting.file, constants.W_OK).then(
+  const isWritable = await access(setting.file, constants.W_OK).then(
     () => true,
     () => false,
   )
-  if (may) return undefined
+  if (isWritable) return undefined
   return {
     code: 'local-hosts-impossible',
     message: 'Local hosts cannot run on this machine',
@@ -169,7 +168,7 @@ export function machineSetting(spec: Spec, wanted: number, setting: MachineSetti
   return {
     kind: 'machine-setting',
     id: setting.name,
-    probe: onOperator(() => look(setting)),
+    probe: onOperator(() => readState(setting)),
     diff(is) {
       if (is.is === 'absent') return [{ attribute: 'value', before: null, after: wanted }]
       const { value, labs, before } = is.state
@@ -187,7 +186,7 @@ export function noMachineSetting(spec: Spec, setting: MachineSetting): Resource<
   return {
     kind: 'machine-setting',
     id: setting.name,
-    probe: onOperator(() => look(setting)),
+    probe: onOperator(() => readState(setting)),
     diff(is) {
       if (is.is === 'absent' || !is.state.labs.includes(spec.lab)) return []
       const { value, labs, before } = is.state
@@ -198,8 +197,8 @@ export function noMachineSetting(spec: Spec, setting: MachineSetting): Resource<
   }
 }
 
-async function look(setting: MachineSetting): Promise<Answer<SettingState>> {
-  // There is nothing to read on other systems than Linux; `findBlockers` refuses those machines.
+async function readState(setting: MachineSetting): Promise<Answer<SettingState>> {
+  // Only Linux has these settings; `findBlockers` refuses other systems.
   if (process.platform !== 'linux') return absent
   const value = await currentValue(setting)
   try {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
 
-/** Names of a lab's parts on this machine. Exactly the things with such names belong to the lab. */
+/** Names of a lab's network objects on this machine. The name alone decides ownership. */
 export interface LabNames {
   readonly namespace: string
-  /** The operator's end of the cable to the lab's switch. */
+  /** The operator's end of the veth pair to the lab's bridge. */
   readonly uplink: string
   readonly firewallTable: string
   /** Alias of the uplink, and comment on rules in shared tables. */
@@ -17,11 +17,11 @@ export const labNames = (lab: string): LabNames => ({
   tag: `andamio:${lab}`,
 })
 
-/** The two ends of a host's cable, both in the lab's namespace. */
+/** The two ends of a host's veth pair, both in the lab's namespace. */
 interface HostLinks {
-  /** The host's network card. */
+  /** The host's interface. */
   readonly card: string
-  /** The end at the switch. */
+  /** The bridge port. */
   readonly port: string
 }
 
@@ -36,8 +36,8 @@ export function linkName(prefix: string, name: string): string {
 }
 
 /**
- * MAC address of a host's card. It stays the same when the host is recreated, so that neighbours' ARP caches remain
- * valid, and differs between labs. `02` marks it as locally administered.
+ * A host's MAC address. It stays the same when the host is recreated, so that neighbours' ARP caches remain valid, and
+ * differs between labs. `02` marks it as locally administered.
  */
 export function hardwareAddress(lab: string, host: string): string {
   const bytes = digest(`${lab}/${host}`).match(/../g) ?? []

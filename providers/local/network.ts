@@ -34,14 +34,14 @@ export type NetworkState = {
 const parts = ['namespace', 'uplink', 'firewall', 'forwarding'] as const
 
 /**
- * The lab's network: a switch in its own namespace, the operator's cable to it, a route to other networks, and an
+ * The lab's network: a bridge in its own namespace, a veth pair to the operator, a route to other networks, and an
  * address for each host.
  */
 export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(() => look(spec)),
+    probe: onOperator(() => readState(spec)),
     diff(is) {
       const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
       if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
@@ -49,13 +49,13 @@ export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined>
       const missing: Change[] = parts
         .filter(part => !state[part])
         .map(attribute => ({ attribute, before: false, after: true }))
-      const unnamed = spec.hosts.filter(
+      const unaddressed = spec.hosts.filter(
         ({ name, address }) => !state.addresses[name] || (address && state.addresses[name] !== address),
       )
       return [
         ...diffSubnet(state.subnet, spec.subnet),
         ...missing,
-        ...unnamed.map(({ name, address }) => ({
+        ...unaddressed.map(({ name, address }) => ({
           attribute: `address of ${name}`,
           before: state.addresses[name] ?? null,
           after: address ?? { late: 'the next free address' },
@@ -79,7 +79,7 @@ export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefine
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(() => look(spec)),
+    probe: onOperator(() => readState(spec)),
     // Without our record it belongs to another operator's lab of the same name and must stay.
     diff: is =>
       is.is === 'absent' || is.state.subnet === ''
@@ -98,8 +98,8 @@ export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefine
 async function subnetFor(spec: NetworkSpec): Promise<string> {
   const record = readRecord(spec.record)
   if (!record) {
-    const another = await findNameConflict(spec)
-    if (another) throw new AndamioError(another)
+    const conflict = await findNameConflict(spec)
+    if (conflict) throw new AndamioError(conflict)
     return chooseSubnet(spec)
   }
   await refuseTakenSubnet(spec.lab, record.subnet)
@@ -111,7 +111,7 @@ async function subnetFor(spec: NetworkSpec): Promise<string> {
  * only.
  */
 export async function lackOfNetwork(spec: NetworkSpec): Promise<Failure | undefined> {
-  // Other systems than Linux cannot have it at all. Another check reports that.
+  // Only Linux is supported. Another check reports that.
   if (process.platform !== 'linux') return undefined
   try {
     await subnetFor(spec)
@@ -123,7 +123,7 @@ export async function lackOfNetwork(spec: NetworkSpec): Promise<Failure | undefi
 }
 
 /** Checks what the kernel shows to every user. Only the firewall needs root, and is read only if the network exists. */
-async function look({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
+async function readState({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
   const { firewallTable } = labNames(lab)
   const known = readRecord(record)
   const seen = await visibleParts(lab)
@@ -146,7 +146,7 @@ async function look({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>>
 export async function chooseSubnet(spec: NetworkSpec): Promise<Cidr> {
   validateSpec(spec)
   const { lab, record, subnet } = spec
-  const taken = [...(await routesOfOthers(lab)), ...(await subnetsOfOthers(record))]
+  const taken = [...(await listForeignRoutes(lab)), ...(await subnetsOfOthers(record))]
   const chosen = subnet ?? freeSubnet(taken)
   if (!chosen) throw subnetTaken(lab, 'every subnet that a lab may take')
   if (taken.some(other => overlaps(chosen, other))) throw subnetTaken(lab, chosen)
@@ -158,11 +158,11 @@ export async function chooseSubnet(spec: NetworkSpec): Promise<Cidr> {
  * wider route, such as a VPN's, is harmless, because the lab's own is more specific.
  */
 async function refuseTakenSubnet(lab: string, subnet: Cidr): Promise<void> {
-  const near = (await routesOfOthers(lab)).filter(other => Number(other.split('/')[1] ?? 32) >= 24)
-  if (near.some(other => overlaps(subnet, other))) throw subnetTaken(lab, subnet)
+  const narrow = (await listForeignRoutes(lab)).filter(other => Number(other.split('/')[1] ?? 32) >= 24)
+  if (narrow.some(other => overlaps(subnet, other))) throw subnetTaken(lab, subnet)
 }
 
-/** Addresses are only valid in their network, and a network smaller than ours has too few of them. */
+/** Fixed addresses must be inside the subnet, and the subnet must be a /24 or wider. */
 function validateSpec({ hosts, subnet }: NetworkSpec): void {
   const stray = hosts.find(({ address }) => address && !(subnet && overlaps(subnet, address)))
   if (stray) {
@@ -182,7 +182,7 @@ function validateSpec({ hosts, subnet }: NetworkSpec): void {
 }
 
 /** Networks that this machine routes to, without the lab's own and the default route. */
-async function routesOfOthers(lab: string): Promise<Cidr[]> {
+async function listForeignRoutes(lab: string): Promise<Cidr[]> {
   const { uplink } = labNames(lab)
   // A machine without `ip` has no lab. A run that creates one installs it first.
   const script = 'if command -v ip >/dev/null; then ip -j -4 route show table all; fi'
@@ -204,9 +204,9 @@ const subnetTaken = (lab: string, subnet: string): AndamioError =>
   })
 
 /**
- * Creates the lab's network. Run again, it completes what is missing. The lab's namespace holds a switch (a bridge) and
- * one cable (a veth pair) per host. One more cable leads to the operator, whose end is the gateway. So the lab is one
- * hop away from this machine, and none of it is visible in other namespaces.
+ * Creates the lab's network; idempotent. The lab's namespace holds a bridge (`switch`) and one veth pair per host.
+ * Another pair leads to the operator, whose end is the gateway. So the lab is one hop away from this machine, and none
+ * of it is visible in other namespaces.
  */
 export function makeNetwork(names: LabNames, subnet: string): string {
   const { namespace, uplink, tag } = names
@@ -229,7 +229,7 @@ ${offloadsOff(['uplink', 'switch'], namespace)}
 nft -f - <<'rules'
 ${raw(firewall(names, subnet))}
 rules
-${letThrough(names)}
+${addForwardRules(names)}
 `
 }
 
@@ -237,7 +237,7 @@ ${letThrough(names)}
 export function removeNetwork(names: LabNames): string {
   const { namespace, uplink, firewallTable, tag } = names
   return sh`
-${forget(names)}
+${deleteForwardRules(names)}
 if command -v nft >/dev/null; then
   nft delete table ip ${firewallTable} 2>/dev/null || ! nft list table ip ${firewallTable} >/dev/null 2>&1
 fi
@@ -247,7 +247,7 @@ if [ -e ${`/run/netns/${namespace}`} ]; then ip netns delete ${namespace}; fi
 }
 
 /**
- * Turns off checksum and segmentation offload: a host reads raw frames from its cable and cannot handle unfinished
+ * Turns off checksum and segmentation offload: a host reads raw frames from its veth and cannot handle partial
  * checksums or oversized segments.
  */
 export function offloadsOff(links: readonly string[], namespace?: string) {
@@ -257,7 +257,7 @@ export function offloadsOff(links: readonly string[], namespace?: string) {
   )
 }
 
-/** One table of our own, replaced in one transaction. The inventory has validated the names in it. */
+/** The lab's nftables table, replaced atomically. The inventory has validated the names in it. */
 function firewall({ uplink, firewallTable }: LabNames, subnet: string): string {
   return `table ip ${firewallTable} {}
 delete table ip ${firewallTable}
@@ -278,10 +278,10 @@ table ip ${firewallTable} {
 const iptables = raw('iptables -w 10')
 
 /**
- * Adds rules to iptables if it drops unknown traffic, as it does with container engines: a table of our own cannot
+ * Adds iptables rules if the FORWARD policy is DROP, as container engines set it: our own nftables table cannot
  * override that.
  */
-function letThrough({ uplink, tag }: LabNames) {
+function addForwardRules({ uplink, tag }: LabNames) {
   return raw(sh`
 if command -v iptables >/dev/null; then
   rules=$(${iptables} -S FORWARD) || [ $? -ne 4 ]
@@ -295,7 +295,7 @@ fi`)
 }
 
 /** Repeats until no rule is left. Any error of iptables other than the lock means that there is none. */
-function forget({ uplink, tag }: LabNames) {
+function deleteForwardRules({ uplink, tag }: LabNames) {
   return raw(sh`
 if command -v iptables >/dev/null; then
   for direction in -i -o; do

@@ -14,8 +14,8 @@ export const recordFile = (image: RecordedImage): URL => new URL(`./${files[imag
 const records: Partial<Record<RecordedImage, Recorded>> = {}
 
 /**
- * Answers of resources on the first boot of an image, recorded by `npm run e2e -- pristine`. With them `--check` can
- * predict the changes on a host that does not exist yet. Debian 12 and 13 answer alike.
+ * Probe answers on an image's first boot, recorded by `npm run e2e -- pristine`. With them `--check` can predict the
+ * changes on a host that does not exist yet. They are the same for Debian 12 and 13.
  */
 export function pristineAnswer(
   host: string,

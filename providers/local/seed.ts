@@ -10,7 +10,7 @@ interface SeedSpec {
   readonly address: string
   readonly subnet: string
   readonly release: DebianRelease
-  /** Path of the kernel program; `modules/<release>` is beside it. */
+  /** Path of the kernel binary; `modules/<release>` is beside it. */
   readonly kernel: string
   readonly hostKey: { readonly private: string; readonly public: string }
   /** Public key that may log in. */
@@ -20,7 +20,7 @@ interface SeedSpec {
 }
 
 /** Date of the seed's files. It is older than the image's package lists, so that apt considers these lists current. */
-const releaseDay = new Date('2023-06-10T00:00:00Z')
+const seedDate = new Date('2023-06-10T00:00:00Z')
 
 /** Default user of the base image. */
 export const loginUser = 'debian'
@@ -30,31 +30,35 @@ const loginId = 1000
  * Builds the seed, an archive that turns a copy of the base image into a specific host: it is unpacked at the first
  * boot, like user data in a cloud. Contains the host's private key.
  */
-export async function makeSeed(wish: SeedSpec): Promise<Buffer> {
-  const [modules, resolver, archives] = await Promise.all([kernelLists(wish.kernel), hostResolver(), machineArchives()])
+export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
+  const [modules, resolver, archives] = await Promise.all([
+    readModuleIndexes(spec.kernel),
+    hostResolver(),
+    machineArchives(),
+  ])
   const file = (path: string, content: string, mode = 0o644): TarEntry => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
   const proxy = aptProxy()
-  // No proxy reaches the mirror on this machine.
+  // A proxy cannot reach the mirror on this machine.
   const direct = ['http', 'https'].map(
-    scheme => `Acquire::${scheme}::Proxy::${addressIn(wish.subnet, operatorNumber)} "DIRECT";\n`,
+    scheme => `Acquire::${scheme}::Proxy::${addressIn(spec.subnet, operatorNumber)} "DIRECT";\n`,
   )
   return tar(
     [
-      file('etc/hostname', `${wish.host}\n`),
-      file('etc/hosts', `127.0.0.1 localhost\n127.0.1.1 ${wish.host}\n`),
+      file('etc/hostname', `${spec.host}\n`),
+      file('etc/hosts', `127.0.0.1 localhost\n127.0.1.1 ${spec.host}\n`),
       file('etc/resolv.conf', resolver),
-      file('etc/systemd/network/10-vec0.network', networkUnit(wish)),
-      file('etc/ssh/ssh_host_ed25519_key', wish.hostKey.private, 0o600),
-      file('etc/ssh/ssh_host_ed25519_key.pub', wish.hostKey.public),
+      file('etc/systemd/network/10-vec0.network', networkUnit(spec)),
+      file('etc/ssh/ssh_host_ed25519_key', spec.hostKey.private, 0o600),
+      file('etc/ssh/ssh_host_ed25519_key.pub', spec.hostKey.public),
       { path: `home/${loginUser}/.ssh/`, mode: 0o700, ...home },
-      { ...file(`home/${loginUser}/.ssh/authorized_keys`, wish.login, 0o600), ...home },
-      file('etc/apt/sources.list.d/debian.sources', sourcesFor(archives, wish.release)),
+      { ...file(`home/${loginUser}/.ssh/authorized_keys`, spec.login, 0o600), ...home },
+      file('etc/apt/sources.list.d/debian.sources', sourcesFor(archives, spec.release)),
       ...(proxy ? [file('etc/apt/apt.conf.d/80-proxy', proxy + direct.join(''), 0o600)] : []),
-      ...(wish.userData === undefined ? [] : cloudSeed(wish.host, wish.userData)),
+      ...(spec.userData === undefined ? [] : cloudSeed(spec.host, spec.userData)),
       ...modules,
     ],
-    releaseDay,
+    seedDate,
   )
 }
 
@@ -79,7 +83,7 @@ IPv6AcceptRA=no
 `
 
 /** Tells modprobe which modules are built in. */
-async function kernelLists(kernel: string): Promise<TarEntry[]> {
+async function readModuleIndexes(kernel: string): Promise<TarEntry[]> {
   const modules = join(dirname(kernel), 'modules')
   const [release] = await readdir(modules)
   if (!release) throw new Error(`no release of a kernel in ${modules}`)
@@ -94,7 +98,7 @@ async function kernelLists(kernel: string): Promise<TarEntry[]> {
 
 /** A resolv.conf that works inside the lab. */
 export const hostResolver = async (): Promise<string> =>
-  resolverFor(await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map(textOf)))
+  resolverFor(await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map(readOrEmpty)))
 
 /** apt configuration with this machine's proxy, unless the proxy is on a loopback address. */
 export function aptProxy(environment: Readonly<Record<string, string | undefined>> = process.env): string {
@@ -108,9 +112,9 @@ export function aptProxy(environment: Readonly<Record<string, string | undefined
     .join('')
 }
 
-const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
+const readOrEmpty = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
 
-/** Used if this machine's own servers are on loopback addresses: Quad9 and Cloudflare. */
+/** Used if this machine's DNS servers are on loopback addresses: Quad9 and Cloudflare. */
 const publicServers = ['9.9.9.9', '1.1.1.1']
 
 /**
@@ -130,14 +134,14 @@ const reachableServers = (text: string): string[] =>
     .slice(0, 3)
 
 /** Empty user data, for a host with cloud-init whose inventory gives none. */
-const none = '#cloud-config\n{}\n'
+const emptyUserData = '#cloud-config\n{}\n'
 
 /**
  * Reads the user data for a host's first boot. `path` is relative to the inventory. Throws `user-data-unreadable`, exit
  * 64.
  */
 export async function readUserData(host: string, path: string | undefined, inventory: string): Promise<string> {
-  if (path === undefined) return none
+  if (path === undefined) return emptyUserData
   const file = resolve(inventory, '..', path)
   return readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
     throw usageError({

@@ -31,13 +31,15 @@ export interface Size {
 export class MultipassClient {
   readonly #signal: AbortSignal | undefined
   readonly #call: CallTool
-  readonly #asked: () => Promise<ReadonlyMap<string, Instance>>
-  #listed: ReadonlyMap<string, Instance> | undefined
+  readonly #fetchInstances: () => Promise<ReadonlyMap<string, Instance>>
+  #cachedInstances: ReadonlyMap<string, Instance> | undefined
 
   constructor(signal?: AbortSignal, call: CallTool = callTool) {
     this.#signal = signal
     this.#call = call
-    this.#asked = inFlight(async () => readInstances(await this.#ask(['list', '--format', 'json'], limits.answer)))
+    this.#fetchInstances = inFlight(async () =>
+      readInstances(await this.#ask(['list', '--format', 'json'], limits.answer)),
+    )
   }
 
   /**
@@ -45,24 +47,24 @@ export class MultipassClient {
    * next change.
    */
   async list(fresh = false): Promise<ReadonlyMap<string, Instance>> {
-    if (fresh || this.#listed === undefined) this.#listed = await this.#asked()
-    return this.#listed
+    if (fresh || this.#cachedInstances === undefined) this.#cachedInstances = await this.#fetchInstances()
+    return this.#cachedInstances
   }
 
   /**
-   * Versions of the program and, if it answers, of its service. Asks for JSON. A version that is too old prints a table
-   * or rejects the option; then it is asked without.
+   * Version of the client and, if it responds, of the daemon. Requests JSON. An old version prints a table or rejects
+   * the option; then the call is repeated without it.
    */
   async version(): Promise<string> {
     const ask = (...args: string[]) =>
       this.#call(multipass, { args: ['version', ...args], limitSeconds: limits.answer, signal: this.#signal })
     const answer = await ask('--format', 'json')
     const text = answer.stdout.toString('utf8')
-    // The client may print its version and still fail, because its service does not answer.
-    const known = tableVersion(text) ?? (answer.code === 0 ? undefined : jsonVersion(text))
+    // The client may print its version and still fail, because the daemon does not respond.
+    const known = parseTableVersion(text) ?? (answer.code === 0 ? undefined : parseJsonVersion(text))
     if (known !== undefined) return known
     if (answer.code === 0) return readAnswer(multipass, ['version'], text, versionShape).multipass
-    const table = tableVersion((await ask()).stdout.toString('utf8'))
+    const table = parseTableVersion((await ask()).stdout.toString('utf8'))
     if (table === undefined) throw toolFailed(multipass, ['version'], answer)
     return table
   }
@@ -79,7 +81,10 @@ export class MultipassClient {
     return new Map(
       Object.entries(info).map(([name, { cpu_count, memory, disks }]) => {
         const [disk] = Object.values(disks)
-        return [name, { cpus: numberIn(cpu_count), memory: numberIn(memory?.total), disk: numberIn(disk?.total) }]
+        return [
+          name,
+          { cpus: parseNumber(cpu_count), memory: parseNumber(memory?.total), disk: parseNumber(disk?.total) },
+        ]
       }),
     )
   }
@@ -119,7 +124,7 @@ export class MultipassClient {
     try {
       await this.#ask(args, limitSeconds, stdin)
     } finally {
-      this.#listed = undefined
+      this.#cachedInstances = undefined
     }
   }
 
@@ -130,8 +135,8 @@ export class MultipassClient {
 }
 
 const versionShape = z.object({ multipass: z.string() })
-const tableVersion = (text: string): string | undefined => /^multipass\s+(\d\S*)/.exec(text)?.[1]
-function jsonVersion(text: string): string | undefined {
+const parseTableVersion = (text: string): string | undefined => /^multipass\s+(\d\S*)/.exec(text)?.[1]
+function parseJsonVersion(text: string): string | undefined {
   try {
     return versionShape.parse(JSON.parse(text)).multipass
   } catch {
@@ -152,5 +157,5 @@ const infoShape = z.object({
   ),
 })
 
-const numberIn = (value: number | string | undefined): number | undefined =>
+const parseNumber = (value: number | string | undefined): number | undefined =>
   value === undefined || value === '' || !Number.isFinite(Number(value)) ? undefined : Number(value)

@@ -73,7 +73,7 @@ export type Status =
   /** Multipass reports an unknown state, or one that this program does not know. */
   | { readonly is: 'unclear'; readonly why: string }
 
-const underWay = ['starting', 'restarting', 'suspending']
+const transitional = ['starting', 'restarting', 'suspending']
 /** `multipass start` cancels a delayed shutdown. */
 const startable = ['stopped', 'suspended', 'delayed shutdown']
 
@@ -85,7 +85,7 @@ export function statusOf({ state, addresses }: Instance, network?: string): Stat
     const others = addresses.length > 0 ? ` in ${network}, only ${addresses.join(', ')}` : ' of it'
     return { is: 'on its way', why: `it runs, but Multipass shows no address${others}` }
   }
-  if (underWay.includes(state)) return { is: 'on its way', why: `it is ${state}` }
+  if (transitional.includes(state)) return { is: 'on its way', why: `it is ${state}` }
   if (startable.includes(state)) return { is: 'startable', state }
   if (state === 'deleted') return { is: 'deleted' }
   return { is: 'unclear', why: `Multipass reports its state as ${state}` }
@@ -103,21 +103,21 @@ export function describe(status: Exclude<Status, { is: 'running' }>): string {
  * mistaken for ours.
  */
 export const drawName = (lab: string, host: string): string =>
-  `${lab}-${host.slice(0, longestHost)}-${randomBytes(4).toString('hex')}`
+  `${lab}-${host.slice(0, maxHostLength)}-${randomBytes(4).toString('hex')}`
 
 /** The name becomes a host name, and Linux allows 64 bytes: 20 for the lab, 8 random digits, two hyphens. */
-const longestHost = 30
+const maxHostLength = 30
 
 /** Whether a name has this form for this host, ours or not. Ignores case, as DNS and some file systems do. */
 export function looksLike(lab: string, host: string, name: string): boolean {
-  const start = `${lab}-${host.slice(0, longestHost)}-`
+  const start = `${lab}-${host.slice(0, maxHostLength)}-`
   const lower = name.toLowerCase()
   return lower.startsWith(start) && /^[0-9a-f]{8}$/.test(lower.slice(start.length))
 }
 
 const fileOf = ({ folder }: HostLayout): string => join(folder, 'instance.json')
 
-/** Name of the host's instance; undefined if none was ever begun. */
+/** Name of the host's instance; undefined if none was ever launched. */
 export const recordedName = (layout: HostLayout): string | undefined =>
   readJson<{ readonly name: string }>(fileOf(layout))?.name
 

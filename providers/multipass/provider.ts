@@ -60,9 +60,9 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
     },
     async find(also = []): Promise<ReadonlyMap<string, Found>> {
       const all = [...names, ...also]
-      // If no instance was ever begun, Multipass is not called.
-      const begun = all.filter(name => recordedName(layout.host(name)) !== undefined)
-      const list: Instances = begun.length === 0 ? new Map() : await client.list().catch((error: Error) => error)
+      // If no instance was ever launched, Multipass is not called.
+      const recorded = all.filter(name => recordedName(layout.host(name)) !== undefined)
+      const list: Instances = recorded.length === 0 ? new Map() : await client.list().catch((error: Error) => error)
       return new Map(all.map(name => [name, findInstance(name, layout, list, network)]))
     },
     // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
@@ -109,17 +109,17 @@ export async function troubles(
   try {
     const version = await client.version()
     if (isOlder(version, multipass.oldest.version)) return [toolTooOld(multipass, version)]
-    const theirs = [...(await client.list()).keys()].filter(name =>
+    const foreign = [...(await client.list()).keys()].filter(name =>
       hosts.some(host => looksLike(lab, host, name) && recordedName(layout.host(host)) !== name),
     )
-    return theirs.length > 0 ? [notOurs(lab, theirs)] : []
+    return foreign.length > 0 ? [nameConflict(lab, foreign)] : []
   } catch (error) {
     if (error instanceof AndamioError) return [error.failure]
     throw error
   }
 }
 
-const notOurs = (lab: string, names: readonly string[]): Failure => ({
+const nameConflict = (lab: string, names: readonly string[]): Failure => ({
   code: 'lab-name-taken',
   message: `Multipass has instances of a lab ${lab} already, which were not made from this state folder`,
   place: `multipass list: ${names.join(', ')}`,
@@ -138,7 +138,7 @@ export interface SizeSpec {
 }
 
 /** An instance sees less than configured: its kernel and its file system use some of it. */
-const seen = { least: 0.8, most: 1.02 }
+const tolerance = { least: 0.8, most: 1.02 }
 
 /** Describes how an instance's size differs from the inventory, and how to change it: one sentence each. */
 export async function sizeDiffers(client: MultipassClient, specs: readonly SizeSpec[]): Promise<readonly string[]> {
@@ -149,8 +149,8 @@ export async function sizeDiffers(client: MultipassClient, specs: readonly SizeS
     const size = sizes.get(instance)
     const differs = [
       ...(size?.cpus !== undefined && size.cpus !== cpus ? [`cpus: ${size.cpus}, not ${cpus}`] : []),
-      ...unlike('memory', size?.memory, memory),
-      ...unlike('disk', size?.disk, disk),
+      ...describeSizeDrift('memory', size?.memory, memory),
+      ...describeSizeDrift('disk', size?.disk, disk),
     ]
     if (differs.length === 0) return []
     return [
@@ -160,8 +160,8 @@ export async function sizeDiffers(client: MultipassClient, specs: readonly SizeS
   })
 }
 
-function unlike(what: string, has: number | undefined, given: string): string[] {
-  if (has === undefined) return []
-  const share = has / inBytes(given)
-  return share >= seen.least && share <= seen.most ? [] : [`${what}: ${formatGiB(has)}, not ${given}`]
+function describeSizeDrift(what: string, actual: number | undefined, configured: string): string[] {
+  if (actual === undefined) return []
+  const share = actual / inBytes(configured)
+  return share >= tolerance.least && share <= tolerance.most ? [] : [`${what}: ${formatGiB(actual)}, not ${configured}`]
 }

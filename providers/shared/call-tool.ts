@@ -24,7 +24,7 @@ const here = 'this machine'
 
 /**
  * Calls the tool and returns its result, whatever its exit status. Throws `tool-missing`, `tool-failed` if it cannot
- * even be started, and `tool-silent` after the limit.
+ * even be started, and `tool-silent` on timeout.
  */
 export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> {
   const program = await findProgram(tool.name, tool.elsewhere)
@@ -41,33 +41,33 @@ export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> 
     signal,
   })
   if (stopped === 'aborted') throw signal?.reason
-  if (stopped === 'timeout') throw silent(tool, call, lastLines(stderr))
-  if (startError) throw notStarted(tool, program, startError)
+  if (stopped === 'timeout') throw timeoutError(tool, call, lastLines(stderr))
+  if (startError) throw startFailure(tool, program, startError)
   return { ...exitOf(end), stdout, stderr }
 }
 
 /** Returns the tool's output. Also throws `tool-failed` on a bad exit status, with its last lines and advice. */
-export async function askTool(tool: Tool, call: ToolCall, by: CallTool = callTool): Promise<string> {
-  const result = await by(tool, call)
+export async function askTool(tool: Tool, call: ToolCall, run: CallTool = callTool): Promise<string> {
+  const result = await run(tool, call)
   if (result.code === 0) return result.stdout.toString('utf8')
   throw toolFailed(tool, call.args, result)
 }
 
-/** `words` is the tool's error message, if that is not simply its stderr. */
+/** `output` is the tool's error message, if that is not simply its stderr. */
 export function toolFailed(
   tool: Tool,
   args: readonly string[],
   result: ExecResult,
-  words = said(result),
+  output = errorTextOf(result),
 ): AndamioError {
   // Skip headings such as "The following errors occurred:", which do not name the cause.
-  const lines = lastLines(words.replace(/^(.*:)[ \t]*\n\s*(?=\S)/, '$1 '))
-  const explained = tool.explains.find(({ when }) => when.test(words))
+  const lines = lastLines(output.replace(/^(.*:)[ \t]*\n\s*(?=\S)/, '$1 '))
+  const explained = tool.explains.find(({ when }) => when.test(output))
   const status = result.signal ? `it was ended by ${result.signal}` : `it ended with status ${result.code}`
   const cause = lines.length > 0 ? firstLine(lines[0] ?? '', 200) : `${status}, without any output`
   return new AndamioError({
     code: 'tool-failed',
-    message: `${named(tool, args)} failed`,
+    message: `${formatCommand(tool, args)} failed`,
     place: here,
     cause,
     ...(lines.length > 1 || cause.endsWith('...') ? { stderr: lines } : {}),
@@ -79,10 +79,10 @@ export function toolFailed(
 export function oddAnswer(tool: Tool, args: readonly string[], why: string, answer: string): AndamioError {
   return new AndamioError({
     code: 'tool-answer-odd',
-    message: `${named(tool, args)} gave an unexpected answer`,
+    message: `${formatCommand(tool, args)} gave an unexpected answer`,
     place: here,
     cause: why,
-    stderr: lastLines(plainText(answer.slice(0, 1000))).map(line => firstLine(line, 200)),
+    stderr: lastLines(maskUnprintable(answer.slice(0, 1000))).map(line => firstLine(line, 200)),
     next: `Run it by hand and compare; a newer version of ${tool.name} may have another format.`,
   })
 }
@@ -103,14 +103,15 @@ export function readAnswer<T>(tool: Tool, args: readonly string[], text: string,
 }
 
 /** Replaces unprintable characters by dots. */
-const plainText = (text: string): string => text.replaceAll(/[\0-\x08\x0b-\x1f\x7f-\x9f\ufffd]+/g, '.')
+const maskUnprintable = (text: string): string => text.replaceAll(/[\0-\x08\x0b-\x1f\x7f-\x9f\ufffd]+/g, '.')
 
-const said = ({ stdout, stderr }: ExecResult): string => (stderr.trim() === '' ? stdout.toString('utf8') : stderr)
+const errorTextOf = ({ stdout, stderr }: ExecResult): string =>
+  stderr.trim() === '' ? stdout.toString('utf8') : stderr
 
-const named = ({ name }: Tool, [command = '']: readonly string[]): string => `${name} ${command}`.trim()
+const formatCommand = ({ name }: Tool, [command = '']: readonly string[]): string => `${name} ${command}`.trim()
 
 /** The program exists, but its interpreter does not, or it is for another architecture. */
-const notStarted = ({ name, install }: Tool, program: string, { message }: Error): AndamioError =>
+const startFailure = ({ name, install }: Tool, program: string, { message }: Error): AndamioError =>
   new AndamioError({
     code: 'tool-failed',
     message: `${name} cannot be started on this machine`,
@@ -119,10 +120,10 @@ const notStarted = ({ name, install }: Tool, program: string, { message }: Error
     next: `Check that file: its interpreter is missing, or it is for another architecture. ${install}`,
   })
 
-function silent(tool: Tool, { args, limitSeconds }: ToolCall, stderr: readonly string[]): AndamioError {
+function timeoutError(tool: Tool, { args, limitSeconds }: ToolCall, stderr: readonly string[]): AndamioError {
   return new AndamioError({
     code: 'tool-silent',
-    message: `${named(tool, args)} timed out after ${limitSeconds} s`,
+    message: `${formatCommand(tool, args)} timed out after ${limitSeconds} s`,
     place: here,
     cause: 'it was killed, but what it started may continue',
     ...(stderr.length > 0 ? { stderr } : {}),
@@ -142,12 +143,12 @@ export async function findProgram(
   // An empty entry in PATH means the working directory. Skip it, so that nothing is run from there by accident.
   const folders = [...path.split(delimiter), ...elsewhere].filter(Boolean)
   for (const file of [name, `${name}.exe`].flatMap(each => folders.map(folder => join(folder, each))))
-    if (await runs(file)) return file
+    if (await isExecutable(file)) return file
   return undefined
 }
 
 /** Whether it is an executable file. Folders have the same permission bit. */
-async function runs(file: string): Promise<boolean> {
+async function isExecutable(file: string): Promise<boolean> {
   try {
     await access(file, constants.X_OK)
     return (await stat(file)).isFile()
@@ -166,7 +167,7 @@ export interface Tool {
   readonly oldest: { readonly version: string; readonly for: string }
   /** How to install it, as a sentence. */
   readonly install: string
-  /** Advice if it does not answer, as a sentence. */
+  /** Advice after a timeout, as a sentence. */
   readonly whenSilent: string
   /** Advice for its error messages; the first match wins. */
   readonly explains: readonly Explanation[]
@@ -179,10 +180,10 @@ interface Explanation {
 
 /** Compares `1.14.0+mac` with `1.11` by the numbers between dots. Text that is not a version is not older. */
 export function isOlder(version: string, oldest: string): boolean {
-  const [are, should] = [version, oldest].map(text => (text.match(/\d+/g) ?? []).slice(0, 3).map(Number))
-  if (!/^\d+\.\d+/.test(version) || !are || !should) return false
-  for (const [index, number] of should.entries()) {
-    const own = are[index] ?? 0
+  const [actual, required] = [version, oldest].map(text => (text.match(/\d+/g) ?? []).slice(0, 3).map(Number))
+  if (!/^\d+\.\d+/.test(version) || !actual || !required) return false
+  for (const [index, number] of required.entries()) {
+    const own = actual[index] ?? 0
     if (own !== number) return own < number
   }
   return false
@@ -206,25 +207,25 @@ export const toolTooOld = ({ name, oldest, install }: Tool, version: string): Fa
 
 /** All callers share one request. */
 export function once<T>(ask: () => Promise<T>): () => Promise<T> {
-  let asked: Promise<T> | undefined
+  let promise: Promise<T> | undefined
   return () => {
-    asked ??= ask()
-    return asked
+    promise ??= ask()
+    return promise
   }
 }
 
 /** Concurrent callers share one request; later callers start a new one. */
 export function inFlight<T>(ask: () => Promise<T>): () => Promise<T> {
-  let asked: Promise<T> | undefined
+  let promise: Promise<T> | undefined
   return () => {
-    asked ??= ask().finally(() => {
-      asked = undefined
+    promise ??= ask().finally(() => {
+      promise = undefined
     })
-    return asked
+    return promise
   }
 }
 
-/** Seconds that a machine may take until it runs and can be reached, and seconds between two polls. */
+/** Timeout for a machine to become reachable, and the polling interval, in seconds. */
 export interface Patience {
   readonly limit: number
   readonly every: number

@@ -6,7 +6,7 @@ import type { Answer } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 
-/** Answers of the hosts of one image, by `kind id`; null if they differ. */
+/** Probe answers for one image, by `kind id`; null if its hosts disagree. */
 type Recorded = Record<string, Answer<Json> | null>
 
 /** Stands in for content that differs on every host. No role ever wants such content. */
@@ -18,17 +18,17 @@ const anyHash = 'sha256:another on every host'
  */
 export class ImageRecord {
   readonly #folder: string
-  readonly #ofEachMachine: RegExp
+  readonly #machineSpecific: RegExp
   /** Host and resource of every answer in this run: only the first answer is from an unchanged host. */
   readonly #answered = new Set<string>()
 
   /**
-   * `ofEachMachine` matches the `kind id` of answers that do not depend on the image. By default all assertions, which
-   * are about disks, clocks and processors.
+   * `machineSpecific` matches the `kind id` of answers that do not depend on the image. By default all assertions,
+   * which are about disks, clocks and CPUs.
    */
-  constructor(folder: string, ofEachMachine = /^assertion /) {
+  constructor(folder: string, machineSpecific = /^assertion /) {
     this.#folder = folder
-    this.#ofEachMachine = ofEachMachine
+    this.#machineSpecific = machineSpecific
   }
 
   /** Whether any image was recorded before. */
@@ -49,19 +49,20 @@ export class ImageRecord {
     answers: Iterable<readonly [kind: string, id: string, answer: Answer<Json>]>,
   ): void {
     const record = this.#read(image)
-    let news = false
+    let changed = false
     for (const [kind, id, answer] of answers) {
       const key = withoutName(keyOf(kind, id), host)
-      const who = JSON.stringify([host, key])
-      if (this.#answered.has(who) || answer.is === 'unknown' || this.#ofEachMachine.test(keyOf(kind, id))) continue
-      this.#answered.add(who)
-      const general = withoutName(answer, host)
+      const answerId = JSON.stringify([host, key])
+      if (this.#answered.has(answerId) || answer.is === 'unknown' || this.#machineSpecific.test(keyOf(kind, id)))
+        continue
+      this.#answered.add(answerId)
+      const hostIndependent = withoutName(answer, host)
       const before = record[key]
-      if (before === null || JSON.stringify(before) === JSON.stringify(general)) continue
-      record[key] = before === undefined ? general : agreed(before, general)
-      news = true
+      if (before === null || JSON.stringify(before) === JSON.stringify(hostIndependent)) continue
+      record[key] = before === undefined ? hostIndependent : mergeAnswers(before, hostIndependent)
+      changed = true
     }
-    if (news) writeFileAtomically(this.#file(image), `${JSON.stringify(record, undefined, 2)}\n`)
+    if (changed) writeFileAtomically(this.#file(image), `${JSON.stringify(record, undefined, 2)}\n`)
   }
 
   #read(image: string): Recorded {
@@ -73,16 +74,16 @@ export class ImageRecord {
   }
 }
 
-function agreed(one: Answer<Json>, other: Answer<Json>): Answer<Json> | null {
+function mergeAnswers(one: Answer<Json>, other: Answer<Json>): Answer<Json> | null {
   const [first, second] = [one, other].map(answer =>
     JSON.stringify(answer).replaceAll(/"sha256:[^"]*"/g, `"${anyHash}"`),
   )
   return first === second ? (JSON.parse(first as string) as Answer<Json>) : null
 }
 
-const hostMark = '{host}'
+const hostPlaceholder = '{host}'
 /** Replaces the SHA-256 of a line with only the host name, as in /etc/hostname. */
-const nameHashMark = '{sha256 of host}'
+const nameHashPlaceholder = '{sha256 of host}'
 
 const nameHash = (host: string): string => sha256(`${host}\n`)
 
@@ -93,15 +94,17 @@ const nameHash = (host: string): string => sha256(`${host}\n`)
 export function withoutName<T>(value: T, host: string): T {
   return mapStrings(value, text =>
     text === nameHash(host)
-      ? nameHashMark
+      ? nameHashPlaceholder
       : text === host
-        ? hostMark
-        : text.replace(new RegExp(` ${host}$`), ` ${hostMark}`),
+        ? hostPlaceholder
+        : text.replace(new RegExp(` ${host}$`), ` ${hostPlaceholder}`),
   )
 }
 
 export function withName<T>(value: T, host: string): T {
-  return mapStrings(value, text => text.replaceAll(nameHashMark, nameHash(host)).replaceAll(hostMark, host))
+  return mapStrings(value, text =>
+    text.replaceAll(nameHashPlaceholder, nameHash(host)).replaceAll(hostPlaceholder, host),
+  )
 }
 
 function mapStrings<T>(value: T, map: (text: string) => string): T {

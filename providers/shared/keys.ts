@@ -18,9 +18,9 @@ export function noLoginKey(lab: string, stateFolder: string): Resource<KeyState,
   const { loginKey: path, hosts } = labLayout(stateFolder)
   return {
     ...keyPair('login-key', lab, path),
-    diff: gone,
+    diff: diffRemoval,
     async apply() {
-      await rmdir(hosts).catch(unlessEmpty)
+      await rmdir(hosts).catch(ignoreMissingOrNotEmpty)
       await rm(path, { force: true })
       // Last, because the presence of the public half shows that the pair is complete.
       await rm(`${path}.pub`, { force: true })
@@ -34,20 +34,20 @@ export type HostKeyState = KeyState & {
 }
 
 /**
- * The host's own key, made here so that its first answer can be verified. A lost known_hosts file is written again from
- * the key.
+ * The host key, generated here so that the first connection can be verified. A lost known_hosts file is rebuilt from
+ * it.
  */
 export function hostKey(host: string, layout: HostLayout): Resource<HostKeyState, undefined> {
-  const line = (shown: string): string => [host, ...shown.split(' ').slice(0, 2)].join(' ')
-  const publish = (shown: string): void => writeFileAtomically(layout.knownHosts, `${line(shown)}\n`)
+  const formatKnownHost = (publicKey: string): string => [host, ...publicKey.split(' ').slice(0, 2)].join(' ')
+  const publish = (publicKey: string): void => writeFileAtomically(layout.knownHosts, `${formatKnownHost(publicKey)}\n`)
   const pair = keyPair('host-key', host, layout.hostKey, publish)
   return {
     ...pair,
     probe: onOperator(async () => {
-      const key = look(layout.hostKey)
+      const key = readState(layout.hostKey)
       if (key.is !== 'present') return key
       const lines = existsSync(layout.knownHosts) ? readFileSync(layout.knownHosts, 'utf8').split('\n') : []
-      return present({ ...key.state, known: lines.includes(line(readPublicKey(layout.hostKey))) })
+      return present({ ...key.state, known: lines.includes(formatKnownHost(readPublicKey(layout.hostKey))) })
     }),
     diff: (is, will) =>
       is.is === 'present' && !is.state.known
@@ -68,10 +68,10 @@ export function noHostKey(host: string, stateFolder: string): Resource<KeyState,
     ...keyPair('host-key', host, path),
     // Check the folder, not the key: an interrupted removal may have deleted the key only.
     probe: onOperator(async () => {
-      const key = look(path)
+      const key = readState(path)
       return key.is === 'absent' && existsSync(folder) ? present({ fingerprint: 'none' }) : key
     }),
-    diff: gone,
+    diff: diffRemoval,
     async apply() {
       forgetAddress(lab.network, host)
       await rm(folder, { recursive: true, force: true })
@@ -92,22 +92,22 @@ function keyPair(
   return {
     kind,
     id,
-    probe: onOperator(async () => look(path)),
+    probe: onOperator(async () => readState(path)),
     diff: is =>
       is.is === 'present'
         ? []
         : [{ attribute: 'fingerprint', before: null, after: { late: 'a new key, made at creation' } }],
     async apply() {
-      const { private: secret, public: shown } = makeKeyPair(`andamio ${id}`)
+      const { private: privateKey, public: publicKey } = makeKeyPair(`andamio ${id}`)
       // Write the public half last: its presence shows that the pair is complete.
-      writeFileAtomically(path, secret)
-      publish?.(shown)
-      writeFileAtomically(`${path}.pub`, `${shown}\n`)
+      writeFileAtomically(path, privateKey)
+      publish?.(publicKey)
+      writeFileAtomically(`${path}.pub`, `${publicKey}\n`)
     },
   }
 }
 
-function look(path: string): Answer<KeyState> {
+function readState(path: string): Answer<KeyState> {
   try {
     const [, key = ''] = readPublicKey(path).split(' ')
     const digest = createHash('sha256').update(Buffer.from(key, 'base64')).digest('base64')
@@ -118,11 +118,11 @@ function look(path: string): Answer<KeyState> {
   }
 }
 
-const gone: Resource<KeyState, undefined>['diff'] = is =>
+const diffRemoval: Resource<KeyState, undefined>['diff'] = is =>
   is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]
 
 /** Ignores a folder that does not exist or is not empty. */
-function unlessEmpty(error: NodeJS.ErrnoException): void {
+function ignoreMissingOrNotEmpty(error: NodeJS.ErrnoException): void {
   if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error
 }
 

@@ -24,7 +24,7 @@ export function staticProvider({ lab }: ProviderContext): Provider {
     preflight: async () => undefined,
     find: async () => {
       const config = configOf(lab)
-      const all = lab.hosts.map(async host => [host.name, await found(host, lab, config)] as const)
+      const all = lab.hosts.map(async host => [host.name, await findHost(host, lab, config)] as const)
       return new Map(await Promise.all(all))
     },
     operatorAddress: () => undefined,
@@ -62,14 +62,14 @@ export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: Ss
   return { ...endpoint, sudoPassword: sudoPassword === 'ask' ? sudoPassword : besideInventory(sudoPassword, lab.file) }
 }
 
-async function found(host: InventoryHost, lab: LabHosts, config: SshConfig | undefined): Promise<Found> {
+async function findHost(host: InventoryHost, lab: LabHosts, config: SshConfig | undefined): Promise<Found> {
   const endpoint = loginOf(host, lab, config)
   const { internal } = host.size as SizeOf<'static'>
-  return { is: 'running', endpoint, address: internal ?? (await numeric(endpoint.address)) }
+  return { is: 'running', endpoint, address: internal ?? (await resolveAddress(endpoint.address)) }
 }
 
 /** Resolves the address that other hosts use. Keeps a name that cannot be resolved here, as behind a jump host. */
-async function numeric(address: string): Promise<string> {
+async function resolveAddress(address: string): Promise<string> {
   if (isIP(address) !== 0) return address
   const asked = lookup(address, { family: 4 }).then(
     ({ address }) => address,
@@ -87,40 +87,40 @@ export function refuseMissingKeys({ provider, settings, hosts, file }: LabHosts,
   if (provider !== 'static') return
   for (const { name, size } of hosts) {
     const { key } = { ...(settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
-    const trouble = key === undefined ? undefined : troubleWith(besideInventory(key, file))
-    if (trouble !== undefined) refuse(name, `the key file ${key} ${trouble.what}`, trouble.hint, 'key')
+    const problem = key === undefined ? undefined : findKeyProblem(besideInventory(key, file))
+    if (problem !== undefined) refuse(name, `the key file ${key} ${problem.what}`, problem.hint, 'key')
   }
 }
 
-interface Trouble {
+interface KeyProblem {
   readonly what: string
   readonly hint: string
 }
 
-const another = 'give the path of a private key, relative to this file or in ~/, or leave it out and use an agent'
+const keyHint = 'give the path of a private key, relative to this file or in ~/, or leave it out and use an agent'
 
-function troubleWith(path: string): Trouble | undefined {
+function findKeyProblem(path: string): KeyProblem | undefined {
   try {
     const stat = statSync(path)
-    if (!stat.isFile()) return { what: 'is not a file', hint: another }
+    if (!stat.isFile()) return { what: 'is not a file', hint: keyHint }
     accessSync(path, constants.R_OK)
     if (/^(ssh|ecdsa|sk)-\S+ /.test(readFileSync(path, 'utf8').slice(0, 100)))
       return { what: 'is a public key', hint: 'give the private one, mostly the same path without .pub' }
-    // As ssh itself does, which `playbooks/ssh.mjs` starts.
+    // ssh, which `playbooks/ssh.mjs` runs, refuses these too.
     if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)
       return { what: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, hint: `chmod 600 ${path}` }
     return undefined
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    const gone = code === 'ENOENT' || code === 'ENOTDIR'
-    return { what: gone ? 'does not exist' : `cannot be read: ${message}`, hint: another }
+    const isMissing = code === 'ENOENT' || code === 'ENOTDIR'
+    return { what: isMissing ? 'does not exist' : `cannot be read: ${message}`, hint: keyHint }
   }
 }
 
 /**
- * Refuses hosts without an address, either in the inventory or as HostName in ssh's files. Names that only a resolver
- * knows must be written out: otherwise a forgotten address would send us looking for the host on the internet. Also
- * refuses two names for one machine, which would get two roles at once.
+ * Refuses hosts without an address, either in the inventory or as HostName in ssh's files. DNS names must be explicit:
+ * otherwise a forgotten address would cause a lookup of the host's name on the internet. Also refuses two names for one
+ * machine, which would get two roles at once.
  */
 export function refuseUnplaced(lab: LabHosts, refuse: RefuseHost): void {
   if (lab.provider !== 'static') return

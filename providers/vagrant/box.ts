@@ -24,7 +24,7 @@ export interface Box {
 const isUrl = (text: string): boolean => /^https?:\/\//.test(text)
 const vagrantHome = (): string => process.env.VAGRANT_HOME || join(homedir(), '.vagrant.d')
 
-/** Vagrant neither downloads nor verifies a box whose name it has, so a download is named after its checksum. */
+/** Vagrant skips download and checksum for a box name that it already has, so the name contains the checksum. */
 export function boxOf({ settings, file }: Pick<LabHosts, 'settings' | 'file'>): Box {
   const { box = defaultBox, boxSha256 } = settings as SettingsOf<'vagrant'>
   if (boxSha256 === undefined) return { name: box }

@@ -6,16 +6,16 @@ import { boxAdvice, checksumAdvice } from './box.ts'
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
 const limits = { answer: 120, up: 3600, halt: 600, destroy: 600 }
 
-/** Client for the program `vagrant` in one project's folder. Answers are cached until our next change. */
+/** Client for the program `vagrant` in one project's folder. Results are cached until our next change. */
 export class VagrantClient {
   readonly folder: string
   readonly #env: Readonly<Record<string, string>>
   readonly #signal: AbortSignal | undefined
   readonly #call: CallTool
-  readonly #asked: () => Promise<ReadonlyMap<string, Machine>>
+  readonly #fetchStatus: () => Promise<ReadonlyMap<string, Machine>>
   #machines: ReadonlyMap<string, Machine> | undefined
   #logins = new Map<string, Login | Error>()
-  #turn: Promise<unknown> = Promise.resolve()
+  #queue: Promise<unknown> = Promise.resolve()
   #batch: { readonly names: string[]; readonly up: Promise<boolean> } | undefined
 
   readonly #hypervisor: string | undefined
@@ -31,12 +31,14 @@ export class VagrantClient {
       VAGRANT_NO_COLOR: '1',
       ...(hypervisor ? { VAGRANT_DEFAULT_PROVIDER: hypervisor } : {}),
     }
-    this.#asked = inFlight(async () => readStatus(await this.#ask(['status', '--machine-readable'], limits.answer)))
+    this.#fetchStatus = inFlight(async () =>
+      readStatus(await this.#ask(['status', '--machine-readable'], limits.answer)),
+    )
   }
 
   /** All machines of the project. `fresh` skips the cache, for polling and after changes from outside. */
   async machines(fresh = false): Promise<ReadonlyMap<string, Machine>> {
-    if (fresh || this.#machines === undefined) this.#machines = await this.#asked()
+    if (fresh || this.#machines === undefined) this.#machines = await this.#fetchStatus()
     return this.#machines
   }
 
@@ -49,8 +51,8 @@ export class VagrantClient {
     if (unknown.length > 0) {
       const together = await this.#askLogins(unknown)
       const alone = together instanceof Error && unknown.length > 1 ? unknown : []
-      for (const name of unknown) this.#logins.set(name, answerOn(name, together))
-      for (const name of alone) this.#logins.set(name, answerOn(name, await this.#askLogins([name])))
+      for (const name of unknown) this.#logins.set(name, pickLogin(name, together))
+      for (const name of alone) this.#logins.set(name, pickLogin(name, await this.#askLogins([name])))
     }
     return this.#logins
   }
@@ -82,14 +84,14 @@ export class VagrantClient {
   async up(name: string): Promise<void> {
     if (this.#batch === undefined) {
       const names: string[] = []
-      const up = this.#inTurn(() => {
+      const up = this.#enqueue(() => {
         this.#batch = undefined
         return this.#upTogether(names)
       })
       this.#batch = { names, up }
     }
     this.#batch.names.push(name)
-    if (!(await this.#batch.up)) await this.#inTurn(() => this.#upTogether([name]))
+    if (!(await this.#batch.up)) await this.#enqueue(() => this.#upTogether([name]))
   }
 
   async #upTogether(names: readonly string[]): Promise<boolean> {
@@ -116,11 +118,11 @@ export class VagrantClient {
   }
 
   async halt(name: string): Promise<void> {
-    await this.#inTurn(() => this.#ask(['halt', name, '--machine-readable'], limits.halt))
+    await this.#enqueue(() => this.#ask(['halt', name, '--machine-readable'], limits.halt))
   }
 
   async destroy(name: string): Promise<void> {
-    await this.#inTurn(() => this.#ask(['destroy', '--force', name, '--machine-readable'], limits.destroy))
+    await this.#enqueue(() => this.#ask(['destroy', '--force', name, '--machine-readable'], limits.destroy))
   }
 
   /** Facts that a machine reports through Vagrant's own SSH connection. */
@@ -128,11 +130,11 @@ export class VagrantClient {
     return readGuest(name, await this.#ask(['ssh', name, '--no-tty', '-c', guestScript], limits.answer))
   }
 
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const mine = this.#turn.then(work, work)
-    this.#turn = mine.catch(() => undefined)
+  async #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work, work)
+    this.#queue = result.catch(() => undefined)
     try {
-      return await mine
+      return await result
     } finally {
       this.#machines = undefined
       this.#logins = new Map()
@@ -153,7 +155,7 @@ export class VagrantClient {
   }
 }
 
-const answerOn = (name: string, logins: ReadonlyMap<string, Login> | Error): Login | Error =>
+const pickLogin = (name: string, logins: ReadonlyMap<string, Login> | Error): Login | Error =>
   logins instanceof Error ? logins : (logins.get(name) ?? new Error('vagrant ssh-config says nothing of it'))
 
 /** One line of `vagrant --machine-readable`: `timestamp,target,type,data...`. */
@@ -169,11 +171,11 @@ export const readLines = (text: string): readonly Line[] =>
   text.split('\n').flatMap(raw => {
     const [time = '', target, type, ...data] = raw.replace(/\r$/, '').split(',')
     if (!/^\d+$/.test(time) || target === undefined || type === undefined) return []
-    return [{ target: plain(target), type, data: data.map(plain) }]
+    return [{ target: unescapeField(target), type, data: data.map(unescapeField) }]
   })
 
-/** Vagrant escapes commas in data as a word, and line ends as in C. */
-const plain = (text: string): string =>
+/** Vagrant escapes commas with a placeholder, and newlines as in C. */
+const unescapeField = (text: string): string =>
   text.replaceAll('%!(VAGRANT_COMMA)', ',').replaceAll('\\n', '\n').replaceAll('\\r', '\r')
 
 /**
@@ -183,15 +185,15 @@ const plain = (text: string): string =>
 export function complaint(stdout: string, stderr: string): string {
   const lines = readLines(stdout)
   const [name, words] = lines.find(({ type }) => type === 'error-exit')?.data ?? []
-  // Of an exception that no plugin has caught, Ruby prints the place, the message and a long backtrace.
+  // For an uncaught exception, Ruby prints the location, the message and a long backtrace.
   const [, uncaught] = /^\S.*?:\d+:in [`'].*?': ([\s\S]*?)\n\tfrom /m.exec(stderr) ?? []
   if (name === undefined && uncaught) return uncaught
-  const warned = lines.flatMap(({ type, data: [kind, text] }) =>
+  const warnings = lines.flatMap(({ type, data: [kind, text] }) =>
     type === 'ui' && kind === 'warn' && text ? [text] : [],
   )
   const early = stderr.replace('Vagrant failed to initialize at a very early stage:', '')
   const kind = name?.replace(/^VagrantPlugins::.*::/, '')
-  const whole = name === undefined ? [...warned, early].join('\n\n') : [kind, words].filter(Boolean).join(': ')
+  const whole = name === undefined ? [...warnings, early].join('\n\n') : [kind, words].filter(Boolean).join(': ')
   // Vagrant wraps lines for a terminal. The first paragraph becomes the message.
   return whole.trim().replace(/^.+?(?=\n\n|$)/s, paragraph => paragraph.replace(/\s*\n\s*/g, ' '))
 }
@@ -211,7 +213,7 @@ interface Login {
  */
 export function readSshConfig(text: string): ReadonlyMap<string, Login> {
   const logins = new Map<string, Login>()
-  for (const block of blocksOf(text)) {
+  for (const block of parseBlocks(text)) {
     const all = (key: string) => block.flatMap(([name, value]) => (name === key ? [value] : []))
     const one = (key: string) => all(key)[0]
     const [host, hostName, user, proxyCommand] = [one('host'), one('hostname'), one('user'), one('proxycommand')]
@@ -232,16 +234,16 @@ export function readSshConfig(text: string): ReadonlyMap<string, Login> {
   return logins
 }
 
-type Word = readonly [key: string, value: string]
+type Directive = readonly [key: string, value: string]
 
 /** Each block begins with `Host`. Output of Vagrant or a plugin before the first block is ignored. */
-function blocksOf(text: string): readonly (readonly Word[])[] {
-  const blocks: Word[][] = []
+function parseBlocks(text: string): readonly (readonly Directive[])[] {
+  const blocks: Directive[][] = []
   for (const line of text.split('\n')) {
     const [, key = '', written = ''] = /^\s*([A-Za-z]+)\s+(.+?)\s*$/.exec(line) ?? []
-    const word: Word = [key.toLowerCase(), /^"(.*)"$/.exec(written)?.[1] ?? written]
-    if (word[0] === 'host') blocks.push([word])
-    else if (key !== '') blocks.at(-1)?.push(word)
+    const directive: Directive = [key.toLowerCase(), /^"(.*)"$/.exec(written)?.[1] ?? written]
+    if (directive[0] === 'host') blocks.push([directive])
+    else if (key !== '') blocks.at(-1)?.push(directive)
   }
   return blocks
 }
@@ -270,14 +272,14 @@ export function readStatus(text: string): ReadonlyMap<string, Machine> {
   const none = machines.size === 0 ? 'it names no machine' : undefined
   const why = stateless ? `it has no state for ${stateless.name}` : none
   if (why !== undefined) throw oddAnswer(vagrant, ['status'], why, text)
-  return new Map([...machines].map(([name, machine]) => [name, { ...machine, state: stateOf(machine) }]))
+  return new Map([...machines].map(([name, machine]) => [name, { ...machine, state: normalizeState(machine) }]))
 }
 
 /**
  * With libvirt, `inaccessible` is a running machine without an address yet (vagrant-libvirt, `driver.rb`); with
  * VirtualBox, it is one whose configuration is lost.
  */
-const stateOf = ({ provider, state }: Machine): string =>
+const normalizeState = ({ provider, state }: Machine): string =>
   provider === 'libvirt' && state === 'inaccessible' ? 'starting' : state
 
 type Status =
@@ -291,7 +293,7 @@ const startable = [
   ...['poweroff', 'aborted', 'saved', 'aborted-saved', 'paused'],
   ...['shutoff', 'suspended', 'pmsuspended', 'off', 'not_running', 'stopped', 'exited'],
 ]
-const underWay = [
+const transitional = [
   ...['starting', 'stopping', 'saving', 'restoring', 'teleporting'],
   ...['preparing', 'shutting_down', 'blocked', 'restarting', 'resuming', 'suspending'],
 ]
@@ -300,7 +302,7 @@ export function statusOf({ state }: Pick<Machine, 'state'>): Status['is'] {
   if (state === 'running') return 'running'
   if (state === 'not_created') return 'absent'
   if (startable.includes(state)) return 'startable'
-  return underWay.includes(state) ? 'on its way' : 'unclear'
+  return transitional.includes(state) ? 'on its way' : 'unclear'
 }
 
 /**
@@ -389,15 +391,15 @@ export const vagrant: Tool = {
 export interface GuestFacts {
   /** Its sshd's public keys, `ssh-ed25519 AAAA...`. */
   readonly hostKeys: readonly string[]
-  /** Its addresses, with the card that has each. `real`: a device of the machine, and not a bridge made by a program. */
+  /** Its addresses, each with its interface (`card`). `real`: a hardware device, not a software bridge. */
   readonly addresses: readonly { readonly card: string; readonly address: string; readonly real: boolean }[]
-  /** The card of its default route. */
+  /** Interface of its default route. */
   readonly defaultCard: string | undefined
 }
 
 /**
- * Reads public keys, cards and addresses with programs that every box has. Linux links a network interface to its `device`
- * only if hardware is behind it, real or emulated.
+ * Reads public keys, interfaces and addresses with programs that every box has. In sysfs, an interface has a `device`
+ * link only if real or emulated hardware is behind it.
  */
 export const guestScript = [
   'cat /etc/ssh/ssh_host_*_key.pub',
@@ -406,7 +408,7 @@ export const guestScript = [
   'ip -4 route show default',
 ].join('; ')
 
-/** Throws `tool-answer-odd` where no key is in it. */
+/** Throws `tool-answer-odd` if it finds no key. */
 export function readGuest(machine: string, text: string): GuestFacts {
   const lines = text.split('\n').map(line => line.trim())
   const hostKeys = lines.flatMap(line => {

@@ -19,48 +19,48 @@ interface FindSpec {
 /** State of all hosts. Takes one call for the status, and one more for the SSH settings of running machines. */
 export async function findMachines(
   client: VagrantClient,
-  wishes: readonly FindSpec[],
+  specs: readonly FindSpec[],
 ): Promise<ReadonlyMap<string, Found>> {
-  const begun = new Set(wishes.filter(({ machine }) => machineBegun(client.folder, machine)))
+  const created = new Set(specs.filter(({ machine }) => machineBegun(client.folder, machine)))
   try {
-    const machines = begun.size === 0 ? new Map() : await client.machines()
-    const running = [...begun].map(({ machine }) => machine).filter(name => machines.get(name)?.state === 'running')
+    const machines = created.size === 0 ? new Map() : await client.machines()
+    const running = [...created].map(({ machine }) => machine).filter(name => machines.get(name)?.state === 'running')
     await client.logins(running)
-    const found = wishes.map(
-      async (wish): Promise<[string, Found]> => [
-        wish.host,
-        begun.has(wish) ? await findMachine(client, wish) : absent(wish),
+    const found = specs.map(
+      async (spec): Promise<[string, Found]> => [
+        spec.host,
+        created.has(spec) ? await findMachine(client, spec) : absent(spec),
       ],
     )
     return new Map(await Promise.all(found))
   } catch (error) {
-    const why = failureWords(error)
-    return new Map(wishes.map(wish => [wish.host, begun.has(wish) ? { is: 'unknown', why } : absent(wish)]))
+    const why = describeFailure(error)
+    return new Map(specs.map(spec => [spec.host, created.has(spec) ? { is: 'unknown', why } : absent(spec)]))
   }
 }
 
 /** Include the cause, which says more than the message. */
-function failureWords(error: unknown): string {
+function describeFailure(error: unknown): string {
   if (error instanceof AndamioError) return [error.failure.message, error.failure.cause].filter(Boolean).join(': ')
   return error instanceof Error ? error.message : 'Vagrant was not called'
 }
 
 const absent = ({ address }: FindSpec): Found => ({ is: 'absent', ...(address ? { address } : {}) })
 
-async function findMachine(client: VagrantClient, wish: FindSpec): Promise<Found> {
-  const { host, machine, layout, address } = wish
+async function findMachine(client: VagrantClient, spec: FindSpec): Promise<Found> {
+  const { host, machine, layout, address } = spec
   const found = (await client.machines()).get(machine)
   const stopped = (why: string): Found => ({ is: 'stopped', why, ...(address ? { address } : {}) })
-  if (found === undefined) return absent(wish)
+  if (found === undefined) return absent(spec)
   const status = statusOf(found)
-  if (status === 'absent') return absent(wish)
+  if (status === 'absent') return absent(spec)
   if (status === 'unclear') return { is: 'unknown', why: `Vagrant reports its state as ${found.state || 'nothing'}` }
   if (status !== 'running') return stopped(`it is ${found.state}`)
   const record = readRecord(layout)
   if (record === undefined || record.id !== (await machineId(client.folder, found)))
     return stopped('it runs, but its host key was not read yet')
   const login = (await client.logins([machine])).get(machine)
-  if (login === undefined || login instanceof Error) return { is: 'unknown', why: failureWords(login) }
+  if (login === undefined || login instanceof Error) return { is: 'unknown', why: describeFailure(login) }
   if (login.proxyCommand !== undefined)
     return {
       is: 'unknown',
@@ -79,11 +79,11 @@ async function findMachine(client: VagrantClient, wish: FindSpec): Promise<Found
  * because the program takes seconds to answer.
  */
 export function machineBegun(folder: string, machine: string): boolean {
-  const kept = join(resolve(folder, process.env.VAGRANT_DOTFILE_PATH || '.vagrant'), 'machines', machine)
-  return foldersOf(kept).some(provider => existsSync(join(kept, provider, 'id')))
+  const machineFolder = join(resolve(folder, process.env.VAGRANT_DOTFILE_PATH || '.vagrant'), 'machines', machine)
+  return listFolders(machineFolder).some(provider => existsSync(join(machineFolder, provider, 'id')))
 }
 
-function foldersOf(path: string): readonly string[] {
+function listFolders(path: string): readonly string[] {
   try {
     return readdirSync(path)
   } catch (error) {

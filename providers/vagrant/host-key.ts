@@ -23,8 +23,8 @@ interface HostKeySpec {
  * A machine's host keys, and the address at which other hosts reach it, read once through Vagrant's own SSH connection.
  * Valid as long as Vagrant's id for the machine stays the same: until then any other key is refused.
  */
-export function knownMachine(wish: HostKeySpec): Resource<KnownState, undefined> {
-  const { host, machine, layout, client, begun, network } = wish
+export function knownMachine(spec: HostKeySpec): Resource<KnownState, undefined> {
+  const { host, machine, layout, client, begun, network } = spec
   return {
     kind: 'host-key',
     id: host,
@@ -63,29 +63,29 @@ interface AddressSpec {
 }
 
 /**
- * Chooses the address that all other hosts can reach: that of the second card if the first is behind NAT, where every
+ * Chooses the address that all other hosts can reach: the second interface's if the first is behind NAT, where every
  * machine has the same address. Throws `machine-no-address` if there is none, or more than one.
  */
-function chooseAddress(wish: AddressSpec, { addresses, defaultCard }: GuestFacts): string {
-  const { host, hostName, network } = wish
+function chooseAddress(spec: AddressSpec, { addresses, defaultCard }: GuestFacts): string {
+  const { host, hostName, network } = spec
   const all = addresses.map(({ address }) => address)
-  const cards = addresses.filter(({ real }) => real)
+  const devices = addresses.filter(({ real }) => real)
   if (network !== undefined) {
     const [inside] = all.filter(address => overlaps(network, address))
-    if (inside === undefined) throw noAddress(host, `it has none in ${network}, only ${listed(all)}`)
+    if (inside === undefined) throw noAddress(host, `it has none in ${network}, only ${formatAddresses(all)}`)
     return inside
   }
   // It is the machine's own address and not a forwarded port, so others can reach it too.
   if (all.includes(hostName)) return hostName
-  const [second, ...more] = cards.filter(({ card }) => card !== defaultCard)
+  const [second, ...more] = devices.filter(({ card }) => card !== defaultCard)
   if (second === undefined)
-    throw noAddress(host, `it has only ${listed(cards.map(({ address }) => address))}, behind NAT`)
+    throw noAddress(host, `it has only ${formatAddresses(devices.map(({ address }) => address))}, behind NAT`)
   if (more.length > 0)
-    throw noAddress(host, `it has more than one: ${listed([second, ...more].map(one => one.address))}`)
+    throw noAddress(host, `it has more than one: ${formatAddresses([second, ...more].map(one => one.address))}`)
   return second.address
 }
 
-const listed = (all: readonly string[]): string => (all.length === 0 ? 'none' : all.join(', '))
+const formatAddresses = (all: readonly string[]): string => (all.length === 0 ? 'none' : all.join(', '))
 
 const noAddress = (host: string, cause: string): AndamioError =>
   new AndamioError({

@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
@@ -24,12 +24,12 @@ export interface VagrantMachineSpec {
 }
 
 /** A machine that runs. */
-export function vagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
+export function vagrantMachine(spec: VagrantMachineSpec): Resource<MachineState, undefined> {
   return {
     kind: 'vagrant-machine',
-    id: wish.host,
+    id: spec.host,
     probe: onOperator(async () => {
-      const answer = await look(wish)
+      const answer = await readState(spec)
       if (answer.is !== 'present' || statusOf(answer.state) !== 'unclear') return answer
       return unknown(`Vagrant reports its state as ${answer.state.state}`)
     }),
@@ -38,40 +38,40 @@ export function vagrantMachine(wish: VagrantMachineSpec): Resource<MachineState,
       return before === 'running' ? [] : [{ attribute: 'state', before, after: 'running' }]
     },
     async apply(_, is) {
-      await untilItRuns(wish)
-      if (is.is === 'absent') wish.made?.()
+      await ensureRunning(spec)
+      if (is.is === 'absent') spec.made?.()
     },
   }
 }
 
-/** A machine that does not run. A saved one stays so, because `vagrant halt` would discard its memory. */
-export const haltedVagrantMachine = (wish: VagrantMachineSpec): Resource<MachineState, undefined> => ({
-  ...vagrantMachine(wish),
+/** A halted machine. A suspended one is left alone, because `vagrant halt` would discard its memory. */
+export const haltedVagrantMachine = (spec: VagrantMachineSpec): Resource<MachineState, undefined> => ({
+  ...vagrantMachine(spec),
   diff: is =>
     is.is === 'absent' || statusOf(is.state) === 'startable'
       ? []
       : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
-  apply: () => wish.client.halt(wish.machine),
+  apply: () => spec.client.halt(spec.machine),
 })
 
-/** Destroys the machine and its disk. Only for a project of our own. */
-export function noVagrantMachine(wish: VagrantMachineSpec): Resource<MachineState, undefined> {
+/** Destroys the machine and its disk. Only for a generated project. */
+export function noVagrantMachine(spec: VagrantMachineSpec): Resource<MachineState, undefined> {
   return {
     kind: 'vagrant-machine',
-    id: wish.host,
-    probe: onOperator(() => look(wish)),
+    id: spec.host,
+    probe: onOperator(() => readState(spec)),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
-    apply: () => wish.client.destroy(wish.machine),
+    apply: () => spec.client.destroy(spec.machine),
   }
 }
 
-async function look({ machine, client, begun }: VagrantMachineSpec): Promise<Answer<MachineState>> {
+async function readState({ machine, client, begun }: VagrantMachineSpec): Promise<Answer<MachineState>> {
   if (!begun()) return absent
   const found = (await client.machines()).get(machine)
   return found === undefined || statusOf(found) === 'absent' ? absent : present({ state: found.state })
 }
 
-async function untilItRuns({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
+async function ensureRunning({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
   const { limit, every } = patience ?? { limit: 300, every: 3 }
   let began = performance.now()
   let started = false
@@ -85,7 +85,7 @@ async function untilItRuns({ host, machine, client, emit, signal, patience }: Va
     if (status === 'on its way' && seconds < limit) {
       const detail = `it is ${found.state}`
       emit({ type: 'wait', host, what: `machine ${machine} to run`, detail, limitSeconds: limit, seconds })
-      await pause(every * 1000, undefined, { signal })
+      await sleep(every * 1000, undefined, { signal })
     } else if (started || status === 'on its way') throw didNotRun(host, machine, found.state)
     else {
       emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })

@@ -6,7 +6,7 @@ import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.
 import { addressIn, overlaps } from '../../engine/state/subnet.ts'
 import { besideInventory } from '../static/static.ts'
 
-/** Refuses settings that belong into the operator's own Vagrantfile, and settings that need one. */
+/** Refuses settings that belong in the operator's own Vagrantfile, and settings that need one. */
 export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts, refuse: RefuseHost): void {
   if (provider !== 'vagrant') return
   const { folder, ...ours } = settings as SettingsOf<'vagrant'>
@@ -20,7 +20,7 @@ export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts,
       )
     if (ours.box !== undefined)
       refuse(undefined, 'your own Vagrantfile names the box', 'leave it out, or leave out the folder', 'box')
-  } else refuseOddNetwork(ours.network, refuse)
+  } else validateNetwork(ours.network, refuse)
   if (ours.box === undefined && ours.boxSha256 !== undefined)
     refuse(undefined, 'is the checksum of a URL or a file', 'name that in `box`', 'boxSha256')
   if (/^[.~/]|\/.*\/|\.box$/.test(ours.box ?? '') && ours.boxSha256 === undefined)
@@ -49,7 +49,7 @@ export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts,
           'lacks memory or cpus',
           'such as { memory: 2G, cpus: 1 }; or name the `folder` of your own Vagrantfile',
         )
-      if (address !== undefined) refuseOddAddress(name, address, ours.network, refuse)
+      if (address !== undefined) validateAddress(name, address, ours.network, refuse)
       if ('machine' in size)
         refuse(name, 'is for a Vagrantfile of your own', 'name its `folder`, or leave this out', 'machine')
       continue
@@ -60,26 +60,26 @@ export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts,
   }
 }
 
-/** Hosts get the addresses from the tenth on, of 254. */
+/** Host addresses run from .10 to .254. */
 const narrowest = 24
 
-function refuseOddNetwork(network: string | undefined, refuse: RefuseHost): void {
+function validateNetwork(network: string | undefined, refuse: RefuseHost): void {
   if (network === undefined) return
   const [, prefix] = network.split('/')
-  const meant = `${addressIn(network, 0)}/${prefix}`
-  if (meant !== network) refuse(undefined, 'is an address, not a network', `write ${meant}`, 'network')
+  const canonical = `${addressIn(network, 0)}/${prefix}`
+  if (canonical !== network) refuse(undefined, 'is an address, not a network', `write ${canonical}`, 'network')
   if (Number(prefix) > narrowest) refuse(undefined, 'is too small a network', `use a /${narrowest} or wider`, 'network')
 }
 
-function refuseOddAddress(host: string, address: string, network: string | undefined, refuse: RefuseHost): void {
+function validateAddress(host: string, address: string, network: string | undefined, refuse: RefuseHost): void {
   if (network === undefined || !overlaps(network, address)) {
     const hint = 'set vagrant: { network: ... } to one that contains it'
     refuse(host, 'is not in the network of the hosts', hint, 'address')
     return
   }
   const last = 2 ** (32 - Number(network.split('/')[1])) - 1
-  const taken = { 0: 'the name of the network', 1: "this machine's own there", [last]: 'that of all in the network' }
-  for (const [number, whose] of Object.entries(taken))
+  const reserved = { 0: 'the name of the network', 1: "this machine's own there", [last]: 'that of all in the network' }
+  for (const [number, whose] of Object.entries(reserved))
     if (addressIn(network, Number(number)) === address)
       refuse(host, `is ${whose}`, `such as ${addressIn(network, 10)}`, 'address')
 }

@@ -24,16 +24,16 @@ const vagrantfileOf = (folder: string): string => join(folder, 'Vagrantfile')
 
 export const vagrantfile = (folder: string): AnyResource => ({
   ...operatorFile(vagrantfileOf(folder), readFileSync(new URL('./Vagrantfile', import.meta.url), 'utf8')),
-  ...inProjectAs('Vagrantfile'),
+  ...reportAs('Vagrantfile'),
 })
 
 export const noVagrantfile = (folder: string): AnyResource => ({
   ...operatorFileAbsent(vagrantfileOf(folder)),
-  ...inProjectAs('Vagrantfile'),
+  ...reportAs('Vagrantfile'),
 })
 
 /** Kind and id under which reports show a file of the project, in place of its full path. */
-const inProjectAs = (id: string) => ({ kind: 'vagrant-file', id })
+const reportAs = (id: string) => ({ kind: 'vagrant-file', id })
 
 interface MachineSpec {
   readonly lab: string
@@ -46,8 +46,8 @@ interface MachineSpec {
 const machineFileOf = (folder: string, host: string): string => join(folder, 'machines', `${host}.json`)
 
 /** Settings of a host for the Vagrantfile. The address comes from the lab's network. */
-export function machineFile(folder: string, layout: LabLayout, wish: MachineSpec): AnyResource {
-  const { lab, host, box, memory, cpus } = wish
+export function machineFile(folder: string, layout: LabLayout, spec: MachineSpec): AnyResource {
+  const { lab, host, box, memory, cpus } = spec
   const content = new Late(`address of ${host}`, () => {
     const network = readRecord(layout.network)
     const address = network?.addresses[host]
@@ -64,12 +64,12 @@ export function machineFile(folder: string, layout: LabLayout, wish: MachineSpec
     }
     return `${JSON.stringify(machine, undefined, 2)}\n`
   })
-  return { ...operatorFile(machineFileOf(folder, host), content), ...inProjectAs(host) }
+  return { ...operatorFile(machineFileOf(folder, host), content), ...reportAs(host) }
 }
 
 export const noMachineFile = (folder: string, host: string): AnyResource => ({
   ...operatorFileAbsent(machineFileOf(folder, host)),
-  ...inProjectAs(host),
+  ...reportAs(host),
 })
 
 /** Size in a host's file, as an earlier run wrote it; undefined if there is none. */
@@ -100,17 +100,17 @@ interface VagrantNetworkSpec {
 }
 
 /** Range that VirtualBox allows for host-only networks by default. */
-const allowed = Array.from({ length: 8 }, (_, index) => `192.168.${56 + index}.0/24`)
+const allowedSubnets = Array.from({ length: 8 }, (_, index) => `192.168.${56 + index}.0/24`)
 
-/** Network of the hosts' second cards, with the address of each host. Vagrant creates it with the first machine. */
-export function vagrantNetwork(wish: VagrantNetworkSpec): Resource<Network, undefined> {
+/** The hosts' private network (second NIC), with each host's address. Vagrant creates it with the first machine. */
+export function vagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
-    ...identity(wish),
+    ...networkProbe(spec),
     diff(is) {
-      const late = wish.subnet ?? { late: 'a free subnet, chosen at creation' }
+      const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
       if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
       const { addresses } = is.state
-      return wish.hosts
+      return spec.hosts
         .filter(({ name, address }) => !addresses[name] || (address && addresses[name] !== address))
         .map(({ name, address }) => ({
           attribute: `address of ${name}`,
@@ -119,24 +119,24 @@ export function vagrantNetwork(wish: VagrantNetworkSpec): Resource<Network, unde
         }))
     },
     async apply() {
-      const record = readRecord(wish.record)
-      const subnet = record?.subnet ?? wish.subnet ?? (await freeOf(wish))
-      writeRecord(wish.record, { subnet, addresses: allot(subnet, wish.hosts, record?.addresses ?? {}) })
+      const record = readRecord(spec.record)
+      const subnet = record?.subnet ?? spec.subnet ?? (await chooseFreeSubnet(spec))
+      writeRecord(spec.record, { subnet, addresses: allot(subnet, spec.hosts, record?.addresses ?? {}) })
     },
   }
 }
 
-export function noVagrantNetwork(wish: VagrantNetworkSpec): Resource<Network, undefined> {
+export function noVagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
-    ...identity(wish),
+    ...networkProbe(spec),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
-    apply: async () => removeRecord(wish.record),
+    apply: async () => removeRecord(spec.record),
   }
 }
 
 type Network = { readonly [Key in keyof NetworkRecord]: NetworkRecord[Key] }
 
-const identity = ({ lab, record }: VagrantNetworkSpec) => ({
+const networkProbe = ({ lab, record }: VagrantNetworkSpec) => ({
   kind: 'vagrant-network',
   id: lab,
   probe: onOperator<Network>(async () => {
@@ -145,14 +145,14 @@ const identity = ({ lab, record }: VagrantNetworkSpec) => ({
   }),
 })
 
-async function freeOf({ lab, record }: VagrantNetworkSpec): Promise<string> {
+async function chooseFreeSubnet({ lab, record }: VagrantNetworkSpec): Promise<string> {
   const taken = await subnetsOfOthers(record)
-  const free = allowed.find(subnet => !taken.some(other => overlaps(subnet, other)))
+  const free = allowedSubnets.find(subnet => !taken.some(other => overlaps(subnet, other)))
   if (free !== undefined) return free
   throw new AndamioError({
     code: 'subnet-taken',
     message: `Lab ${lab} cannot create its network: other labs use all networks that VirtualBox allows`,
-    cause: `${allowed[0]} to ${allowed.at(-1)}`,
+    cause: `${allowedSubnets[0]} to ${allowedSubnets.at(-1)}`,
     next: 'Set another one with vagrant: { network: ... } and allow it in /etc/vbox/networks.conf, or remove a lab.',
   })
 }

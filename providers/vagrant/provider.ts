@@ -46,7 +46,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
   const { lab, stateFolder, cacheFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const settings = lab.settings as SettingsOf<'vagrant'>
-  const own = settings.folder === undefined
+  const isGenerated = settings.folder === undefined
   const folder = settings.folder === undefined ? projectFolder(stateFolder) : besideInventory(settings.folder, lab.file)
   const client = new VagrantClient(folder, settings.hypervisor, signal, call)
   const hosts = lab.hosts.map(({ name, size }) => {
@@ -62,7 +62,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
   const box = boxOf(lab)
   const fresh = new Set<string>()
   const begun = (machine: string) => () => machineBegun(folder, machine)
-  const ofHost = (name: string, machine: string) => ({
+  const machineSpecOf = (name: string, machine: string) => ({
     host: name,
     machine,
     client,
@@ -74,19 +74,19 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
   })
   const known = (name: string, machine: string): AnyResource =>
     knownMachine({
-      ...ofHost(name, machine),
+      ...machineSpecOf(name, machine),
       layout: layout.host(name),
-      network: () => (own ? readRecord(layout.network)?.subnet : settings.network),
+      network: () => (isGenerated ? readRecord(layout.network)?.subnet : settings.network),
     })
 
   return {
     name: 'vagrant',
-    ...(own ? {} : { hostsStay: true }),
+    ...(isGenerated ? {} : { hostsStay: true }),
     ...foreseen(stateFolder, () =>
-      troubles(client, own ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
+      troubles(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
     ),
     async leavesAsIs() {
-      const there = hosts.filter(({ name }) => own && lab.selected.includes(name))
+      const there = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
       return sizeDiffers(
         folder,
         there.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
@@ -107,12 +107,12 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
     // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
     operatorAddress: () => undefined,
     create: () => ({
-      shared: own ? [vagrantNetwork(network), vagrantfile(folder)] : [],
+      shared: isGenerated ? [vagrantNetwork(network), vagrantfile(folder)] : [],
       hosts: new Map(
         hosts.map(({ name, machine, memory = '', cpus = 1 }): [string, AnyResource[]] => [
           name,
           [
-            ...(own
+            ...(isGenerated
               ? [
                   machineFile(folder, layout, {
                     lab: lab.name,
@@ -123,34 +123,34 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
                   }),
                 ]
               : []),
-            vagrantMachine(ofHost(name, machine)),
+            vagrantMachine(machineSpecOf(name, machine)),
             known(name, machine),
           ],
         ]),
       ),
     }),
     stop() {
-      const machines = own ? inProject(folder, hosts).map(name => ({ name, machine: name })) : hosts
-      return new Map(machines.map(({ name, machine }) => [name, [haltedVagrantMachine(ofHost(name, machine))]]))
+      const machines = isGenerated ? inProject(folder, hosts).map(name => ({ name, machine: name })) : hosts
+      return new Map(machines.map(({ name, machine }) => [name, [haltedVagrantMachine(machineSpecOf(name, machine))]]))
     },
     destroy: () => ({
       hosts: new Map(
         // Include hosts that have left the inventory: their files stay in the project until their machines are gone.
-        (own ? inProject(folder, hosts) : []).map((host): [string, AnyResource[]] => [
+        (isGenerated ? inProject(folder, hosts) : []).map((host): [string, AnyResource[]] => [
           host,
-          [noVagrantMachine(ofHost(host, host)), noMachineFile(folder, host), noHostKey(host, stateFolder)],
+          [noVagrantMachine(machineSpecOf(host, host)), noMachineFile(folder, host), noHostKey(host, stateFolder)],
         ]),
       ),
-      shared: own ? [noVagrantfile(folder), noVagrantNetwork(network)] : [],
+      shared: isGenerated ? [noVagrantfile(folder), noVagrantNetwork(network)] : [],
     }),
     ...knownImage({
       record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), neverOfAnImage),
       image: () => {
-        const version = own ? installedVersion(box) : undefined
+        const version = isGenerated ? installedVersion(box) : undefined
         return version === undefined ? undefined : `${box.name} ${version}`
       },
       fresh,
-      sure: own && box.name === defaultBox ? pristineGuest : pristineCustomGuest,
+      sure: isGenerated && box.name === defaultBox ? pristineGuest : pristineCustomGuest,
     }),
   }
 }
@@ -162,8 +162,8 @@ export interface SizeSpec {
 }
 
 /** Describes changed sizes that a machine gets only when it restarts, and how to do that: one sentence each. */
-export const sizeDiffers = (folder: string, wishes: readonly SizeSpec[]): readonly string[] =>
-  wishes.flatMap(({ host, memory, cpus }) => {
+export const sizeDiffers = (folder: string, specs: readonly SizeSpec[]): readonly string[] =>
+  specs.flatMap(({ host, memory, cpus }) => {
     const written = machineBegun(folder, host) ? writtenSize(folder, host) : undefined
     if (written === undefined) return []
     const differs = [
@@ -186,54 +186,54 @@ export async function troubles(
   machines: readonly { readonly host: string; readonly machine: string }[],
 ): Promise<readonly Failure[]> {
   try {
-    const [version, trouble] = await Promise.all([
+    const [version, blocker] = await Promise.all([
       client.version(),
-      machines.length === 0 ? hypervisorTrouble(folder => client.in(folder)) : undefined,
+      machines.length === 0 ? findHypervisorBlocker(folder => client.in(folder)) : undefined,
     ])
     if (isOlder(version, vagrant.oldest.version)) return [toolTooOld(vagrant, version)]
-    if (machines.length === 0) return trouble ? [trouble] : []
+    if (machines.length === 0) return blocker ? [blocker] : []
     const there = await client.machines()
-    const lost = machines.find(({ machine }) => !there.has(machine))
-    return lost ? [noSuchMachine(lost.host, lost.machine, [...there.keys()]).failure] : []
+    const missing = machines.find(({ machine }) => !there.has(machine))
+    return missing ? [noSuchMachine(missing.host, missing.machine, [...there.keys()]).failure] : []
   } catch (error) {
-    if (error instanceof AndamioError) return [missingIn(error.failure)]
+    if (error instanceof AndamioError) return [explainMissingHypervisor(error.failure)]
     throw error
   }
 }
 
-const oneMachine = 'Vagrant.configure("2") { |config| config.vm.define "one" }\n'
+const minimalVagrantfile = 'Vagrant.configure("2") { |config| config.vm.define "one" }\n'
 
 /**
  * Finds out why Vagrant cannot create machines here, before the project exists. Asks in a temporary folder with a
  * minimal project of one machine, which gives the same error.
  */
-async function hypervisorTrouble(inFolder: (folder: string) => VagrantClient): Promise<Failure | undefined> {
+async function findHypervisorBlocker(inFolder: (folder: string) => VagrantClient): Promise<Failure | undefined> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-vagrant-'))
   try {
-    await writeFile(join(folder, 'Vagrantfile'), oneMachine)
+    await writeFile(join(folder, 'Vagrantfile'), minimalVagrantfile)
     const client = inFolder(folder)
     if ((await client.machines()).get('one')?.provider !== 'libvirt') return undefined
-    // This plugin calls itself usable without libvirt, and connects only to look up the id of a machine.
+    // The plugin reports itself usable without libvirt, and connects only to look up a machine id.
     const data = join(folder, '.vagrant/machines/one/libvirt')
     await mkdir(data, { recursive: true })
     await writeFile(join(data, 'id'), randomUUID())
     await client.machines(true)
     return undefined
   } catch (error) {
-    if (error instanceof AndamioError) return missingIn(error.failure)
+    if (error instanceof AndamioError) return explainMissingHypervisor(error.failure)
     throw error
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
 }
 
-const noneThere = /NoDefaultProvider|ProviderNotUsable|No usable default provider|isn't usable on this system/
-const notKnown = /ProviderNotFound|provider '.*' could not be found/
+const noUsableProvider = /NoDefaultProvider|ProviderNotUsable|No usable default provider|isn't usable on this system/
+const unknownProvider = /ProviderNotFound|provider '.*' could not be found/
 
 /** Replaces a failure by `hypervisor-missing` if that is the cause. */
-function missingIn(failure: Failure): Failure {
+function explainMissingHypervisor(failure: Failure): Failure {
   const { cause = '' } = failure
-  if (!noneThere.test(cause) && !notKnown.test(cause)) return failure
+  if (!noUsableProvider.test(cause) && !unknownProvider.test(cause)) return failure
   return {
     code: 'hypervisor-missing',
     message: 'Vagrant finds no hypervisor on this machine',
