@@ -12,7 +12,7 @@ export function closest(
   let least = Number.POSITIVE_INFINITY
   const digits = digitsOf(word)
   for (const candidate of candidates) {
-    // The longer of the two: a letter that was left out makes no word a short one.
+    // Use the longer of the two, so that a missing letter does not lower the limit.
     const most = Math.min(maxTypos, Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3)))
     if (candidate === word || Math.abs(candidate.length - word.length) > most) continue
     const slips = distance(word.toLowerCase(), candidate.toLowerCase())
@@ -22,7 +22,7 @@ export function closest(
   return best
 }
 
-/** `did you mean workers?`, else what there is to choose from. */
+/** `did you mean workers?`, or else the list of choices. */
 export function didYouMean(word: string, candidates: Iterable<string>, whatThereIs: string): string {
   const known = [...candidates]
   const meant = closest(word, known)

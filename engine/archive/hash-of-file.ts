@@ -13,8 +13,8 @@ export async function hashOfFile(
 }
 
 /**
- * Reads a file in pieces, each in the same buffer and valid only until the next: packages and layers are larger than
- * the memory that `up` may use, and so are their pieces until they are garbage-collected. Throws ENOENT.
+ * Reads a file in chunks that share one buffer, so each is valid only until the next. Packages and layers exceed the
+ * memory that `up` may use, and so would separate chunks awaiting garbage collection. Throws ENOENT.
  */
 export async function* piecesOfFile(file: string): AsyncGenerator<Buffer> {
   const memory = Buffer.allocUnsafe(256 * 1024)

@@ -55,13 +55,13 @@ export interface SshEndpoint {
   readonly identityFiles: readonly string[]
   /** The key files are set explicitly for this host, so they come before the agent's other keys. */
   readonly identityFilesFirst?: true
-  /** Key files that are set for the host behind this one; they come after its own. */
+  /** Key files of the host behind this jump host; tried after its own. */
   readonly borrowedFiles?: readonly string[]
   /** Use the agent at $SSH_AUTH_SOCK. */
   readonly agent: boolean
   /** Socket of another agent. */
   readonly agentSocket?: string
-  /** Of the agent's keys, only those of the key files. */
+  /** Use only the agent's keys that match a key file. */
   readonly identitiesOnly?: true
   /** OpenSSH known_hosts file with the host's key; new keys are added to it. */
   readonly knownHostsFile: string

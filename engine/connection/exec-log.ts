@@ -106,7 +106,7 @@ class LoggedConnection implements Connection {
         seconds,
         script: createHash('sha256').update(text).digest('hex'),
         text,
-        ...(options.files ? { files: await Promise.all(options.files.map(logged)) } : {}),
+        ...(options.files ? { files: await Promise.all(options.files.map(describeFile)) } : {}),
       })
     }
   }
@@ -124,7 +124,7 @@ class LoggedConnection implements Connection {
 const secretBytes = 1024 * 1024
 const pieceBytes = 4 * 1024 * 1024
 
-async function logged({ path, mode, owner, content }: UploadFile): Promise<LoggedFile> {
+async function describeFile({ path, mode, owner, content }: UploadFile): Promise<LoggedFile> {
   const bytes = bytesOf(content)
   const file = { path, mode, owner, bytes: bytes.length }
   if (bytes.length <= secretBytes) {

@@ -29,7 +29,7 @@ interface KnownHosts {
 export interface HostKeys {
   readonly trusted: readonly KnownHost[]
   readonly revoked: readonly KnownHost[]
-  /** Authorities whose certificates ssh accepts for the host. Not supported here. */
+  /** CAs whose certificates ssh accepts for the host. Not supported here. */
   readonly authorities: readonly KnownHost[]
 }
 
@@ -75,8 +75,8 @@ export function keyType(key: Buffer): string | undefined {
 }
 
 /**
- * Returns the keys of a host. `name` is `address`, `[address]:port` for a port other than 22, or an alias. Authorities
- * are listed, but not followed.
+ * Returns the keys of a host. `name` is `address`, `[address]:port` for a port other than 22, or an alias. CAs are
+ * listed, but not used.
  */
 export function keysOf({ byName, others }: KnownHosts, name: string): HostKeys {
   const wanted = name.toLowerCase()
@@ -161,7 +161,7 @@ async function readOrEmpty(file: string): Promise<string> {
 
 const turns = new Map<string, Promise<unknown>>()
 
-/** Runs changes of the same file in this process one after the other, because hosts connect in parallel. */
+/** Serializes this process's writes to a file, because hosts connect in parallel. */
 function inTurn(file: string, work: () => Promise<void>): Promise<void> {
   const mine = (turns.get(file) ?? Promise.resolve()).then(work, work)
   turns.set(

@@ -32,7 +32,7 @@ class ReconnectingConnection implements Connection {
   }
 
   exec(command: string, options: ExecOptions): Promise<ExecResult> {
-    return this.#whole(
+    return this.#withConnection(
       connection => connection.exec(command, options),
       () => !options.signal?.aborted && mayRepeat(options),
     )
@@ -40,14 +40,14 @@ class ReconnectingConnection implements Connection {
 
   /** The caller has to reopen a broken stream; but this never uses a connection that is known to be broken. */
   forward(address: string, port: number): Promise<Duplex> {
-    return this.#whole(
+    return this.#withConnection(
       connection => connection.forward(address, port),
       () => true,
     )
   }
 
   /** Uses a working connection, and a new one if it breaks meanwhile. */
-  async #whole<T>(use: (connection: Connection) => Promise<T>, again: () => boolean): Promise<T> {
+  async #withConnection<T>(use: (connection: Connection) => Promise<T>, again: () => boolean): Promise<T> {
     const connection = this.#broken && !this.#closed ? await this.#renew() : this.#current
     try {
       return await use(connection)
@@ -83,7 +83,7 @@ class ReconnectingConnection implements Connection {
   }
 }
 
-/** A stream has been used in part when the connection breaks. */
+/** A stream cannot be replayed: it is partly consumed by then. */
 const mayRepeat = ({ reads, stdin, stdout }: ExecOptions): boolean =>
   reads === true && !(stdin instanceof Readable) && !stdout
 

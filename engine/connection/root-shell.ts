@@ -69,7 +69,7 @@ export class RootShell {
     const head = isShort(line) ? `0 ${input.length} ${line}\n` : `${Buffer.byteLength(line)} ${input.length}\n${line}`
     this.#way.stdin.write(Buffer.concat([Buffer.from(head), input]))
     return {
-      stdin: nowhere(),
+      stdin: nullStream(),
       stdout: stdout.content,
       stderr: stderr.content,
       ended: this.#answer(stdout, stderr),
@@ -104,7 +104,7 @@ export class RootShell {
 /** Shells read such a line byte by byte. */
 const isShort = (line: string): boolean => line.length < 200 && !/[\n\0]/.test(line)
 
-const nowhere = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
+const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
 
 /** One command's part of an output stream, up to a line that begins with the marker. */
 class Marked {
@@ -152,7 +152,7 @@ export class RootShells {
     this.#broken = broken
   }
 
-  /** Runs a simple command in a free shell, or in a new one, for whose start `milliseconds` is the limit. */
+  /** Runs a simple command in a free shell, or in a new one, which must start within `milliseconds`. */
   async start(simpleCommand: string, input: Uint8Array | undefined, milliseconds: number): Promise<Running> {
     const free = this.#shells.find(shell => shell.isFree)
     if (free) return free.start(simpleCommand, input)

@@ -87,11 +87,11 @@ function keysOf({ identityFiles }: AskedLogin, own: readonly string[], beyond: r
   return { identityFiles: [...own, ...borrowedFiles], ...(borrowedFiles.length > 0 ? { borrowedFiles } : {}) }
 }
 
-/** Identifies a host on the way: if it occurs again, the jump hosts form a loop. */
+/** Identifies a hop: if it occurs twice, the jump hosts form a loop. */
 const nameOf = (host: string, { user, port }: Pick<AskedLogin, 'user' | 'port'>): string =>
   JSON.stringify([host, user, port])
 
-/** Values of the files, and the place of each value that was used. */
+/** Values from ssh_config, and the location of each one that was used. */
 class Said {
   readonly #values: ConfigValues
   readonly #places = new Set<string>()
@@ -169,11 +169,11 @@ function agentOf(asked: boolean | undefined, said: Said, tokens: Tokens): Pick<S
 /** Leaves out files that store nothing, such as /dev/null: with them every key would stay unknown. */
 function knownHostsOf(said: Said, tokens: Tokens): Pick<SshEndpoint, 'knownHostsFile' | 'otherKnownHosts'> {
   const own = said.first('userknownhostsfile')
-  const named = own?.words.map(path => expandPath(path, tokens, own.place)).filter(remembers) ?? []
+  const named = own?.words.map(path => expandPath(path, tokens, own.place)).filter(storesKeys) ?? []
   const usual = ['known_hosts', 'known_hosts2'].map(name => join(homedir(), '.ssh', name))
   const [knownHostsFile = '', ...others] = named.length > 0 ? named : usual
   // ssh does not expand tokens in these paths.
-  const system = said.first('globalknownhostsfile')?.words.filter(remembers) ?? systemKnownHosts
+  const system = said.first('globalknownhostsfile')?.words.filter(storesKeys) ?? systemKnownHosts
   return { knownHostsFile, otherKnownHosts: [...others, ...system] }
 }
 
@@ -183,7 +183,7 @@ function revokedIn(said: Said, tokens: Tokens): Pick<SshEndpoint, 'revokedHostKe
   return { revokedHostKeys: value.words.map(path => expandPath(path, tokens, value.place)) }
 }
 
-const remembers = (path: string): boolean => !/^(none|\/dev\/null)$/i.test(path)
+const storesKeys = (path: string): boolean => !/^(none|\/dev\/null)$/i.test(path)
 
 /** ProxyCommands are not run, but one that only connects through another host is treated as a jump host. */
 function jumpOf(said: Said, tokens: Tokens): readonly { hop: JumpHost; place: string }[] {

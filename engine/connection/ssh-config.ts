@@ -33,7 +33,7 @@ export function matchesSome(patterns: readonly string[], text: string, flags = '
 }
 
 /** Supported keywords. The first value of each counts; key files add up. */
-const honoured = [
+const supportedKeywords = [
   'hostname',
   'user',
   'port',
@@ -47,7 +47,7 @@ const honoured = [
   'revokedhostkeys',
   'hostkeyalias',
 ] as const
-export type Keyword = (typeof honoured)[number]
+export type Keyword = (typeof supportedKeywords)[number]
 
 export interface ConfigValue {
   readonly words: readonly string[]
@@ -57,7 +57,7 @@ export interface ConfigValue {
 export type ConfigValues = ReadonlyMap<Keyword, readonly ConfigValue[]>
 
 /** ssh's own limit. */
-const deepestInclude = 16
+const maxIncludeDepth = 16
 
 /**
  * The settings that ssh would use for hosts: from the user's own file, then the system's; or from one file instead, as
@@ -101,7 +101,7 @@ export class SshConfig {
   #read(path: string, mayBeOpen: boolean): readonly ConfigLine[] | undefined {
     if (!this.#lines.has(path)) {
       const lines = readLines(path, mayBeOpen)
-      refuseMisspelt(lines ?? [], honoured, this.#ignored)
+      refuseMisspelt(lines ?? [], supportedKeywords, this.#ignored)
       this.#lines.set(path, lines)
     }
     return this.#lines.get(path)
@@ -117,7 +117,7 @@ export class SshConfig {
         reading.askedForFinal ||= asksForFinal(line)
         active = above && both(above, matchLine(line, subjectOf(reading)))
       } else if (line.keyword === 'include') {
-        if (depth >= deepestInclude) throw sshConfigError(line.place, 'too many files that include each other')
+        if (depth >= maxIncludeDepth) throw sshConfigError(line.place, 'too many files that include each other')
         for (const file of includedBy(line, folder, active, reading))
           this.#follow({ path: file, folder, mayBeOpen: false }, active, reading, depth + 1)
       } else if (active !== false) take(line, active, reading)
@@ -208,7 +208,7 @@ export function lastJump(values: ConfigValues): string {
 }
 
 function take({ keyword, words, place }: ConfigLine, active: Matched, reading: Reading): void {
-  const known = honoured.find(name => name === keyword)
+  const known = supportedKeywords.find(name => name === keyword)
   // In the second pass, the host name is fixed.
   if (known === undefined || (known === 'hostname' && reading.final)) return
   if (words.length === 0) throw sshConfigError(place, `${known} has no value`)
@@ -295,7 +295,7 @@ function criterion(name: string, argument: string, subject: MatchSubject): Match
 const both = (one: Matched, other: Matched): Matched =>
   one === false || other === false ? false : one === 'maybe' || other === 'maybe' ? 'maybe' : true
 
-/** With more, keywords that only ssh supports would match one of these. */
+/** With a higher limit, keywords that only ssh supports would look like typos. */
 const maxTypos = 2
 
 /** Obsolete keywords that differ from a current one by a digit; ssh ignores them. */

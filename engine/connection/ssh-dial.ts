@@ -56,7 +56,8 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
     try {
       return await inTurnAt(endpoint, () => logIn(host, endpoint, ready, options, via))
     } catch (error) {
-      if (lockedFiles().length === 0 || !(error instanceof LoginRefused)) throw explained(error, host, endpoint, notes)
+      if (lockedFiles().length === 0 || !(error instanceof LoginRefused))
+        throw explainError(error, host, endpoint, notes)
     }
   }
   const locked = lockedFiles()
@@ -69,7 +70,7 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
   try {
     return await inTurnAt(endpoint, () => logIn(host, endpoint, unlocked, options, via))
   } catch (error) {
-    throw explained(error, host, endpoint, notes)
+    throw explainError(error, host, endpoint, notes)
   }
 }
 
@@ -86,7 +87,7 @@ class LoginRefused extends Error {
 
 const hungUp = 'it closed the connection during the handshake'
 
-const explained = (error: unknown, host: string, endpoint: SshEndpoint, notes: readonly string[]): unknown =>
+const explainError = (error: unknown, host: string, endpoint: SshEndpoint, notes: readonly string[]): unknown =>
   error instanceof LoginRefused ? loginRefused(host, endpoint, { notes, shown: error.shown }) : error
 
 async function logIn(
@@ -158,14 +159,14 @@ async function forward(via: SshLink, host: string, endpoint: SshEndpoint, second
   }
 }
 
-/** sshd drops logins at random from the 10th unfinished one (MaxStartups), and a jump host gets those of all hosts. */
-const atOnce = 10
+/** sshd drops logins at random from the 10th pending one (MaxStartups), and a jump host sees every host's login. */
+const maxPendingLogins = 10
 const turns = new Map<string, LimitFunction>()
 
 /** Limits concurrent logins at the same sshd. Logins at different ones do not wait for each other. */
 export function inTurnAt<T>(sshd: { readonly address: string; readonly port: number }, logIn: () => Promise<T>) {
   const key = `${sshd.address} ${sshd.port}`
-  const turn = turns.get(key) ?? pLimit(atOnce)
+  const turn = turns.get(key) ?? pLimit(maxPendingLogins)
   turns.set(key, turn)
   return turn(logIn)
 }
@@ -195,7 +196,7 @@ interface Ssh2Error extends Error {
 }
 
 /** Errors that may be temporary: the host is booting, its sshd is busy, the network has a problem. */
-const passing = new Map([
+const transientErrors = new Map([
   ['ECONNREFUSED', 'nothing listens there'],
   ['ECONNRESET', 'it hung up'],
   ['EPIPE', 'it hung up'],
@@ -225,7 +226,7 @@ export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint,
   const said = greeting.split(/\r?\n/, 1)[0] ?? ''
   if (said !== '' && !said.startsWith('SSH-'))
     return unreachable(host, `it answers ${JSON.stringify(firstLine(said))} instead of an ssh handshake`, { place })
-  const reason = passing.get(code ?? '')
+  const reason = transientErrors.get(code ?? '')
   if (code === 'EHOSTUNREACH' && process.platform === 'darwin' && privateAddress.test(endpoint.address))
     return unreachable(host, `${reason} (${code})`, { place, next: allowLocalNetwork })
   if (reason !== undefined) return unreachable(host, `${reason} (${code})`, { place })

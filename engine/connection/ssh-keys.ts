@@ -69,7 +69,7 @@ export class KeyRing {
         ? [...named.map(ofAgent), ...fromFiles, ...others.map(ofAgent)]
         : [...named.map(ofAgent), ...others.map(ofAgent), ...fromFiles]
     return {
-      // Without an open key, a first login would only use up one of the host's login attempts.
+      // Without an unlocked key, a first login would only waste one of the host's login attempts.
       ready: hasOpen ? ready : [],
       notes: [
         ...agent.notes,

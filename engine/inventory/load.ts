@@ -62,7 +62,7 @@ async function refuse(
       code: 'inventory-unreadable',
       message: `${given} is a folder, not an inventory`,
       place,
-      next: await ofFolder(given, cwd, comes),
+      next: await adviceForFolder(given, cwd, comes),
     })
   }
   if (!['ENOENT', 'ENOTDIR'].includes(error.code ?? '')) {
@@ -97,7 +97,7 @@ const filesIn = async (folder: string): Promise<readonly string[]> =>
     .sort()
 
 /** Returns advice for a folder; an Ansible inventory is recognized by the folders with variables beside its hosts. */
-async function ofFolder(given: string, cwd: string, otherwise: string): Promise<string> {
+async function adviceForFolder(given: string, cwd: string, otherwise: string): Promise<string> {
   const folder = resolve(cwd, given)
   const all = await readdir(folder).catch(() => [])
   if (all.some(name => /^(group_vars|host_vars|.*\.ini)$/.test(name)))

@@ -14,10 +14,7 @@ export interface ServerCertificate {
   readonly key: Secret
 }
 
-/**
- * A lab's own certificate authority, stored in `pki/` of its state folder. If the folder is lost, a new authority is
- * created.
- */
+/** A lab's CA, stored in `pki/` of its state folder. If the folder is lost, a new CA is created. */
 export interface Authority {
   /** PEM, for clients that must trust it. */
   readonly certificate: string
@@ -30,10 +27,7 @@ export interface Authority {
   existingServer(name: string, names: readonly string[]): Promise<ServerCertificate | undefined>
 }
 
-/**
- * Opens the lab's authority, or creates it on first use. Throws `authority-expired` if it is valid for less than 30
- * days.
- */
+/** Opens the lab's CA, or creates it on first use. Throws `authority-expired` if it is valid for less than 30 days. */
 export async function openAuthority(stateFolder: string, lab: string): Promise<Authority> {
   const existing = await existingAuthority(stateFolder)
   if (existing) return existing
@@ -45,7 +39,7 @@ export async function openAuthority(stateFolder: string, lab: string): Promise<A
   return authority(stateFolder, made)
 }
 
-/** Returns the lab's authority if it has one; creates nothing. */
+/** Returns the lab's CA if it has one; creates nothing. */
 export async function existingAuthority(stateFolder: string): Promise<Authority | undefined> {
   const pair = await read(stateFolder, 'ca')
   if (!pair) return undefined

@@ -30,7 +30,7 @@ export interface KeyAndCertificate {
   readonly certificate: string
 }
 
-/** Creates a self-signed authority that may sign servers and clients, but no further authorities. */
+/** Creates a self-signed CA that may sign servers and clients, but no intermediate CAs. */
 export async function makeAuthority(name: string, days: number): Promise<KeyAndCertificate> {
   const keys = await newKeys()
   const certificate = await X509CertificateGenerator.createSelfSigned({

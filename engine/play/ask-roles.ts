@@ -27,7 +27,7 @@ export async function askRoles(run: Run, target: string, roles: readonly AnyRole
     if (run.found.get(host)?.is === 'running') await factsOf(run, host, target)
   const second = ask(run, target, roles)
   const open = new Map(second.missed.map(({ host, role }) => [role, host]))
-  return [...second.wanted, ...[...open].map(([role, host]) => undecided(host, role))]
+  return [...second.wanted, ...[...open].map(([role, host]) => placeholderFor(host, role))]
 }
 
 function ask(run: Run, target: string, roles: readonly AnyRole[]) {
@@ -48,7 +48,7 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
         role.name,
       )
     } catch (error) {
-      // The role continued with an unknown fact, so its error means nothing.
+      // The role ran with a missing fact, so ignore its error.
       if (missed.length > before) return []
       throw error
     } finally {
@@ -120,7 +120,7 @@ async function factsOf(run: Run, host: string, target: string): Promise<void> {
 }
 
 /** Placeholder for the resources of a role that depends on facts of a host that does not exist yet. */
-function undecided(host: string, role: string): Wanted {
+function placeholderFor(host: string, role: string): Wanted {
   const why = unknown(`it depends on facts of ${host}, which are known once it runs`)
   const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => why }
   const never = async () => undefined
@@ -128,15 +128,15 @@ function undecided(host: string, role: string): Wanted {
 }
 
 /**
- * Joins resources that several roles declare in the same way, e.g. a package or a folder. Throws if the declarations
- * differ: the last one would win, and the next run would find the first one unmet.
+ * Merges identical declarations of a resource by several roles, e.g. a package or a folder. Throws if they differ: the
+ * last one would win, and the next run would find the first one unmet.
  */
 export function joinTwins(wanted: readonly Wanted[]): readonly Wanted[] {
   const joined = new Map<string | Wanted, Wanted>()
   for (const one of wanted) {
     const { kind, id, attempt, expand } = one.resource
     const name = `${kind} ${id}`
-    // A step of an attempt may be skipped, and two reads may expand differently: neither can stand for another.
+    // Never merge these: a step of an `attempt` may be skipped, and two `read`s may expand differently.
     const key = attempt || expand ? one : name
     const other = joined.get(key)
     if (other === undefined) joined.set(key, one)
@@ -154,7 +154,7 @@ export function refuseUnseenChanges(list: readonly AnyResource[], before: readon
   const nameOf = ({ kind, id }: Ref) => `${kind} ${id}`
   const seen = new Set(before.map(nameOf))
   for (const resource of list) {
-    // The content of a file shows its changes, wherever it is declared.
+    // A file's checksum shows its changes, wherever it is declared.
     const unseen = resource.watches?.find(ref => ref.kind !== 'file' && !seen.has(nameOf(ref)))
     if (unseen)
       throw new PlaybookError(
@@ -167,11 +167,11 @@ export function refuseUnseenChanges(list: readonly AnyResource[], before: readon
 }
 
 function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
-  const [mine, theirs] = [wishOf(one.resource), wishOf(other.resource)]
+  const [mine, theirs] = [desiredStateOf(one.resource), desiredStateOf(other.resource)]
   if (JSON.stringify(mine) === JSON.stringify(theirs)) return
   const who = one.role === other.role ? `The role ${one.role} wants` : `The roles ${one.role} and ${other.role} want`
   const isSeen = JSON.stringify(mine.changes) !== JSON.stringify(theirs.changes)
-  const describe = (role: string, { changes, wish }: ReturnType<typeof wishOf>) => {
+  const describe = (role: string, { changes, wish }: ReturnType<typeof desiredStateOf>) => {
     const seen = changes.map(({ attribute, after }) => `${attribute} ${JSON.stringify(after)}`).join(', ')
     return `${role}: ${isSeen || wish === undefined ? seen || 'not there' : JSON.stringify(wish)}`
   }
@@ -182,8 +182,8 @@ function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
   )
 }
 
-/** Everything by which two resources can be compared: their probe, and their changes on a host that has nothing yet. */
-function wishOf({ probe, diff, refuse, wish }: AnyResource) {
+/** Returns what two resources are compared by: their probe, and their changes on an empty host. */
+function desiredStateOf({ probe, diff, refuse, wish }: AnyResource) {
   const nothing = { change: () => false }
   const fragments = probe.of === 'host' ? [probe.script(probe.keys)] : []
   return { changes: diff(absent, nothing), refused: refuse?.(absent, nothing), fragments, wish }

@@ -15,13 +15,13 @@ export function confirmName(consequence: string): Step {
     async perform(run: Run): Promise<void> {
       if (!(await hasLabToRemove(run))) return
       if (!run.options.check)
-        await askName(run, [consequence, ...(await thereIs(run))].join('\n'), 'nothing was removed')
+        await askName(run, [consequence, ...(await describeHosts(run))].join('\n'), 'nothing was removed')
       run.gate.isConfirmed = true
     },
   })
 }
 
-/** Says so if there is none. Throws `hosts-stay` if the provider cannot remove hosts. */
+/** Prints a notice if there is no lab. Throws `hosts-stay` if the provider cannot remove hosts. */
 export async function hasLabToRemove(run: Run): Promise<boolean> {
   if (run.provider.hostsStay) throw hostsStay(run.provider.name)
   if (hasHosts(run) || (await keptOf(run)).length > 0) return true
@@ -30,7 +30,7 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
 }
 
 /** Lists the hosts that will be removed and their place, in one line; empty if there are none. */
-async function thereIs(run: Run): Promise<readonly string[]> {
+async function describeHosts(run: Run): Promise<readonly string[]> {
   if (run.options.yes) return []
   const hosts = [...run.found].flatMap(([host, { is }]) =>
     is === 'absent' || (run.isPartial && !run.takesPart(host)) ? [] : [host],
@@ -69,8 +69,8 @@ const hostsStay = (provider: string): AndamioError =>
   })
 
 /**
- * Asks before creating or starting hosts that cost money, once it is known that this is possible. Only on a terminal:
- * the author of a script has decided already. Throws `not-confirmed`.
+ * Asks before creating or starting hosts that cost money, once nothing blocks it. Asks only on a terminal: the author
+ * of a script has already decided. Throws `not-confirmed`.
  */
 export function askToSpend(): Step {
   return defineStep({

@@ -6,8 +6,8 @@ import { hasHosts } from './run-parts.ts'
 import { defineStep, type Step } from './step.ts'
 
 /**
- * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
+ * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
+ * provider still finds a host, unless `hostsStay` is set. The lock and the record are removed when the run ends.
  */
 export function forgetLab({ hostsStay = false } = {}): Step {
   return defineStep({
@@ -21,6 +21,6 @@ export function forgetLab({ hostsStay = false } = {}): Step {
   })
 }
 
-/** Lists what this machine keeps of a lab. */
+/** Lists the lab's files on this machine. */
 export const keptOf = async ({ stateFolder }: Pick<Run, 'stateFolder'>): Promise<readonly string[]> =>
   listContents(stateFolder)

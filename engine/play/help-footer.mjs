@@ -14,8 +14,8 @@ import { helpWidth } from './read-arguments.mjs'
  * @param {Pick<OptionsFor, 'examples' | 'exits'>} about
  */
 export function helpFooter(called, { examples = [''], exits = every }) {
-  const shown = examples.flatMap(example => fitted(`  ${called} ${example}`.trimEnd()))
-  const ends = exits.map(status => hanging(`  ${String(status).padStart(3)}  `, exitMeanings[status]))
+  const shown = examples.flatMap(example => formatExample(`  ${called} ${example}`.trimEnd()))
+  const ends = exits.map(status => indentHanging(`  ${String(status).padStart(3)}  `, exitMeanings[status]))
   return `\nExamples:\n${shown.join('\n')}\n\nExit codes:\n${ends.join('\n')}\n`
 }
 
@@ -23,16 +23,18 @@ export function helpFooter(called, { examples = [''], exits = every }) {
  * Formats a command and, after several blanks, its description; the description goes below if the line is too long.
  * @param {string} line
  */
-function fitted(line) {
+function formatExample(line) {
   const [, command = line, text] = /^(.*?\S) {2,}(\S.*)$/.exec(line.trimStart()) ?? []
-  return line.length <= helpWidth() || text === undefined ? [line] : [`  ${command}`, hanging(' '.repeat(6), text)]
+  return line.length <= helpWidth() || text === undefined
+    ? [line]
+    : [`  ${command}`, indentHanging(' '.repeat(6), text)]
 }
 
 /**
  * @param {string} start text before the first line; the others are indented by its length
  * @param {string} text
  */
-function hanging(start, text) {
+function indentHanging(start, text) {
   const wrapped = formatter.boxWrap(text, helpWidth() - start.length)
   return start + wrapped.replaceAll('\n', `\n${' '.repeat(start.length)}`)
 }

@@ -43,7 +43,7 @@ const isUnreachable = (error: unknown): boolean =>
 export class MajorityLease implements LabLease {
   readonly #leases: readonly LabLease[]
   readonly #majority: number
-  /** Fixed for the run: a higher one would fence this run's own commands that are under way. */
+  /** Fixed for the run: a higher fencing token would reject this run's own commands in flight. */
   #token: number | undefined
 
   constructor(leases: readonly LabLease[]) {
@@ -62,7 +62,7 @@ export class MajorityLease implements LabLease {
   }
 
   async permit(): Promise<Permit | undefined> {
-    // The first permit waits for every host, because any of them may have given the previous run its token.
+    // The first permit waits for every host, because any of them may have issued the previous run's token.
     const enough = this.#token === undefined ? this.#leases.length : this.#majority
     const permits = await this.#gather(enough, lease => lease.permit())
     if (permits.length === 0) return undefined

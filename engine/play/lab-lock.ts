@@ -32,7 +32,7 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
     await writeInto(stateFolder, mine, JSON.stringify(holder))
     while (!(await tryLink(mine, path))) await removeIfDead(path, mine)
   } finally {
-    // If it could not be created, that error is reported.
+    // If it could not be created, report that error instead.
     await rm(mine, { force: true }).catch(() => undefined)
   }
   const { dev, ino } = await stat(stateFolder)
@@ -41,18 +41,15 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
     async release() {
       removeUnusedRecord(stateFolder)
       await rm(path, { force: true })
-      // Leave no folder for a removed lab; the folder of an existing one has keys in it.
+      // Remove the folder of a removed lab; an existing lab has keys in it, so it stays.
       await rmdir(stateFolder).catch(ignoreNotEmpty)
-      // Remove the folder of all labs with the last of them.
+      // Remove the parent folder with the last lab.
       if (dirname(stateFolder) === labsFolder()) await rmdir(labsFolder()).catch(ignoreNotEmpty)
     },
   }
 }
 
-/**
- * Returns the run that holds this lab, for a caller that only reads; undefined if there is none, or none that is
- * visible.
- */
+/** Returns the run that holds the lab's lock, for read-only callers; undefined if none does or none is visible. */
 export async function holderOf(stateFolder: string): Promise<Holder | undefined> {
   const holder = await readHolder(join(stateFolder, 'lock')).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EACCES') return undefined
@@ -71,7 +68,7 @@ export async function refuseHeld(stateFolder: string): Promise<void> {
 export const holderWords = ({ process, playbook, who, since }: Holder): string =>
   `${playbook} by ${who}, process ${process.pid}, since ${since}`
 
-/** Creates the folder too, again if a run that ends has just removed it. */
+/** Creates the folder too, and retries if an exiting run has just removed it. */
 async function writeInto(folder: string, path: string, text: string): Promise<void> {
   for (;;) {
     await mkdir(folder, { recursive: true, mode: 0o700 })
@@ -146,11 +143,11 @@ export const rightTo = (path: string, ...dead: readonly Holder[]): string =>
   `${path}.${createHash('sha256').update(JSON.stringify(dead)).digest('hex').slice(0, 32)}`
 
 /**
- * Removes the lock of a dead run; `mine` is the caller's own lock file, ready to be linked. A process that read the
- * dead lock late must not remove the lock of its successor. So there is a removal lock for this very lock, held by one
- * process at a time. If that process dies too, the next one takes a removal lock for its removal lock. None of them is
- * removed while the dead lock exists, because between check and removal it could have passed to another process.
- * Returns, for another try, if another process is removing the lock.
+ * Removes the lock of a dead run; `mine` is the caller's own lock file, ready to be linked. A slow process must not
+ * remove the lock of the dead run's successor, so each dead lock has its own removal lock, held by one process at a
+ * time. If that process dies too, the next one takes a removal lock for the removal lock. None is removed while the
+ * dead lock exists, because another process could take it between check and removal. If another process is removing the
+ * lock, returns so that the caller can retry.
  */
 export async function removeDead(path: string, dead: Holder, mine: string): Promise<void> {
   const line = [dead]

@@ -13,7 +13,7 @@ interface LeaseParts {
   connect(): Promise<Connection | undefined>
   /** Called once if the host cannot be reached and the run continues without a lease. */
   without(cause: string): void
-  /** Aborted when the run is interrupted: then the lease stops waiting for optional answers. */
+  /** Aborted when the run is interrupted, which stops the wait for optional responses. */
   readonly signal: AbortSignal
   /** Seconds, including the time in which this machine or process sleeps. */
   readonly clock?: () => number
@@ -21,15 +21,15 @@ interface LeaseParts {
 
 const renewEverySeconds = 10
 /**
- * Age up to which an answer about the lease is trusted. The rest of the term is a margin for requests under way and for
- * clock differences.
+ * How long a confirmation of the lease is trusted. The rest of the term is a margin for requests in flight and for
+ * clock skew.
  */
 const trustSeconds = 24
 const arriveSeconds = 28
-/** How long the host of the lease may be silent before the run gives up. */
+/** How long the lease's host may be unresponsive before the run gives up. */
 const patienceSeconds = 90
 /** Interval for retrying an unreachable host, instead of retrying at every write. */
-const againSeconds = 60
+const retrySeconds = 60
 
 /** What a run needs of its lease, on one host or on several. */
 export interface LabLease extends Permission {
@@ -40,19 +40,18 @@ export interface LabLease extends Permission {
 
 /**
  * Lets one run at a time work on a lab, from any machine: a lease on one of the lab's hosts, taken before the first
- * write and renewed until the end. If no renewal succeeds for a while, this run writes nothing until it has asked
- * again.
+ * write and renewed until the end. If renewals fail for a while, writes wait until the lease is confirmed again.
  */
 export class Lease implements LabLease {
   readonly #parts: LeaseParts
   readonly #clock: () => number
   #held: { readonly connection: Connection; readonly token: number; readonly heard: number } | undefined
-  #asking: Promise<boolean> | undefined
+  #inFlight: Promise<boolean> | undefined
   #timer: NodeJS.Timeout | undefined
   #without: { readonly since: number } | undefined
-  /** Once refused, always refused: what this run knows about its hosts may be outdated. */
+  /** A refusal is final: what this run knows about its hosts may be outdated. */
   refused: LeaseRefused | undefined
-  /** By `performance.now`. Anything read earlier may have been in the middle of another run's changes. */
+  /** A `performance.now` time. Anything read earlier may show another run's half-finished changes. */
   taken = Number.NEGATIVE_INFINITY
 
   constructor(parts: LeaseParts) {
@@ -65,40 +64,38 @@ export class Lease implements LabLease {
       if (this.refused) throw this.refused
       if (this.#held && this.#clock() - this.#held.heard < trustSeconds)
         return { token: this.#held.token, until: this.#held.heard + arriveSeconds }
-      if (!(await this.#once(() => this.#assure()))) return undefined
+      if (!(await this.#shareRequest(() => this.#ensureHeld()))) return undefined
     }
   }
 
   async verify(): Promise<void> {
-    await this.#asking?.catch(() => undefined) // its answer may be older than the question
-    await this.#once(() => this.#assure())
+    await this.#inFlight?.catch(() => undefined) // its answer may be older than the question
+    await this.#shareRequest(() => this.#ensureHeld())
     if (this.refused) throw this.refused
   }
 
   /** Releases the lease. If that fails, the lease expires. */
   async release(): Promise<void> {
     clearTimeout(this.#timer)
-    await this.#asking?.catch(() => undefined)
+    await this.#inFlight?.catch(() => undefined)
     clearTimeout(this.#timer)
     const held = this.#held
     this.#held = undefined
-    if (held && !this.refused) await this.#ask(held.connection, release).catch(() => undefined)
+    if (held && !this.refused) await this.#runScript(held.connection, release).catch(() => undefined)
   }
 
-  /** Shares a request that is under way with all callers that need its answer. */
-  #once(work: () => Promise<boolean>): Promise<boolean> {
-    this.#asking ??= work().finally(() => {
-      this.#asking = undefined
+  /** Lets concurrent callers share one request in flight. */
+  #shareRequest(work: () => Promise<boolean>): Promise<boolean> {
+    this.#inFlight ??= work().finally(() => {
+      this.#inFlight = undefined
     })
-    return this.#asking
+    return this.#inFlight
   }
 
-  /**
-   * Returns true once the lease is confirmed, false without one. Throws, from then on always, if another run holds it.
-   */
-  async #assure(): Promise<boolean> {
+  /** Returns whether the lease is held. If another run holds it, this call and all later ones throw. */
+  async #ensureHeld(): Promise<boolean> {
     if (this.#held) return this.#withRetries(this.#held.connection, renew)
-    if (this.#without && this.#clock() - this.#without.since < againSeconds) return false
+    if (this.#without && this.#clock() - this.#without.since < retrySeconds) return false
     try {
       const connection = await this.#parts.connect()
       return connection ? await this.#withRetries(connection, take) : false
@@ -115,7 +112,7 @@ export class Lease implements LabLease {
     const began = this.#clock()
     for (let tries = 1; ; tries++) {
       try {
-        return await this.#hear(connection, script)
+        return await this.#request(connection, script)
       } catch (error) {
         // The first failure may be a broken connection; the second attempt has opened a new one, with its own timeouts.
         if (isOutOfReach(error) && !this.#held && (tries > 1 || !isUnreachable(error))) throw error
@@ -127,13 +124,11 @@ export class Lease implements LabLease {
     }
   }
 
-  /**
-   * Age is counted from the request, not the answer, so the lease is trusted for too short rather than too long a time.
-   */
-  async #hear(connection: Connection, script: typeof take): Promise<true> {
+  /** The lease's age counts from the request, not the response, so it is never trusted for too long. */
+  async #request(connection: Connection, script: typeof take): Promise<true> {
     const { host } = this.#parts
     const asked = this.#clock()
-    const answer = await this.#ask(connection, script)
+    const answer = await this.#runScript(connection, script)
     if (answer.is === 'theirs') throw this.#refuse(this.#held ? leaseLost(host, answer) : leaseHeld(host, answer))
     if (!this.#held) this.taken = performance.now()
     this.#held = { connection, token: answer.token, heard: asked }
@@ -145,13 +140,13 @@ export class Lease implements LabLease {
     clearTimeout(this.#timer)
     const tick = async (): Promise<void> => {
       // Ignore an error here: the next write asks for the lease again, and so does the next tick.
-      await this.#once(() => this.#hear(connection, renew).catch(() => true))
+      await this.#shareRequest(() => this.#request(connection, renew).catch(() => true))
       if (this.#held && !this.refused) this.#renewLater(connection)
     }
     this.#timer = setTimeout(() => void tick(), renewEverySeconds * 1000).unref()
   }
 
-  async #ask(connection: Connection, script: (me: Holder) => string): Promise<Answer> {
+  async #runScript(connection: Connection, script: (me: Holder) => string): Promise<Answer> {
     const stdin = script(this.#parts.me)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 20 })
     const answer = readAnswer(stdout.toString('utf8'))
@@ -176,14 +171,14 @@ const causeOf = (error: unknown): string => (error as AndamioError).failure.caus
 
 /** Seconds after which a lease that is not renewed expires. */
 const termSeconds = 30
-/** Exit status for lock contention: too many runs asked for the lease. No other command here ends with it. */
+/** Exit status for lock contention: too many runs asked for the lease. No other command here exits with it. */
 export const busyStatus = 75
 
-/** Holder of a lease, with text for people. */
+/** Holder of a lease, with text for messages. */
 export interface Holder {
   /** Identifies the run. */
   readonly id: string
-  /** Identifies the state folder, which the local lock keeps to one run at a time; empty without a lock. */
+  /** Identifies the state folder, where the local lock allows one run at a time; empty without a lock. */
   readonly seat: string
   /** `root@box, process 4711`. */
   readonly who: string
@@ -209,8 +204,8 @@ const stamp = '/run/lock/andamio-lease.renewed'
 const lock = '/run/lock/andamio-lease'
 
 /**
- * Runs one action on the lease under a lock of the host. Ages are measured by uptime, which cannot be set. Prints the
- * holder of the lease; an empty id means that it is free.
+ * Runs one action on the lease under a lock on the host. Ages are measured by uptime, which cannot be set. Prints the
+ * lease's holder; an empty id means that it is free.
  */
 const script = (me: Holder, act: string): string => sh`{ set -eu; umask 022
 exec 9>>${raw(lock)}; flock -w 10 9 || exit ${busyStatus}
@@ -236,9 +231,9 @@ printf '%s\n' "$is" "$token" "$since" "$who" "$what" "$((now - renewed))"
 `
 
 /**
- * Takes the lease unless another run has renewed it within the term. An earlier run from the same seat is dead, because
- * the local lock allows only one. The token is higher than any earlier one; if the host was created again and has lost
- * them, the clock ensures that.
+ * Takes the lease unless another run has renewed it within the term. An earlier run with the same `seat` is dead,
+ * because the local lock allows only one. The fencing token always increases; on a recreated host, which has lost the
+ * last token, the clock ensures that.
  */
 const take = (me: Holder): string =>
   script(

@@ -68,7 +68,7 @@ function findPackage(name: string, folder: string): string | undefined {
   return file
 }
 
-/** Node resolves an import only for the importing module, so a process in that folder is asked. */
+/** Node resolves an import only relative to the importing module, so this starts a process in `folder`. */
 function resolveImport(name: string, folder: string): string | undefined {
   const args = ['--input-type=module', '--eval', `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`]
   const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
@@ -93,7 +93,7 @@ async function enableTypeScript(): Promise<void> {
   hasTypeScript = true
 }
 
-/** Node names the line of a syntax error only when it reads the file as a program. */
+/** Node reports the line of a syntax error only if the file is its entry point. */
 function syntaxErrorLine(file: string): string | undefined {
   const { stderr } = spawnSync(process.execPath, ['--check', file], { encoding: 'utf8' })
   return file.endsWith('js') ? /^(?:file:\/\/)?(\/.+:\d+)$/m.exec(stderr)?.[1] : undefined

@@ -42,7 +42,7 @@ export async function askSecret(what: string): Promise<Secret> {
       cause: what,
       next: 'Run it on a terminal, or read the secret from a file (docs/guides/roles.md).',
     })
-  const secret = await typed(`${what}: `, new AbortController().signal).catch(error => {
+  const secret = await readSecret(`${what}: `, new AbortController().signal).catch(error => {
     throw error instanceof RunStopped ? notGiven(what) : error
   })
   if (secret.reveal() === '') throw notGiven(what)
@@ -57,9 +57,9 @@ const notGiven = (what: string): AndamioError =>
 
 /** Asks on the terminal for the passphrase of a key file, without echo. Returns undefined without a terminal. */
 export const askPassphrase = async (file: string, signal: AbortSignal): Promise<Secret | undefined> =>
-  process.stdin.isTTY ? typed(`Passphrase for ${file}: `, signal) : undefined
+  process.stdin.isTTY ? readSecret(`Passphrase for ${file}: `, signal) : undefined
 
-async function typed(question: string, signal: AbortSignal): Promise<Secret> {
+async function readSecret(question: string, signal: AbortSignal): Promise<Secret> {
   try {
     return new Secret(await answerTo(question, { echo: false }, signal))
   } finally {

@@ -31,7 +31,7 @@ export async function readRoles(
   isHost: boolean,
   roles: readonly AnyRole[],
 ): Promise<Reading> {
-  // Hosts take longest, so their scripts leave first: `askHost` sends them after one turn of the event loop.
+  // Hosts are slowest, so their scripts go first: `askHost` sends them after one turn of the event loop.
   if (!isHost) await setImmediate().then(() => setImmediate())
   const wanted = joinTwins(await askRoles(run, target, roles))
   const resources = wanted.map(({ resource }) => resource)
@@ -76,7 +76,7 @@ export async function playList(
           const answers =
             early && resources === list ? early.answers : await askSettled(run, target, resources, sources)
           const seconds = (performance.now() - began) / 1000
-          // Requests while a resource is applied count for that resource.
+          // Requests made during an apply count toward that resource.
           if (!current && resources.length > 0)
             run.emit({ type: 'looked', play, host: target, resources: resources.length, seconds })
           run.onAnswers?.(target, answers)
@@ -143,7 +143,7 @@ export async function playList(
       },
     )
   } catch (error) {
-    // Interrupts, a lost lease and a failed backup at the gate concern the whole run, which ends with them.
+    // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host.
     if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
@@ -174,7 +174,7 @@ function blameRole(error: unknown, resource: AnyResource | undefined): unknown {
   return new PlaybookError(error.message, (error as Partial<PlaybookError>).next, resource)
 }
 
-/** The place of a failure is the line of the user's role, unless it has a more exact one in the user's files. */
+/** Locates a failure at the line of the user's role, unless it has a more exact place in the user's files. */
 function locate(failure: Failure, target: string, resource: AnyResource | undefined): Failure {
   const isExact = ['playbook-invalid', 'template-invalid', 'plan-outdated'].includes(failure.code) && failure.place
   return { ...failure, place: (!isExact && resource && declaredAt(resource)) || (failure.place ?? target) }
@@ -212,9 +212,9 @@ async function hostSource(run: Run, host: string): Promise<Connection | { expect
 }
 
 /**
- * Asks the resources' probes for answers that stay valid. The first request goes out together with the one for the
- * facts, so only its answer shows whether cloud-init is still running. If so, the probes run again when it has ended;
- * in check mode, the answer is unknown.
+ * Probes the resources once the host has settled. The first request is sent with the one for the facts, so only its
+ * response shows whether cloud-init is still running. If so, the probes run again after it; in check mode, the state is
+ * unknown.
  */
 async function askSettled(
   run: Run,

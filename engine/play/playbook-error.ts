@@ -18,7 +18,7 @@ export class PlaybookError extends Error {
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 /** Folders of a checkout in which users write their own playbooks and roles; all others are the library. */
-const forPeople = /^(roles[\\/]|(playbooks[\\/])?[^\\/]+$)/
+const userFolders = /^(roles[\\/]|(playbooks[\\/])?[^\\/]+$)/
 
 /**
  * Describes a mistake in a user's playbook or role, with its file and line. Undefined if no such file is in the stack:
@@ -68,4 +68,4 @@ function placeInPlaybook(stack: string, isOurs = isLibrary): string | undefined 
 const isLibrary = (path: string): boolean =>
   (path.includes(`${sep}node_modules${sep}`) && ![...rolePackages].some(folder => path.startsWith(folder + sep))) ||
   path.startsWith(cacheFolder() + sep) ||
-  (path.startsWith(root) && !forPeople.test(path.slice(root.length)))
+  (path.startsWith(root) && !userFolders.test(path.slice(root.length)))

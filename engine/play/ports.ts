@@ -35,7 +35,7 @@ const connectTimeoutSeconds = 30
  */
 export class Ports {
   readonly #run: Pick<RunCore, 'found' | 'session'>
-  /** A run keeps the first route that worked: a later failure is then the port's own, and is reported at once. */
+  /** A run keeps the first route that worked, so a later failure is the port's fault and is reported at once. */
   readonly #chosen = new Map<string, keyof Route>()
   readonly #exposed = new Map<string, Promise<SocketAddress>>()
   readonly #servers = new Set<Server>()
@@ -125,7 +125,7 @@ export class Ports {
       }
     }
     const [first] = hosts
-    // Outside the lab's network, a private address of the lab may belong to somebody else.
+    // Outside the lab's network, its private addresses may belong to other machines.
     const isOutside = first !== undefined && (this.#isBehindGateway(first) || first.address !== first.endpoint.address)
     return {
       direct: isOutside ? undefined : { host: target, port },

@@ -5,11 +5,11 @@ import { exitCode, usageError } from '../errors.ts'
 import { wrap } from '../report/text.ts'
 import { RunStopped } from './stop.ts'
 
-/** Tells the reporter of the terminal whether a question is open, so that it does not paint over it. */
+/** Tells the terminal reporter whether a prompt is open, so that it does not paint over it. */
 const prompting = channel('andamio:prompt')
 
 /** Discards the echo of readline. */
-const nowhere = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
+const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
 
 /**
  * Reads one line from the terminal. Meanwhile the terminal sends no signals: Ctrl-C arrives as a key, and Ctrl-D ends
@@ -17,7 +17,7 @@ const nowhere = (): Writable => new Writable({ write: (_chunk, _encoding, done) 
  */
 export async function answerTo(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
   prompting.publish(true)
-  const output = echo ? process.stderr : nowhere()
+  const output = echo ? process.stderr : nullStream()
   const terminal = createInterface({ input: process.stdin, output, terminal: true })
   // Print the question only after readline has the terminal; an earlier Ctrl-D would be lost.
   if (!echo) process.stderr.write(question)

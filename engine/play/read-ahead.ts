@@ -7,14 +7,14 @@ export interface Reading {
   readonly answers: ReadonlyMap<AnyResource, Answer<Json>>
 }
 
-/** What a run has read for plays that have not begun. It is valid until the run changes anything, or learns a fact. */
+/** State prefetched for plays that have not begun. It is valid until the run changes anything or sets a fact. */
 export class ReadAhead {
   readonly #readings = new Map<string, Promise<Reading | undefined>>()
   #isOver = false
-  /** Resolves when no read is under way, also none that was discarded. */
+  /** Resolves when no read is in flight, including discarded ones. */
   settled: Promise<void> = Promise.resolve()
 
-  /** A failure is dropped: the play reads again, and reports it. */
+  /** Ignores a failure: the play reads again and reports it. */
   start(play: string, target: string, read: () => Promise<Reading>): void {
     if (this.#isOver) return
     const reading = read().catch(() => undefined)

@@ -6,7 +6,7 @@ import { CommanderError } from 'commander'
 /** @import { Command } from 'commander' */
 
 /** Longer lines are hard to read. */
-const widest = 100
+const maxColumns = 100
 
 /**
  * Result of a command line: the help text, an error, or values.
@@ -14,7 +14,7 @@ const widest = 100
  */
 
 /**
- * Settings of every program here: commander neither prints nor exits by itself.
+ * Configures commander so that it neither prints nor exits by itself.
  * @param {Command} command
  */
 export function quietly(command) {
@@ -27,7 +27,7 @@ export function quietly(command) {
 }
 
 /** Number of columns for a program's help. */
-export const helpWidth = () => Math.min(process.stdout.columns || widest, widest)
+export const helpWidth = () => Math.min(process.stdout.columns || maxColumns, maxColumns)
 
 /**
  * Reads `argv` with a command made by `quietly`.

@@ -16,8 +16,8 @@ export class RunStopped extends Error {
 }
 
 /**
- * Called after each play, which finishes on the healthy hosts: stops the run if any host failed, with the gravest exit
- * status.
+ * Called after each play, which finishes on the healthy hosts: if any host failed, stops the run with the most severe
+ * exit status.
  */
 export function stopIfFailed(run: RunCore & { readonly failures: ReadonlyMap<string, ExitCode> }): void {
   if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
@@ -34,7 +34,7 @@ export const isUnreachable = (exit: ExitCode): boolean =>
   exit === exitCode.unreachable || exit === exitCode.hostKeyRefused
 
 /**
- * Turns any error into a failure for people: an error of the file system, of a user's playbook or role, or else a bug,
+ * Converts any error into a failure for the user: a file system error, a mistake in a playbook or role, or else a bug,
  * with its stack.
  */
 export function failureOf(error: unknown): Failure {
@@ -52,7 +52,7 @@ export function failureOf(error: unknown): Failure {
   }
 }
 
-/** A folder that andamio writes to, and the variable that moves it. */
+/** A folder that andamio writes to, and the variable that sets it. */
 interface OwnFolder {
   readonly what: string
   readonly path: string
@@ -69,12 +69,12 @@ const ownFolders = (): readonly OwnFolder[] => [
  * Explanations by error code: those that apply to any path, and those that apply only to andamio's own folders.
  * Elsewhere the latter are bugs.
  */
-const anywhere: Readonly<Record<string, () => string>> = {
+const anyPathHints: Readonly<Record<string, () => string>> = {
   EACCES: () => `permission denied; this is ${userName()}`,
   EPERM: () => `not permitted; this is ${userName()}`,
   EROFS: () => 'its file system is read-only',
 }
-const ofOurs: Readonly<Record<string, () => string>> = {
+const ownFolderHints: Readonly<Record<string, () => string>> = {
   ENOTDIR: () => 'a file is in the place of the folder',
   EEXIST: () => 'a file is in the place of the folder',
   EISDIR: () => 'a folder is in the place of the file',
@@ -89,17 +89,19 @@ const full = ['ENOSPC', 'EDQUOT']
 export function fileTrouble(error: unknown, uid = process.getuid?.()): AndamioError | undefined {
   if (!(error instanceof Error)) return undefined
   const { code = '', path, syscall = '' } = error as NodeJS.ErrnoException
-  // inotify watches run out with the same code as disks.
+  // Running out of inotify watches has the same code as a full disk.
   if (full.includes(code) && syscall !== 'watch') return diskFull(error.message, path)
-  // Programs and addresses use these codes for other problems.
+  // Spawn and network errors use these codes for other problems.
   if (path === undefined || !isAbsolute(path) || syscall.startsWith('spawn')) return undefined
   const own = ownFolders().find(folder => isWithin(path, folder.path) || isWithin(folder.path, path))
-  const why = anywhere[code] ?? (own && ofOurs[code])
+  const why = anyPathHints[code] ?? (own && ownFolderHints[code])
   if (why === undefined) return undefined
   const ways = [
-    ...(uid !== 0 && code in anywhere && code !== 'EROFS' ? ['run the same command with sudo'] : []),
-    ...(code in ofOurs ? ['move it away'] : []),
-    ...(own ? [`set ${own.variable} to a folder that ${code in ofOurs ? 'is free' : 'this user may write'}`] : []),
+    ...(uid !== 0 && code in anyPathHints && code !== 'EROFS' ? ['run the same command with sudo'] : []),
+    ...(code in ownFolderHints ? ['move it away'] : []),
+    ...(own
+      ? [`set ${own.variable} to a folder that ${code in ownFolderHints ? 'is free' : 'this user may write'}`]
+      : []),
   ]
   return new AndamioError({
     code: 'path-unusable',

@@ -5,8 +5,8 @@ import type { Run } from './run.ts'
 type WatchedRun = Pick<Run, 'found' | 'provider' | 'takesPart'>
 
 /**
- * Asks the provider, while a run waits, whether its hosts still run. A wait on an API does not notice by itself that a
- * host has died, and would last until its timeout.
+ * Polls the provider during a wait to see whether the hosts still run. A wait on an API does not notice a dead host,
+ * and would last until its timeout.
  */
 export class Watchdog {
   readonly #waiting = new Set<string>()

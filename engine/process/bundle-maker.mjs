@@ -12,7 +12,7 @@ import { isPrivate, parsed, read, root, scriptName, stateOf } from './bundle.mjs
 
 const here = fileURLToPath(import.meta.url)
 const loader = join(dirname(here), 'bundle.mjs')
-/** Another run may just have found an earlier bundle, or have yet to write its code cache. */
+/** Another run may have just found an older bundle, or not yet written its code cache. */
 const keptMilliseconds = 4 * 60 * 60 * 1000
 
 /**
@@ -37,7 +37,7 @@ async function make({ entries, alias = {} }, cache, out) {
     supported: { 'dynamic-import': false },
     platform: 'node',
     target: 'node20',
-    // Names stay, for stack traces; lines stay short, because Node prints that of an uncaught error.
+    // Keep names for stack traces, and keep lines short, because Node prints the line of an uncaught error.
     minifyWhitespace: true,
     lineLimit: 200,
     metafile: true,
@@ -64,8 +64,8 @@ async function make({ entries, alias = {} }, cache, out) {
 }
 
 /**
- * Escapes what esbuild leaves, in comments and regular expressions: one such character would double the size of the whole
- * text in memory.
+ * Escapes the non-ASCII characters that esbuild leaves in comments and regular expressions: a single one would double
+ * the text's size in memory.
  * @param {Buffer} code
  */
 function toAscii(code) {
@@ -76,8 +76,8 @@ function toAscii(code) {
 }
 
 /**
- * esbuild runs a module that is imported dynamically only when it is asked for, but then keeps its unused code. So an only
- * entry is imported statically: that leaves out most of the AWS SDK.
+ * esbuild runs a dynamically imported module lazily, but keeps its unused code. So a single entry is imported
+ * statically, which drops most of the AWS SDK.
  * @param {readonly string[]} entries
  */
 function mainOf(entries) {
@@ -90,7 +90,7 @@ function mainOf(entries) {
 }
 
 /**
- * Maps a file of a package to the package.json, which changes with the whole package, whichever program installs it.
+ * Maps a package's file to its package.json, which changes with the package under any package manager.
  * @param {string} path
  */
 function changesWith(path) {
@@ -101,8 +101,8 @@ function changesWith(path) {
 }
 
 /**
- * Programs that cannot be bundled are found where they are, and so are the files beside a source. A script cannot
- * import, so a module that is named at run time is imported by the function that bundle.mjs hands it.
+ * Keeps the original paths of programs that cannot be bundled and of files beside a source. A script cannot import, so
+ * a module named at run time is loaded by a function that bundle.mjs passes in.
  * @type {import('esbuild').Plugin}
  */
 const inPlace = {

@@ -49,8 +49,8 @@ export function findBundle(program) {
 }
 
 /**
- * Returns the same, made if there is none. Where the cache cannot be written, it says so and returns undefined: the sources
- * do as well, but take seconds to load.
+ * Like `findBundle`, but builds a missing bundle. If the cache is not writable, reports that and returns undefined: the
+ * sources work too, but take seconds to load.
  * @param {Program} program
  * @returns {Promise<string | undefined>}
  */
@@ -121,7 +121,7 @@ export function endStart() {
   keepHeapSmall()
 }
 
-/** Saves what V8 has compiled so far of the bundles that had no code cache. Happens at the exit, if not before. */
+/** Saves the code compiled so far for bundles that had no code cache. Runs at exit, if not before. */
 function saveCodeCaches() {
   for (const [file, { bundle, script }] of uncached) {
     // A flag has changed since the start.
@@ -147,7 +147,7 @@ function cacheOf({ name }) {
 
 /** @param {string} path */
 export function stateOf(path) {
-  const found = look(path)
+  const found = tryStat(path)
   return found ? [found.size, found.mtimeNs, found.ctimeNs, found.ino].join(' ') : 'gone'
 }
 
@@ -156,12 +156,12 @@ export function stateOf(path) {
  * @param {string} path
  */
 export function isPrivate(path) {
-  const found = look(path)
+  const found = tryStat(path)
   return found !== undefined && Number(found.uid) === process.getuid?.() && (Number(found.mode) & 0o022) === 0
 }
 
 /** @param {string} path */
-function look(path) {
+function tryStat(path) {
   try {
     return statSync(path, { bigint: true })
   } catch {

@@ -3,8 +3,8 @@
 import { setFlagsFromString } from 'node:v8'
 
 /**
- * Makes V8 collect garbage more often, which saves up to 40 MB. A program that mostly waits for others does not notice
- * the time. Not for its start: there the collections would take a third of the CPU time, and after a change of a flag V8
- * rejects cached code, also that of Node's own modules.
+ * Makes V8 collect garbage more often, which saves up to 40 MB and does not slow a program that mostly waits. Do not
+ * call it during startup: collections would take a third of the CPU time, and after a flag changes V8 rejects cached
+ * code, even for Node's own modules.
  */
 export const keepHeapSmall = () => setFlagsFromString('--optimize-for-size')

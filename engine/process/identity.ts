@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 
-/** Distinguishes a process from a later one with the same number. */
+/** Distinguishes a process from a later one with the same PID. */
 export interface ProcessIdentity {
   readonly pid: number
   /** Clock ticks after boot, field 22 of /proc/PID/stat; empty without /proc. */
@@ -22,8 +22,7 @@ export async function identify(pid: number): Promise<ProcessIdentity | undefined
     if (state === 'Z' || state === 'X') return undefined
     return { pid, startTime: fields[18] ?? '', bootId: bootId.trim() }
   } catch (error) {
-    // Other errors, such as too many open files, do not mean that it is dead: its lock would be taken from a living
-    // process.
+    // Other errors, such as too many open files, do not prove that it is dead: a live process would lose its lock.
     if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
     throw error
   }
@@ -43,7 +42,7 @@ export async function ownIdentity(): Promise<ProcessIdentity> {
   return own
 }
 
-/** Whether this very process still runs, and not a later one with its number, e.g. after a reboot. */
+/** Whether this same process still runs, and not a later one that reuses its PID, e.g. after a reboot. */
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
   const now = await identify(identity.pid)
   return now !== undefined && now.startTime === identity.startTime && now.bootId === identity.bootId
@@ -58,7 +57,7 @@ export const ticksPerSecond = 100
  */
 export const fieldsFromState = (line: string): readonly string[] => line.slice(line.lastIndexOf(')') + 2).split(' ')
 
-/** Name of the current user, for people. In containers, the user may have a number without a name. */
+/** Name of the current user, for messages. In containers, the user may have a UID but no name. */
 export function userName(): string {
   try {
     return userInfo().username

@@ -4,9 +4,9 @@
 let watched = false
 
 /**
- * Handles write errors of stdout and stderr, for a whole program. EPIPE is ignored, because its reader has left on purpose,
- * as `head` does. After any other error, such as a full disk, output is missing: that is reported on stderr, and the exit
- * status is 70 where it would have been one of success.
+ * Handles write errors of stdout and stderr for the whole program. Ignores EPIPE: the reader closed the pipe on
+ * purpose, as `head` does. Any other error, such as a full disk, loses output: it is reported on stderr, and a
+ * successful exit status becomes 70.
  */
 export function watchOutput() {
   if (watched) return

@@ -4,8 +4,8 @@ import type { Stretch } from '../report/events.ts'
 import { fieldsFromState, ticksPerSecond } from './identity.ts'
 
 /**
- * Returns the parts of a program's start in order: npx if it was used, Node and zx, loading the program, and reading
- * its input. Returns them once, and only in a program: `playbook.mjs` sets the marks.
+ * Returns the startup phases in order: npx if it was used, Node and zx, loading the program, and reading its input.
+ * Returns them once, and only in a program: `playbook.mjs` sets the marks.
  */
 export async function startup(): Promise<readonly Stretch[]> {
   const [called, loaded] = ['andamio called', 'andamio loaded'].map(mark => {

@@ -41,7 +41,7 @@ export interface ProviderPlan {
   readonly shared: readonly AnyResource[]
   /** Converged in parallel. */
   readonly hosts: ReadonlyMap<string, readonly AnyResource[]>
-  /** Hosts that the others need until they have ended, such as their NFS server: these are removed after them. */
+  /** Hosts that the others need until they stop, such as their NFS server; these are removed last. */
   readonly last?: readonly string[]
 }
 
@@ -108,7 +108,7 @@ export interface Provider {
   billableLeftovers?(): Words | undefined
   /** Resources that are applied on a host at its first login, before all others. */
   firstLogin?(host: string): readonly AnyResource[]
-  /** Things that still carry the lab's name; called after everything was removed. */
+  /** Leftovers that still carry the lab's name; called after removal. */
   remains?(): Promise<Remains>
   /** Expected cost of the lab in the inventory: a sentence. Sends no request. */
   estimate?(): string

@@ -14,8 +14,8 @@ export interface DriftOptions {
   readonly fix: string
 }
 
-/** In a lab that is not built, everything differs; `up --check` has the complete list. */
-const LISTED = 60
+/** Limits the list: in an unbuilt lab everything differs. `up --check` shows it all. */
+const MAX_LISTED = 60
 
 const differs = ({ outcome }: ResourceEnd): boolean => outcome === 'would-change' || outcome === 'unknown'
 
@@ -27,7 +27,7 @@ interface Line {
   readonly text: string
 }
 
-/** The differences are changes that someone has made, so the direction is stated above them. */
+/** The legend above the differences: they are someone's changes, so an arrow could be read either way. */
 const direction = 'is -> should be, + missing, - too much'
 
 /** Returns one line for each difference, and one line for all unknown resources of a host with the same cause. */
@@ -70,7 +70,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       const width = Math.max(...found.map(({ host }) => host.length), 4)
       const lines = linesOf(found).map(({ host, text }) => `${host.padEnd(width)}  ${text}`)
       if (found.some(({ outcome }) => outcome !== 'unknown')) say(`  ${'host'.padEnd(width)}  what: ${direction}`)
-      for (const line of shortened(lines, LISTED)) say(`  ${line}`)
+      for (const line of shortened(lines, MAX_LISTED)) say(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
       say(summary(found, { looked, failures, interrupted }, event.seconds))
@@ -81,7 +81,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
   }
 }
 
-/** A line of a role does not say on which host it failed. */
+/** Adds the host, which a line number in a role does not show. */
 const placeOn = (host: string, { place = host }: Failure): string =>
   /:\d+:\d+$/.test(place) ? `${host}, ${place}` : place
 
@@ -124,11 +124,11 @@ function markdown(
 ): string {
   const cell = (text: string): string => asCell(clip(text, 200))
   const rows = found
-    .slice(0, LISTED)
+    .slice(0, MAX_LISTED)
     .map(each => `| ${cell(each.host)} | ${cell(`${each.kind} ${each.id}`)} | ${cell(describeDrift(each))} |`)
   const table = rows.length === 0 ? [] : [`| Host | What | Differs: ${direction} |`, '|---|---|---|', ...rows, '']
   const failed = failures.map(({ code, message }) => `- ${cell(`${code}: ${message}`)}`)
-  const more = found.length > LISTED ? [`and ${found.length - LISTED} more`, ''] : []
+  const more = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`, ''] : []
   const cut = interrupted ? ['Interrupted: not all was looked at.', ''] : []
   const none = found.length + failures.length + cut.length === 0 ? ['Nothing differs.', ''] : []
   return [`### ${cell(head)}`, '', ...cut, ...none, ...table, ...more, ...failed, ''].join('\n')
@@ -147,7 +147,7 @@ const asFailure = (event: ResourceEnd): Failure => ({
   place: `${event.host}, ${event.role}`,
 })
 
-/** For reports without differences: each difference is reported as a failure. */
+/** For report formats that cannot show differences: reports each one as a failure. */
 export function differencesAsFailures(reporter: Reporter): Reporter {
   return {
     on(event: Event): void {

@@ -1,10 +1,7 @@
 import { lstat, open, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { fileUnwritable } from '../errors.ts'
 
-/**
- * Writes a complete report or nothing, readable only for its owner: it contains hosts, addresses and differences in
- * files.
- */
+/** Writes a report atomically, readable only by its owner: it contains hosts, addresses and file diffs. */
 export async function writeReport(path: string, content: string | Uint8Array): Promise<void> {
   const target = await realpath(path).catch(() => path)
   const draft = draftOf(target)

@@ -12,7 +12,7 @@ export interface HostLine extends Foldable {
   readonly what: string
   readonly details: readonly string[]
   readonly seconds: number
-  /** Changes of the resource `id`, to show their texts. */
+  /** Changes of the resource `id`, for their diffs. */
   readonly changes: readonly Change[]
   readonly id: string
   /** Output of a user's command. */
@@ -28,7 +28,7 @@ const wordOf: Record<Outcome, string> = {
   failed: 'failed',
 }
 
-const isInOrder = (outcome: Outcome): boolean => outcome === 'ok' || outcome === 'assumed'
+const isOk = (outcome: Outcome): boolean => outcome === 'ok' || outcome === 'assumed'
 
 type Paint = HostLine['paint']
 type Rest = Partial<Pick<HostLine, 'details' | 'seconds' | 'changes' | 'id' | 'output'>>
@@ -64,14 +64,14 @@ export function hostLineOf(
         `for ${oneLine(event.what)}, at most ${duration(event.limitSeconds)}`,
       )()
     case 'resource.end':
-      return isInOrder(event.outcome) && !verbose ? undefined : ofResource(event, style)
+      return isOk(event.outcome) && !verbose ? undefined : resourceLine(event, style)
   }
 }
 
-function ofResource(event: ResourceEnd, style: Style): HostLine {
+function resourceLine(event: ResourceEnd, style: Style): HostLine {
   const { outcome, changes, id, output = '' } = event
   const start = lineBuilder(event, wordOf[outcome], text => style.outcome(outcome, text), placeIn(event))
-  if (isInOrder(outcome)) return start()
+  if (isOk(outcome)) return start()
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
     event.why ? oneLine(event.why) : '',
@@ -103,14 +103,14 @@ export interface Foldable {
 }
 
 interface Takeable {
-  /** Hosts that may still have the same event; once all of them have had it, the line need not wait. */
+  /** Hosts that may still report the same event; once all have, the line is printed without waiting. */
   readonly everyone: readonly string[]
   /** Events up to this time have waited long enough. Milliseconds since the epoch. */
   readonly until: number
 }
 
 /**
- * Holds events of hosts until it is known which hosts have the same. The result keeps every host's own order, and joins
+ * Buffers host events until it is known which hosts report the same one. The result keeps each host's order, and merges
  * as many events as that allows.
  */
 export class Folding<T extends Foldable> {
@@ -138,7 +138,7 @@ export class Folding<T extends Foldable> {
     }
   }
 
-  /** Returns the groups that are complete: every host that has the event has it next. */
+  /** Returns the complete groups: every host that has the event has it first in its queue. */
   #flushDue(heads: readonly T[]): readonly (readonly T[])[] {
     const next = new Map<string, T[]>()
     for (const head of heads) next.set(head.key, [...(next.get(head.key) ?? []), head])

@@ -35,7 +35,7 @@ const outcomeFormat: Record<Outcome, Format> = {
 /** `styleText` itself handles NO_COLOR, FORCE_COLOR and TERM; a pipe gets plain ASCII in addition. */
 export function styleOf(stream: NodeJS.WritableStream, tty: boolean): Style {
   const paint = (format: Format) => (text: string) =>
-    // Node does not know every stream: a test's or a file's is plain unless colour is forced.
+    // Node does not recognize every stream: a file or a test's stream is plain unless colour is forced.
     text === '' ? '' : styleText(format, text, { stream: stream as NodeJS.WriteStream })
   return {
     bold: paint('bold'),
@@ -60,7 +60,7 @@ export const INDENT = '  '
 export const HANG = INDENT.length + WORD + 2
 export const NARROW = 4
 /** Lists are unreadable in less width than this. */
-const LEAST = 28
+const MIN_WIDTH = 28
 /** Details that grow with the lab are cut to this without `--verbose`. */
 const DETAIL_LINES = 3
 
@@ -116,7 +116,7 @@ function below(list: readonly string[], indent: number, { style, columns, verbos
 
 /** Returns the indentation for all lines of a run; a smaller one if a word would not fit or space is short. */
 export function indentFor(texts: readonly string[], columns: number): number {
-  const longest = Math.max(LEAST, ...texts.flatMap(text => text.split(' ')).map(word => word.length + 1))
+  const longest = Math.max(MIN_WIDTH, ...texts.flatMap(text => text.split(' ')).map(word => word.length + 1))
   return columns - HANG >= longest ? HANG : NARROW
 }
 

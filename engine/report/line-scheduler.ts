@@ -9,12 +9,12 @@ export interface SchedulerOptions {
   readonly style: Style
   /** Print every line at once, without joining hosts. */
   readonly verbose: boolean
-  /** Live lines show the waits. */
+  /** Waits are shown in live lines. */
   readonly live: boolean
 }
 
 /** How long a line waits for other hosts with the same line. */
-const PATIENCE_MS = 5000
+const MERGE_WAIT_MS = 5000
 
 interface Play {
   readonly hosts: readonly string[]
@@ -24,8 +24,8 @@ interface Play {
 }
 
 /**
- * Decides which lines of a run are printed, when, and under which heading. Parallel plays share a heading; check mode,
- * which is fast, prints one after the other. A play without lines has no heading.
+ * Decides which lines of a run are printed, when, and under which heading. Parallel plays share a heading; check mode
+ * is fast, so it prints plays one by one. A play without lines has no heading.
  */
 export class LineScheduler {
   readonly #lines: Lines
@@ -50,7 +50,7 @@ export class LineScheduler {
         this.#plays.set(event.play, { hosts: event.hosts, folding: new Folding() })
         return []
       case 'resource.start':
-        return this.#tally.check ? [] : this.#head()
+        return this.#tally.check ? [] : this.#newHeading()
       case 'wait':
         return this.#options.live || this.#tally.check || !isNew(event, this.#tally) ? [] : this.#onHostEvent(event)
       case 'resource.end':
@@ -59,17 +59,17 @@ export class LineScheduler {
         return this.#onHostEvent(event)
       case 'progress': {
         const begins = !event.ended && !this.#options.live && !this.#tally.tasks.has(event.task)
-        return this.#under(() => (begins ? this.#lines.begins(event) : this.#lines.progress(event)))
+        return this.#underHeading(() => (begins ? this.#lines.begins(event) : this.#lines.progress(event)))
       }
       case 'looked':
       case 'check.start':
         return []
       case 'check.end':
-        return this.#under(() => this.#lines.check(event))
+        return this.#underHeading(() => this.#lines.check(event))
       case 'notice':
         // A plan lists its losses at its end.
         if (event.closing || (event.loss && this.#tally.check)) return []
-        return this.#under(() => this.#lines.notice(event))
+        return this.#underHeading(() => this.#lines.notice(event))
       case 'play.end':
         return this.#end(event.play, event.seconds)
       case 'run.end':
@@ -79,12 +79,12 @@ export class LineScheduler {
 
   /** Returns lines that have waited long enough at `now`, in milliseconds since the epoch. */
   flushDue(now: number): readonly string[] {
-    return this.#tally.check ? [] : [...this.#plays.keys()].flatMap(play => this.#take(play, now - PATIENCE_MS))
+    return this.#tally.check ? [] : [...this.#plays.keys()].flatMap(play => this.#take(play, now - MERGE_WAIT_MS))
   }
 
   /** Returns all remaining lines when a run ends. */
   rest(): readonly string[] {
-    const said = [...this.#plays.keys()].flatMap(play => this.#rest(play))
+    const said = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
     this.#plays.clear()
     return said
   }
@@ -95,18 +95,18 @@ export class LineScheduler {
     const title =
       'play' in event ? event.play : [...this.#plays].find(([, { hosts }]) => hosts.includes(hostLine.host))?.[0]
     const play = title === undefined ? undefined : this.#plays.get(title)
-    if (title === undefined || !play) return this.#under(() => this.#lines.groups([[hostLine]]))
+    if (title === undefined || !play) return this.#underHeading(() => this.#lines.groups([[hostLine]]))
     const before = this.flushDue(hostLine.at)
     play.folding.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
     if (this.#tally.check) return []
     const atOnce = this.#options.verbose || hostLine.word === 'failed' || hostLine.word === 'unreachable'
-    return [...before, ...this.#take(title, atOnce ? Infinity : hostLine.at - PATIENCE_MS)]
+    return [...before, ...this.#take(title, atOnce ? Infinity : hostLine.at - MERGE_WAIT_MS)]
   }
 
   #take(title: string, until: number): readonly string[] {
     const { folding, hosts = [] } = this.#plays.get(title) ?? {}
     const groups = folding?.take({ everyone: hosts, until }) ?? []
-    return groups.length === 0 ? [] : this.#under(() => this.#lines.groups(groups))
+    return groups.length === 0 ? [] : this.#underHeading(() => this.#lines.groups(groups))
   }
 
   #end(title: string, seconds: number): readonly string[] {
@@ -116,18 +116,18 @@ export class LineScheduler {
     const none = Object.values(count).every(number => number === 0)
     if (this.#tally.check) {
       play.ended = none ? [] : this.#lines.playEnd([count, true], undefined, seconds)
-      return this.#inTurn()
+      return this.#flushEnded()
     }
     const named = this.#headed.length > 1 ? title : undefined
     const said = this.#take(title, Infinity)
-    const sum = none ? [] : this.#under(() => this.#lines.playEnd([count, false], named, seconds))
+    const sum = none ? [] : this.#underHeading(() => this.#lines.playEnd([count, false], named, seconds))
     this.#plays.delete(title)
     if (this.#plays.size === 0) this.#headed = []
     return [...said, ...sum]
   }
 
   /** Returns the blocks of ended plays, up to the first one that is still running. */
-  #inTurn(): readonly string[] {
+  #flushEnded(): readonly string[] {
     const said: string[] = []
     for (const [title, { ended }] of this.#plays) {
       if (!ended) break
@@ -137,8 +137,8 @@ export class LineScheduler {
     return said
   }
 
-  /** For a run that ends within the play. */
-  #rest(title: string): readonly string[] {
+  /** Flushes a play when the run ends during it. */
+  #flushPlay(title: string): readonly string[] {
     return this.#tally.check ? this.#block(title, this.#plays.get(title)?.ended ?? []) : this.#take(title, Infinity)
   }
 
@@ -151,11 +151,11 @@ export class LineScheduler {
   }
 
   /** Returns lines under the heading of the running plays. */
-  #under(lines: () => readonly string[]): readonly string[] {
-    return this.#tally.check ? lines() : [...this.#head(), ...lines()]
+  #underHeading(lines: () => readonly string[]): readonly string[] {
+    return this.#tally.check ? lines() : [...this.#newHeading(), ...lines()]
   }
 
-  #head(): readonly string[] {
+  #newHeading(): readonly string[] {
     const titles = [...this.#plays.keys()]
     if (titles.every(title => this.#headed.includes(title))) return []
     this.#headed = titles
@@ -163,6 +163,6 @@ export class LineScheduler {
   }
 }
 
-/** A new detail belongs to the same wait. */
+/** A wait whose detail changes is not a new wait. */
 const isNew = (event: Extract<Event, { type: 'wait' }>, { activities }: Tally): boolean =>
   activities.get(event.host)?.words !== `waiting for ${oneLine(event.what)}`

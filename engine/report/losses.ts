@@ -3,7 +3,7 @@ import type { Tally } from './tally.ts'
 
 export const lossText = ({ what, detail }: HostLoss): string => (detail ? `${what}, ${detail}` : what)
 
-/** A run that ends early has consent for its losses, but may not have reached them. */
+/** A run that ends early has consent for its data losses, but may not have caused them. */
 export function lossVerb({ risk }: HostLoss, { check }: Tally, end: RunEnd | undefined): string {
   if (risk) return 'may be lost'
   if (check) return 'would destroy'

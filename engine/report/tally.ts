@@ -125,7 +125,7 @@ export class Tally {
     return since === undefined || now - since < SLOW_MS ? undefined : { words: 'has not answered yet', since }
   }
 
-  /** A new detail belongs to the same wait, which keeps its beginning. */
+  /** A wait whose detail changes keeps its start time. */
   #wait(host: string, what: string, detail: string | undefined, limitSeconds: number, began: number): void {
     const words = `waiting for ${what}`
     const before = this.activities.get(host)
@@ -133,7 +133,7 @@ export class Tally {
     this.activities.set(host, { words, since, limitSeconds, ...(detail ? { detail: oneLine(detail) } : {}) })
   }
 
-  /** A resource of an API may wait on a host, which has no event of its own that would end the wait. */
+  /** An API resource may wait on a host, which emits no event of its own to end the wait. */
   #endWaitsOutsidePlays(): void {
     const isPlaying = (host: string) => [...this.plays.values()].some(({ hosts }) => hosts.includes(host))
     for (const [host, { limitSeconds }] of this.activities)

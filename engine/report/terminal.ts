@@ -17,7 +17,7 @@ type Tty = NodeJS.WritableStream & { readonly rows?: number }
 const REPAINT_MS = 40
 const TICK_MS = 1000
 
-/** Says whether a question is open: engine/play/prompt.ts. */
+/** Reports whether a prompt is open: engine/play/prompt.ts. */
 const prompting = channel('andamio:prompt')
 
 const ERASE_BELOW = '\u001b[J'
@@ -29,7 +29,7 @@ const WRAP = '\u001b[?7h'
 const NO_WRAP = '\u001b[?7l'
 const up = (rows: number) => `\u001b[${rows}A\r`
 /** Synchronized output: a terminal that supports it shows no intermediate state. */
-const together = (text: string) => `\u001b[?2026h${text}\u001b[?2026l`
+const synchronized = (text: string) => `\u001b[?2026h${text}\u001b[?2026l`
 
 /**
  * Between repaints the cursor is in an empty row above the live ones. Everything that is erased is below it, so
@@ -57,7 +57,7 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
     const said = pending.length > 0 ? stay() : ''
     const area = rows.map(row => `\r\n${row}${ERASE_REST}`).join('') + ERASE_BELOW
     painted = true
-    stream.write(together(`${said}${HIDE_CURSOR}${NO_WRAP}${area}${WRAP}${up(rows.length)}`))
+    stream.write(synchronized(`${said}${HIDE_CURSOR}${NO_WRAP}${area}${WRAP}${up(rows.length)}`))
   }
   const leave = () => {
     const rest = stay() + (painted ? SHOW_CURSOR : '')
@@ -111,8 +111,8 @@ interface LiveOptions {
 
 const BAR = 24
 const SPARE_ROWS = 4
-/** In less width than this, a subject is useless. */
-const LEAST = 12
+/** A subject clipped below this width is useless. */
+const MIN_WIDTH = 12
 
 /** Returns the hosts of the running plays, and others with an activity. */
 export const hostsOf = ({ plays, activities }: Tally): readonly string[] => [
@@ -133,7 +133,7 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
   }
   const busy = hosts.filter(host => tally.activityOf(host, now))
   const idle = hosts.filter(host => !busy.includes(host))
-  // Hosts keep their order, to be found again; idle ones are dropped only if there are too few rows.
+  // Hosts keep their order, so they are easy to find; idle ones are dropped only if rows are short.
   const fits = Math.max(1, rows - SPARE_ROWS - tally.tasks.size)
   const shown = hosts.length <= fits ? hosts : [...busy, ...idle].slice(0, fits)
 
@@ -151,29 +151,29 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
     const time = elapsed(activity, now)
     const { words, detail } = activity
     const narrow = describeActivity(activity).length > beside(time)
-    // The missing part is the most important: it has its own row if there is one.
+    // The detail (what the wait still needs) matters most, so it gets a spare row.
     if (detail !== undefined && narrow && spare-- > 0)
-      lines.push(line(host, words, time, false), line('', fitted(detail, beside('')), '', false))
-    else lines.push(line(host, narrow ? shortened(activity, beside(time)) : describeActivity(activity), time, false))
+      lines.push(line(host, words, time, false), line('', shortenDetail(detail, beside('')), '', false))
+    else lines.push(line(host, narrow ? shortenWait(activity, beside(time)) : describeActivity(activity), time, false))
   }
   if (shown.length < hosts.length) lines.push(style.dim(`  and ${counted(hosts.length - shown.length, 'host')} more`))
   return lines
 }
 
-/** Shortens a wait to one row; the missing part has priority. */
-function shortened({ words, detail }: Activity, width: number): string {
+/** Shortens a wait to one row; its detail has priority. */
+function shortenWait({ words, detail }: Activity, width: number): string {
   if (detail === undefined) return clip(words, width)
   const left = width - detail.length - 2
-  return left < LEAST ? fitted(detail, width) : `${clip(words, left)}: ${detail}`
+  return left < MIN_WIDTH ? shortenDetail(detail, width) : `${clip(words, left)}: ${detail}`
 }
 
-/** Shortens the missing part. Its first item, the cause, stays complete if possible, and else loses its middle. */
-function fitted(detail: string, width: number): string {
+/** Shortens a wait's detail. Its first item, the cause, stays whole if possible, or else loses its middle. */
+function shortenDetail(detail: string, width: number): string {
   if (detail.length <= width) return detail
   const [cause = '', ...rest] = detail.split('; ')
   const left = width - cause.length - 2
   if (rest.length === 0 || left < -1) return clipMiddle(cause, width)
-  return left < LEAST ? `${cause}…` : `${cause}; ${clipMiddle(rest.join('; '), left)}`
+  return left < MIN_WIDTH ? `${cause}…` : `${cause}; ${clipMiddle(rest.join('; '), left)}`
 }
 
 /** `12 s`, `41 s of at most 5 min`; empty in the first second, to avoid flicker. */

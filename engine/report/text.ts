@@ -15,7 +15,7 @@ export function duration(seconds: number): string {
 /** `1,204`. Without `Intl`, because its first use takes Node 40 ms. */
 export const withThousands = (count: number): string => String(count).replace(/\B(?=(\d{3})+$)/g, ',')
 
-/** `1,204 MB`. Only nothing is `0 MB`. */
+/** `1,204 MB`. Only 0 bytes is `0 MB`. */
 export const megabytes = (bytes: number): string => `${withThousands(Math.round(bytes / 1e6) || Math.sign(bytes))} MB`
 
 /** `1 host`, `3 hosts`, `1,204 objects`. */
@@ -23,8 +23,8 @@ export const counted = (count: number, noun: string): string =>
   `${withThousands(count)} ${noun}${count === 1 || noun === '' ? '' : 's'}`
 
 /**
- * Removes everything from foreign text (a host's stderr, a file's content) that could control a terminal. Keeps
- * newlines; tabs become spaces so that columns can be counted.
+ * Strips terminal control sequences from untrusted text (a host's stderr, a file's content). Keeps newlines; tabs
+ * become spaces so that columns can be counted.
  */
 export const printable = (text: string): string =>
   // Also the bidirectional overrides, which change the visible order of a line.
@@ -32,7 +32,7 @@ export const printable = (text: string): string =>
     .replace(/\t/g, '    ')
     .replace(/[\0-\x09\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, '')
 
-/** Returns a value with all of its texts made printable. Reporters for people apply it to every event first. */
+/** Applies `printable` to every string in a value. Human-readable reporters call it on every event first. */
 export function harmless<T>(value: T): T {
   if (typeof value === 'string') return printable(value) as T
   if (Array.isArray(value)) return value.map(harmless) as T
@@ -46,7 +46,7 @@ export const oneLine = (text: string): string => text.replace(/\s*\n\s*/g, ' ').
 export const clip = (text: string, width: number): string =>
   text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`
 
-/** The same, but cuts the middle: the beginning of a sentence has the subject, the end the problem. */
+/** Like `clip`, but cuts the middle: a sentence starts with its subject and ends with the problem. */
 export function clipMiddle(text: string, width: number): string {
   if (text.length <= width) return text
   const end = Math.floor((width - 1) * 0.4)

@@ -22,14 +22,14 @@ export interface PlaySpan {
   readonly end: number
 }
 
-/** Ends within this many seconds count as the same moment. */
-const TOGETHER = 0.05
+/** End times this many seconds apart count as equal. */
+const TOLERANCE = 0.05
 
 /** Shorter times are not noticeable and would read `0.0 s`. */
-const UNFELT = 0.05
+const MIN_SECONDS = 0.05
 
 /** Whether it took long enough to be shown. */
-export const isFelt = ({ start, end }: Pick<Span, 'start' | 'end'>): boolean => end - start >= UNFELT
+export const isFelt = ({ start, end }: Pick<Span, 'start' | 'end'>): boolean => end - start >= MIN_SECONDS
 
 /** Records what a run spent its time on. */
 export class Timeline {
@@ -100,24 +100,24 @@ export class Timeline {
 
   #waitedFor(span: Span, byEnd: readonly Span[]): Span | undefined {
     const { lane, start } = span
-    const before = byEnd.filter(other => other !== span && other.end <= start + TOGETHER && other.start < start)
+    const before = byEnd.filter(other => other !== span && other.end <= start + TOLERANCE && other.start < start)
     const own = before.findLast(other => other.lane === lane)
     const last = before.at(-1)
-    if (last === undefined || (own && own.end >= last.end - TOGETHER)) return own
-    // A host waits for others only at the beginning of a play; other gaps are its own.
+    if (last === undefined || (own && own.end >= last.end - TOLERANCE)) return own
+    // A host waits for others only at the start of a play; other gaps are not waits.
     const play = this.plays.findLast(
-      each => each.start <= start + TOGETHER && (own === undefined || each.start >= own.end - TOGETHER),
+      each => each.start <= start + TOLERANCE && (own === undefined || each.start >= own.end - TOLERANCE),
     )
     if (play === undefined) return own ?? last
-    // Within a play it waits if the number of parallel hosts is limited: until another one is done.
-    if (last.end >= start - TOGETHER) return last
-    return before.findLast(({ end, play: its }) => its === '' || end <= play.start + TOGETHER) ?? own
+    // Within a play, it waits only for a free slot, if the number of parallel hosts is limited.
+    if (last.end >= start - TOLERANCE) return last
+    return before.findLast(({ end, play: its }) => its === '' || end <= play.start + TOLERANCE) ?? own
   }
 }
 
 const SLOWEST = 10
 
-/** The time before the run began, which has its own figures. */
+/** The startup time before the run, listed separately. */
 function startLines(startup: readonly Stretch[], look: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
   const whole = startup.reduce((sum, { seconds }) => sum + seconds, 0)
   if (!isFelt({ start: 0, end: whole })) return []

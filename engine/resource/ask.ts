@@ -112,7 +112,7 @@ async function askApis(
       if (session.is === 'unknown') return [probe, session]
       return [probe, await probe.read(session.state.reader)]
     } catch (error) {
-      // Such as expired credentials: the error has the only advice that helps.
+      // E.g. expired credentials: only this error has advice that helps.
       if ((error as { fatal?: boolean }).fatal) throw error
       return [probe, unknown(`${probe.target.name}: ${(error as Error).message}`)]
     }

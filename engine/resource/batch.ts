@@ -2,8 +2,8 @@
 type Shared = () => Promise<void>
 
 /**
- * Runs `work` for all members at the same time, and returns when all have ended. Each may wait once for `shared`, which
- * runs once, when the others wait for it too or have ended.
+ * Runs `work` for all members concurrently, and returns when all have ended. Each may await `shared` once; it runs a
+ * single time, when every member is waiting for it or has ended.
  */
 export async function runBatch<M, R>(
   members: readonly M[],

@@ -3,7 +3,7 @@ import { fitting } from '../connection/upload.ts'
 import type { Json } from '../report/events.ts'
 import type { Absent, AnyResource, Present } from './resource.ts'
 
-/** Resources to consider for one bundle, so that the work for a long list stays linear. */
+/** How many resources to consider for one upload, so that long lists take linear time. */
 export const lookAhead = 128
 
 /** Returns the state of a resource that needs a change; undefined if it needs none or is unknown. */

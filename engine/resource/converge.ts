@@ -24,10 +24,10 @@ export interface Verdict {
   readonly warnings?: readonly string[] | undefined
 }
 
-/** The list around a resource, as `converge` needs it, and ways to probe again. */
-interface Surroundings {
+/** What `converge` needs from the enclosing list, including ways to probe again. */
+interface ListContext {
   readonly check: boolean
-  /** Whether the answer comes from the record of an image, because the host does not exist yet. */
+  /** Whether the answer is predicted from the disk image, because the host does not exist yet. */
   assumed?(resource: AnyResource): boolean
   /** The answer at the play's start. */
   start(resource: AnyResource): Answer<Json>
@@ -48,51 +48,51 @@ const nothing: WillChange = { change: () => false }
 /**
  * Brings one resource to its desired state, or reports what would change. The only caller of `apply`.
  *
- * Reports all changes since the play's start, also those made by others: a unit that the installation of a package
- * started has changed, although nothing is left to apply. That way check mode and the real run report the same changes.
+ * Reports all changes since the play's start, including side effects of other resources: a unit that a package started
+ * counts as changed, although nothing is left to apply. So check mode and a real run report the same changes.
  */
-export async function converge(resource: AnyResource, around: Surroundings): Promise<Verdict> {
-  const start = around.start(resource)
-  if (around.check) {
+export async function converge(resource: AnyResource, context: ListContext): Promise<Verdict> {
+  const start = context.start(resource)
+  if (context.check) {
     if (start.is === 'unknown') return { outcome: 'unknown', changes: [], why: start.why }
-    const why = resource.unsure?.(start, around.will)
+    const why = resource.unsure?.(start, context.will)
     if (why !== undefined) return { outcome: 'unknown', changes: [], why }
-    const changes = resource.diff(start, around.will)
-    const refused = refusal(resource, start, changes, around.will)
+    const changes = resource.diff(start, context.will)
+    const refused = refusal(resource, start, changes, context.will)
     if (refused) return refused
-    await around.consent?.(changes)
+    await context.consent?.(changes)
     return {
-      outcome: changes.length > 0 ? 'would-change' : around.assumed?.(resource) ? 'assumed' : 'ok',
+      outcome: changes.length > 0 ? 'would-change' : context.assumed?.(resource) ? 'assumed' : 'ok',
       changes,
       warnings: resource.warnings?.(start, changes),
-      ...labelled(around.alteredBy(resource), changes),
+      ...labelled(context.alteredBy(resource), changes),
     }
   }
 
-  const now = await around.now(resource)
-  if (now.is === 'unknown') throw notKnown(resource, now.why)
-  const will = sinceLastChange(resource, around.will)
+  const now = await context.now(resource)
+  if (now.is === 'unknown') throw stateUnknown(resource, now.why)
+  const will = sinceLastChange(resource, context.will)
   const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, will) === undefined
   const changes = isPredictable ? resource.diff(start, will) : resource.diff(now, nothing)
   const unseen = missesChange(resource, now, changes, will) ? will : nothing
-  const wanting = resource.diff(now, unseen)
-  if (wanting.length === 0) {
+  const pending = resource.diff(now, unseen)
+  if (pending.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.
     const warnings = resource.warnings?.(isPredictable ? start : now, changes)
     const outcome = changes.length > 0 ? 'changed' : 'ok'
-    return { outcome, changes, warnings, ...labelled(around.alteredBy(resource), changes) }
+    return { outcome, changes, warnings, ...labelled(context.alteredBy(resource), changes) }
   }
 
-  const refused = refusal(resource, now, wanting, nothing)
+  const refused = refusal(resource, now, pending, nothing)
   if (refused) return refused
-  await around.consent?.(wanting)
-  const output = (await resource.apply((await around.writerFor(resource)) as never, now, unseen)) || undefined
-  const after = await around.again(resource)
-  if (after.is === 'unknown') throw notKnown(resource, after.why)
+  await context.consent?.(pending)
+  const output = (await resource.apply((await context.writerFor(resource)) as never, now, unseen)) || undefined
+  const after = await context.again(resource)
+  if (after.is === 'unknown') throw stateUnknown(resource, after.why)
   const left = resource.diff(after, nothing)
   if (left.length > 0) throw notConverged(resource, left, output)
-  const warnings = resource.warnings?.(now, wanting)
-  return { outcome: 'changed', changes: changes.length > 0 ? changes : wanting, warnings, ...(output && { output }) }
+  const warnings = resource.warnings?.(now, pending)
+  return { outcome: 'changed', changes: changes.length > 0 ? changes : pending, warnings, ...(output && { output }) }
 }
 
 /** Throws if later resources of the host must not be applied. */
@@ -110,7 +110,7 @@ function refusal(
 const labelled = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
   by && changes.length > 0 ? { by: `${by.kind} ${by.id}` } : {}
 
-/** May be thrown after the last resource of a list, so it names the one that it is about. */
+/** Carries its resource, because it may be thrown after the last one of a list. */
 export class NotConverged extends AndamioError {
   readonly resource: AnyResource
 
@@ -133,7 +133,7 @@ function notConverged(resource: AnyResource, left: readonly Change[], output?: s
   })
 }
 
-function notKnown(resource: AnyResource, why: string): AndamioError {
+function stateUnknown(resource: AnyResource, why: string): AndamioError {
   return new AndamioError({
     code: 'state-unknown',
     message: `The state of ${resource.kind} ${resource.id} is not known, so it was not changed`,
@@ -144,7 +144,7 @@ function notKnown(resource: AnyResource, why: string): AndamioError {
 
 interface ListTarget {
   readonly check: boolean
-  /** In check mode: whether its answer comes from the record of an image. */
+  /** In check mode: whether its answer is predicted from the disk image. */
   assumed?(resource: AnyResource): boolean
   /** Probes resources again in one round trip. */
   ask(resources: readonly AnyResource[]): Promise<ReadonlyMap<AnyResource, Answer<Json>>>
@@ -152,9 +152,9 @@ interface ListTarget {
   writerFor(resource: AnyResource, bundle: readonly UploadEntry[]): Promise<unknown>
   /** Awaited before a resource is applied. True if another run may have changed something since the last answers. */
   claim?(resource: AnyResource): Promise<boolean>
-  /** The gate for what these changes lose. Throws if the user does not accept it. */
+  /** Asks for consent if these changes lose data. Throws if the user declines. */
   readonly consent?: ((changes: readonly Change[]) => Promise<void>) | undefined
-  /** Reads texts in one round trip; given if differences of texts are shown. */
+  /** Reads texts in one round trip; set only if diffs are shown. */
   readText?(asked: readonly Asked[]): Promise<ReadonlyMap<Asked, Answer<Json>>>
   /** Receives the resources that `parent` has expanded to, and returns those to converge. */
   admit?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
@@ -209,16 +209,16 @@ class ListRun {
   readonly #start = new Map<AnyResource, Answer<Json>>()
   readonly #latest = new Map<AnyResource, Answer<Json>>()
   readonly #explain = new Map<AnyResource, Explain>()
-  /** Answers older than the last apply; they are probed again before anything is applied because of them. */
+  /** Resources last probed before the latest apply; they are probed again before they are applied. */
   readonly #stale = new Set<AnyResource>()
-  /** Resources with an unknown outcome: they may bring about as much as those that change. */
+  /** Resources with an unknown outcome: they may have the same effects as changed ones. */
   readonly #unknown: Ref[] = []
   /** By key: the last changed resource that declares that it alters this one. */
   readonly #alteredBy = new Map<string, Ref>()
   /** Keys of the resources that a `freshAfter` names. */
   readonly #watched = new Set<string>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
-  /** Outcomes of the members of a batch that wait for their turn in the list to be reported. */
+  /** Results of batch members, held until their turn in the list to be reported. */
   readonly #batch = new Map<AnyResource, Promise<Verdict>>()
   #hasApplied = false
 
@@ -268,7 +268,7 @@ class ListRun {
     this.#listener.ends(resource, { ...verdict, changes }, seconds)
   }
 
-  /** For a list that ends early: later members of its batch have been applied already. Returns whether there were any. */
+  /** Reports the batch members that were already applied when a list ends early. Returns whether there were any. */
   async #reportRestOfBatch(): Promise<boolean> {
     let hasReported = false
     for (const [member, result] of this.#batch) {
@@ -296,7 +296,7 @@ class ListRun {
     }
   }
 
-  /** The rest of a failed attempt, and the fallback of one that has not failed. */
+  /** Skips the rest of a failed attempt, and the fallback of one that has not failed. */
   #isSkipped({ attempt }: AnyResource): boolean {
     const state = attempt && this.#attempts.get(attempt.block)
     return attempt?.isFallback ? state === undefined : state === 'failed'
@@ -335,9 +335,9 @@ class ListRun {
       again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
-        bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#wanting(other))
+        bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#stateToChange(other))
         for (const companion of bundle) await target.claim?.(companion.resource)
-        // Before the change as well as after it, so that a run that is killed between the two loses no restart.
+        // Stamp before the change as well as after it, so that a run killed in between loses no restart.
         if (this.#isStamped(resource, index)) await this.#stamp(resource)
         const entries = bundle.map(({ entry }) => entry)
         return target.writerFor(resource, entries)
@@ -390,7 +390,7 @@ class ListRun {
 
   async #recordChange(resource: AnyResource, index: number): Promise<void> {
     const { changed, check } = this.#target
-    // The set is in the order of the last changes.
+    // Keep the set ordered by most recent change.
     changed.delete(keyOf(resource))
     changed.add(keyOf(resource))
     for (const ref of resource.alters ?? []) this.#alteredBy.set(keyOf(ref), resource)
@@ -401,7 +401,7 @@ class ListRun {
     await this.#refresh(this.#list.slice(index + 1).filter(({ watches }) => refersTo(watches, resource)))
   }
 
-  /** It is watched, or may be by the resources that a later one expands to. */
+  /** Whether a `freshAfter` names it, or may do so once a later resource expands. */
   #isStamped(resource: AnyResource, index: number): boolean {
     if (resource.probe.of === 'api' || !needsStamp(resource)) return false
     return this.#watched.has(keyOf(resource)) || this.#list.findLastIndex(({ expand }) => expand) > index
@@ -464,10 +464,10 @@ class ListRun {
   }
 
   /**
-   * Uses the answers from the start. A resource that changed since then would otherwise be written early and reported
-   * as ok in its turn.
+   * Also checks the answer from the play's start. Otherwise a resource that changed since then would be written early
+   * and then reported as ok.
    */
-  #wanting(resource: AnyResource): Present<Json> | Absent | undefined {
+  #stateToChange(resource: AnyResource): Present<Json> | Absent | undefined {
     const [before, now] = [this.#start.get(resource) as Answer<Json>, this.#answerOf(resource)]
     if (before.is === 'unknown' || now.is === 'unknown' || !differs(resource, before)) return undefined
     return differs(resource, now) ? now : undefined
@@ -492,7 +492,7 @@ type Left = { readonly answer: Present<Json> | Absent; readonly changes: readonl
 async function left(list: readonly AnyResource[], target: ListTarget): Promise<ReadonlyMap<AnyResource, Left>> {
   const differing = new Map<AnyResource, Left>()
   for (const [resource, answer] of await target.ask(list)) {
-    if (answer.is === 'unknown') throw notKnown(resource, answer.why)
+    if (answer.is === 'unknown') throw stateUnknown(resource, answer.why)
     const changes: readonly Change[] = resource.diff(answer, { change: () => false })
     if (changes.length > 0) differing.set(resource, { answer, changes })
   }

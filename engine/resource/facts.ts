@@ -3,8 +3,8 @@ import { cloudInitScript, type HostFacts, readCloudInit } from './host.ts'
 import type { FragmentAnswer } from './questions.ts'
 
 /**
- * Reads a host's facts in one fragment. A process takes milliseconds on a small host, but `read` makes a system call for
- * each byte, so it only suits short files. Prints lines of `key=value`, and those of `ip`.
+ * Reads a host's facts in one fragment. Starting a process takes milliseconds on a small host, but `read` makes one
+ * system call per byte, so it only suits short files. Prints `key=value` lines and the output of `ip`.
  */
 export const factsScript = `
 read -r bootId </proc/sys/kernel/random/boot_id; echo "bootId=$bootId"

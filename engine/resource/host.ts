@@ -41,8 +41,8 @@ export interface HostFacts {
   /** Of the current boot. */
   readonly cloudInit: CloudInit
   /**
-   * The host's clock minus this machine's when the answer arrived: at most the real difference, and less by one round
-   * trip at most.
+   * The host's clock minus this machine's when the response arrived. It understates the real skew by up to one round
+   * trip.
    */
   readonly clockAheadSeconds: number
   /** The same for the uptime. The difference of both values does not depend on the round trip. */
@@ -115,12 +115,12 @@ type Parts = { readonly [key: string]: Json }
 
 function partsOf(text: string | undefined): Parts | undefined {
   if (text === undefined) return undefined
-  const v1 = parsed(text)?.v1
+  const v1 = parseJson(text)?.v1
   if (!isObject(v1)) throw new Error(`not what cloud-init writes: ${text.slice(0, 80)}`)
   return v1
 }
 
-function parsed(text: string): { readonly v1?: Json } | null {
+function parseJson(text: string): { readonly v1?: Json } | null {
   try {
     return JSON.parse(text)
   } catch {

@@ -5,7 +5,7 @@ import { placeholder, refusePlaceholders } from '../shell/placeholder.ts'
  * it must be known before anything is applied.
  */
 export class Late<T> {
-  /** Description for people: `address of nfs`. */
+  /** Description for messages: `address of nfs`. */
   readonly what: string
   readonly #read: () => T | undefined
 

@@ -68,7 +68,7 @@ export interface ApiProbe<S extends Json, R = unknown> {
   readonly read: (reader: R) => Promise<Answer<S>>
 }
 
-/** Two probes with one joint answer: a worker is judged by its own files and by the cluster's API. */
+/** Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. */
 export interface JointProbe<S extends Json> {
   readonly of: 'both'
   // biome-ignore lint/suspicious/noExplicitAny: the two parts answer with states of their own, joined by `combine`.
@@ -127,7 +127,7 @@ export interface Reach {
   readonly isCheck?: boolean
   /** Awaited before every single write. Throws if another run holds the lab, or has held it since. */
   mayWrite(): Promise<void>
-  /** The gate, for a loss that only `apply` can find. Throws if the user does not accept it. */
+  /** Asks for consent to a data loss that only `apply` can detect. Throws if the user declines. */
   consent(losses: readonly HostLoss[]): Promise<void>
   /** Reports what `target` is waiting for, the time limit, and the current state. */
   waiting(target: string, what: string, limitSeconds: number, detail?: string): void

@@ -53,17 +53,21 @@ async function send(connection: Connection): Promise<void> {
   }
 }
 
-/** One fragment that hangs or does not parse spoils the whole script: then each fragment is sent again on its own. */
+/** A fragment that hangs or does not parse breaks the whole script, so the retry isolates each fragment. */
 async function answersTo(fragments: readonly Fragment[], connection: Connection): Promise<Answers> {
-  const answers = await performed(fragments, connection, false).catch((error): Answers => {
+  const answers = await runFragments(fragments, connection, false).catch((error): Answers => {
     if (!isTimeout(error)) throw error
     return []
   })
   const whole = answers.length === fragments.length && !answers.includes(undefined)
-  return whole ? answers : performed(fragments, connection, true)
+  return whole ? answers : runFragments(fragments, connection, true)
 }
 
-async function performed(fragments: readonly Fragment[], connection: Connection, guarded: boolean): Promise<Answers> {
+async function runFragments(
+  fragments: readonly Fragment[],
+  connection: Connection,
+  guarded: boolean,
+): Promise<Answers> {
   const { script, nonce, timeoutSeconds, parse } = compose(fragments, guarded)
   const result = await connection.exec('sh -s', { reads: true, stdin: script, nonce, timeoutSeconds })
   return parse(result.stdout, result.stderr)
@@ -130,7 +134,7 @@ export function compose(
 }
 
 function parse(stdout: Buffer, stderr: string, nonce: string, count: number): readonly (FragmentAnswer | undefined)[] {
-  const complaints = complaintsByFragment(stderr, nonce)
+  const complaints = stderrByFragment(stderr, nonce)
   const answers: (FragmentAnswer | undefined)[] = new Array(count).fill(undefined)
   let at = 0
   while (at < stdout.length) {
@@ -151,7 +155,7 @@ function parse(stdout: Buffer, stderr: string, nonce: string, count: number): re
   return answers
 }
 
-function complaintsByFragment(stderr: string, nonce: string): ReadonlyMap<number, string> {
+function stderrByFragment(stderr: string, nonce: string): ReadonlyMap<number, string> {
   const byNumber = new Map<number, string>()
   for (const part of stderr.split(`${nonce} `).slice(1)) {
     const lineEnd = part.indexOf('\n')

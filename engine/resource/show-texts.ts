@@ -7,7 +7,7 @@ import { type Answer, type AnyResource, shownText, type TextPart, type TextState
 type Compare = (name: string, before: string | null, after: string) => string | undefined
 type Read = (asked: readonly Asked[]) => Promise<ReadonlyMap<Asked, Answer<Json>>>
 
-/** Adds the differences in texts to the changes of one resource. */
+/** Adds text diffs to the changes of one resource. */
 export type Explain = (resource: AnyResource, changes: readonly Change[]) => readonly Change[]
 
 const nothing = { change: () => false }
@@ -27,7 +27,7 @@ export async function readTexts(start: ReadonlyMap<AnyResource, Answer<Json>>, r
     return changes.map(change => {
       const part = parts.find(({ attribute }) => attribute === change.attribute)
       const shown = part && difference(part, byName.get(part.name), unifiedDiff)
-      // A late value already says that it is late.
+      // A late value is already marked as such.
       return shown && !(isLate(change.after) && 'noText' in shown) ? { ...change, ...shown } : change
     })
   }
@@ -37,7 +37,7 @@ function partsOf(resource: AnyResource, answer: Answer<Json> | undefined): reado
   return !resource.texts || !answer || answer.is === 'unknown' ? [] : resource.texts(answer)
 }
 
-/** Texts to read for one resource's differences. */
+/** Texts to read for one resource's diffs. */
 function toRead(resource: AnyResource, answer: Answer<Json>): readonly Asked[] {
   const probes = partsOf(resource, answer).flatMap(({ attribute, name, before, after }) =>
     before !== null && typeof before === 'object' && isShown(known(after))

@@ -1,7 +1,7 @@
 /**
- * Lets `freshAfter` name any resource. Units and commands remember the checksums of the files that they have read. A
- * resource without such a file gets a stamp: a file whose content `converge` replaces whenever the resource changes. So
- * a pending restart is state on the host, and survives a run that fails before it.
+ * Lets `freshAfter` name any resource. Units and commands record the checksums of the files that they have read. A
+ * resource without such a file gets a stamp: a file that `converge` rewrites whenever the resource changes. A pending
+ * restart is thus stored on the host, and survives a failed run.
  */
 import { createHash } from 'node:crypto'
 import type { Change, Json } from '../report/events.ts'

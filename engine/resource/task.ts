@@ -2,7 +2,7 @@ import type { Change } from '../report/events.ts'
 import type { ApiTarget } from './probe.ts'
 import { present, type Ref, type Resource } from './resource.ts'
 
-/** Work that is due once in a run, whatever the state of its target. As a resource, check mode only reports it. */
+/** Work to do once per run, whatever the target's state. It is a resource, so check mode only reports it. */
 export function task<W>(
   { kind, id }: Ref,
   target: ApiTarget<unknown, W>,

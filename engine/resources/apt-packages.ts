@@ -72,7 +72,7 @@ export function aptPackages(
   const names = wanted.map(({ name }) => name)
   const replacing = wanted.flatMap(({ name, replaces }) => (replaces ? [{ name, replaces }] : []))
   const unversioned = wanted.flatMap(({ name, version }) => (version === undefined ? name : []))
-  // The lab's own roles leave the marks, so that a lab of an earlier release needs no change.
+  // The lab's own roles ignore apt's marks, so that a lab of an earlier release needs no change.
   const automatic = (is: Present<PackagesState> | Absent) =>
     names.filter(name => resource.site && is.is === 'present' && is.state[name]?.automatic)
   const resource: Resource<PackagesState> = {
@@ -106,7 +106,7 @@ function packageChange(wish: AptPackage, found: PackageState | undefined): reado
   const { name, version } = wish
   const before = found ? (found.status === 'installed' ? found.version : `${found.version}, ${found.status}`) : null
   const known = version instanceof Late ? version.value : (version ?? 'installed')
-  const after = known === undefined ? { late: (version as Late<string>).what } : spoken(known)
+  const after = known === undefined ? { late: (version as Late<string>).what } : withoutWildcard(known)
   return [{ attribute: name, before, after }]
 }
 
@@ -121,13 +121,13 @@ const fits = (found: string, wish: string): boolean =>
   found === wish || (wish.endsWith('*') && found.startsWith(wish.slice(0, -1)))
 
 /** Returns a version without its wildcard, for messages. */
-const spoken = (version: string): string => version.replace(/[-+~.]?\*$/, '')
+const withoutWildcard = (version: string): string => version.replace(/[-+~.]?\*$/, '')
 
-/** Returns why apt will not install the desired version in place of the current one, which someone has chosen. */
+/** Returns why apt will not replace the installed version, which someone has chosen, with the desired one. */
 function refusal(wish: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
   const { name, version, keeps } = wish
   if (version === undefined || found?.status !== 'installed' || stays(found.version, wish)) return undefined
-  const wished = spoken((version instanceof Late ? version.value : version) ?? keeps ?? '')
+  const wished = withoutWildcard((version instanceof Late ? version.value : version) ?? keeps ?? '')
   if (!downgrade && compareVersions(found.version, wished) > 0) {
     return {
       code: 'package-newer',
@@ -185,7 +185,7 @@ async function install(
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
   let lists = (await listsAreOlder(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
-  if (result.code !== 0 && !lists && listsMayBeWhy.test(result.output)) {
+  if (result.code !== 0 && !lists && staleListErrors.test(result.output)) {
     lists = await fetchLists(on)
     result = await attempt()
   }
@@ -194,13 +194,13 @@ async function install(
   const removed = removedBy(result)
   if (removed.length > 0)
     throw new AndamioError({ place: on.host, ...wouldRemove(missing.map(({ name }) => name).join(', '), removed) })
-  if (lists && listsMayBeWhy.test(result.output)) failIfBad(on, lists, 'apt-get update')
+  if (lists && staleListErrors.test(result.output)) failIfBad(on, lists, 'apt-get update')
   failIfBad(on, result, command)
 }
 
 const debFolder = '/var/cache/andamio/debs'
 
-/** Returns how `apt-get install` is told of a package. Downloads a .deb, and checks that it is the declared one. */
+/** Returns a package's argument for `apt-get install`. Downloads a .deb, and checks that it is the declared one. */
 async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): Promise<string> {
   const desired = version instanceof Late ? checkVersion(version.now()) : version
   if (desired === undefined) return name
@@ -224,7 +224,7 @@ function removedBy({ output }: AptResult): readonly string[] {
 }
 
 /** apt's errors if it does not know a package, or if its version is no longer in the repository. */
-const listsMayBeWhy =
+const staleListErrors =
   /Unable to locate package|no installation candidate|was not found|not installable|unmet dependencies|Failed to fetch|Hash Sum mismatch|invalid for APT::Default-Release/
 
 /** Whether a repository was added or changed after the last update of the lists. */

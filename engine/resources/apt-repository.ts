@@ -55,7 +55,7 @@ export type RepositoryState = {
 export function aptRepository(options: AptRepositoryOptions): Resource<RepositoryState> {
   const name = checkRepository(options.name)
   const { uri, suite, components = [], pin } = options
-  const source = together(`source of ${name}`, [uri, suite], ([uri = '', suite = '']) => ({
+  const source = combineEventuals(`source of ${name}`, [uri, suite], ([uri = '', suite = '']) => ({
     name,
     uri,
     suite,
@@ -64,10 +64,10 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
   const key = keyOf(options)
   const parts = {
     key: rootFile(keyringFile(name), key),
-    source: rootFile(sourcesFile(name), made(source, renderSource)),
+    source: rootFile(sourcesFile(name), mapEventual(source, renderSource)),
     ...(pin && { pin: rootFile(pinFile(name), renderPin(pin)) }),
   }
-  const list = made(source, listName)
+  const list = mapEventual(source, listName)
   const files = (state: RepositoryState | undefined) =>
     Object.entries(parts).map(([part, file]) => {
       const found = state?.[part as keyof typeof parts] ?? null
@@ -120,13 +120,13 @@ function expired(name: string, keyring: string | undefined): Failure | undefined
 /** Returns the key after checking its pinned fingerprint. */
 function keyOf({ name, key }: AptRepositoryOptions): Eventual<string> {
   const content = 'content' in key ? key.content : readFileSync(key.file, 'utf8')
-  return together(`key of ${name}`, [content, key.fingerprint], ([keyring = '', pinned = '']) =>
+  return combineEventuals(`key of ${name}`, [content, key.fingerprint], ([keyring = '', pinned = '']) =>
     checkedKey(name, keyring, pinned),
   )
 }
 
 /** Computed at once if every part is known, so that errors are reported before anything runs. */
-function together<T>(
+function combineEventuals<T>(
   what: string,
   parts: readonly Eventual<string>[],
   make: (known: readonly string[]) => T,
@@ -138,7 +138,7 @@ function together<T>(
   ).map(make)
 }
 
-const made = <T, U>(eventual: Eventual<T>, make: (value: T) => U): Eventual<U> =>
+const mapEventual = <T, U>(eventual: Eventual<T>, make: (value: T) => U): Eventual<U> =>
   eventual instanceof Late ? eventual.map(make) : make(eventual)
 
 function renderPin({ packages, priority, origin }: NonNullable<AptRepositoryOptions['pin']>): string {

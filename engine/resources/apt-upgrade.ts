@@ -106,7 +106,7 @@ const changesOf = (is: Present<SimulationState> | Absent): readonly Change[] =>
 
 const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies Partial<HostProbe<SimulationState>>
 
-/** The run does without apt's caches too, so that both see the same packages. */
+/** The real run skips apt's caches too, so both see the same packages. */
 const simulate = (...args: readonly string[]): string =>
   sh`apt-get --simulate --no-install-recommends ${uncached} -o Dir::Log::Planner= ${args}`
 
@@ -121,7 +121,7 @@ function readSimulation(output: string, only?: readonly string[]): SimulationSta
 const ageScript = sh`set -- /var/lib/apt/lists/*Packages*
 if [ -e "$1" ] && [ -e ${listsMarker} ]; then echo "age $(($(date +%s) - $(stat -c %Y ${raw(listsMarker)})))"; fi`
 
-/** By their age at the start of the run, so that they cannot expire during it. */
+/** Uses the lists' age at the start of the run, so they cannot expire during it. */
 const isFresh = (output: string, maxAgeHours: number): boolean =>
   Number(/^age (-?\d+)/.exec(output)?.[1]) - Math.ceil(process.uptime()) <= maxAgeHours * 3600
 

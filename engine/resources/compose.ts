@@ -115,7 +115,7 @@ const containerFormat =
 
 type Project = Readonly<Record<'files' | 'inputs' | 'jobs', readonly string[]>>
 
-/** Does not start Compose, which is slow, nor a stopped daemon, which a request to its socket would. */
+/** Avoids running Compose, which is slow, and waking a stopped daemon through its socket. */
 function projectProbe(name: string, { files, inputs, jobs }: Project): HostProbe<ComposeState> {
   const script = sh`command -v docker >/dev/null || exit 0
 if [ ! -e /run/docker.pid ] && systemctl -q is-active docker.socket; then echo 'Docker is stopped' >&2; exit 1; fi

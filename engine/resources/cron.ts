@@ -36,7 +36,7 @@ export function cronJob({ name, schedule, run, user = 'root', env = {} }: CronJo
   return {
     ...job,
     probe: pathProbe(path, undefined, ['program cron', `user ${user}`]),
-    // The package brings the folder, so it is the one to ask for.
+    // The package creates the folder, so report the package first.
     refuse: (is, will) => job.refuse?.({ ...is, lacks: is.lacks?.toReversed() ?? [] }, will),
     puts: is => (is.lacks ? undefined : job.puts?.(is)),
   }

@@ -1,4 +1,4 @@
-/** What happens around every call of the catalogue from a user's role. */
+/** Wraps every call from a user's role into the catalogue. */
 import { type AnyResource, absent, type Ref } from '../resource/resource.ts'
 import { refusePlaceholders, strictly } from '../shell/placeholder.ts'
 import { mayBring } from './prerequisites.ts'
@@ -20,7 +20,7 @@ export function declaring(make: Make): Make {
         if (!resource.site) Object.assign(resource, { site, unsure: resource.unsure ?? mayReappear })
       return made
     } catch (error) {
-      // A stack has ten frames, which may all be the catalogue's.
+      // A stack holds ten frames, and the catalogue may fill them all.
       if (error instanceof Error) Error.captureStackTrace(error, declare)
       throw error
     }
@@ -57,8 +57,8 @@ function textsIn(value: unknown): readonly string[] {
 const harmless = new Set(['systemd-unit', 'user', 'reboot'])
 
 /**
- * A resource that an empty host satisfies asks for an absence. If it is satisfied now, an earlier package or command
- * may still create the thing, as nginx's package creates its default site.
+ * A resource that an empty host satisfies declares an absence. Even if it holds now, an earlier package or command may
+ * still create the thing, as nginx's package creates its default site.
  */
 const mayReappear: NonNullable<AnyResource['unsure']> = function (this: AnyResource, is, will) {
   if (this.probe.of === 'api' || this.diff(is, will).length > 0 || this.diff(absent, will).length > 0) return undefined

@@ -22,7 +22,7 @@ export type TreeState = PathState & {
   readonly mounts?: readonly string[]
 }
 
-// The first signature lets it be given to `map`.
+// The first overload lets it be passed to `map`.
 /** Removes a directory. One with content is refused unless `recursive` is set, because the content may be needed. */
 export function directoryAbsent(path: string): Resource<TreeState>
 export function directoryAbsent(path: string, options?: DirectoryAbsentOptions): Resource<TreeState>

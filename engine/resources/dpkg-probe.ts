@@ -71,7 +71,7 @@ export const remainsProbe = (names: readonly string[]): HostProbe<PackagesState>
 /** Even a query would write apt's caches. */
 export const uncached: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
 
-/** apt-cache is slow, so it runs only for a name that is provided, to see that no real package has it. */
+/** apt-cache is slow, so it runs only for a provided name, to check that no real package has that name. */
 function statesScript(keys: readonly string[]): string {
   const names = keys.filter(key => !key.includes(' '))
   const query = sh`dpkg-query -W -f='\${Package} \${db:Status-Abbrev} \${Version}\n' -- ${names} 2>/dev/null; [ $? -le 1 ]`

@@ -1,4 +1,4 @@
-/** Downloads by the host itself, so that their size costs the operator's machine nothing. */
+/** Downloads that run on the host, so large files never pass through the operator's machine. */
 import { AndamioError } from '../errors.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, known } from '../resource/late.ts'

@@ -30,7 +30,7 @@ export interface FilePart {
   readonly mode: string
   /** `user:group`. */
   readonly owner: string
-  /** Content that is no `Secret` contains one. */
+  /** The content is not a `Secret`, but contains one. */
   readonly hasSecret?: boolean
 }
 
@@ -184,7 +184,7 @@ export const findFileBlocker = (
   occupied(path, 'file', stateOf(is)) ??
   prerequisiteMissing(path, [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is), inPlace)], will)
 
-/** Says what a file loses when a new one takes its name. */
+/** Warns of what a file loses when a new one replaces it. */
 export function replacementWarnings(path: string, found: PathState | null): readonly string[] {
   return [
     found?.links && `${path} has ${found.links} hard links; the others keep the old version.`,

@@ -128,7 +128,7 @@ while [ "$pid" -gt 1 ]; do
   set -- \${stat##*\) }; pid=$2
 done`
 
-/** nft prints rules in its own way. So the stored ones are loaded into an empty network namespace, and printed there. */
+/** nft normalizes rules, so the stored ones are loaded into an empty network namespace and printed from there. */
 const firewallProbe: HostProbe<FirewallState> = {
   of: 'host',
   keys: [],

@@ -61,7 +61,7 @@ export function folder(options: FolderOptions): Resource<PathState>[] {
   return [{ ...top, probe: { ...pathProbe(path, ownerPair(owner)), timeoutSeconds } }, ...files, ...folders]
 }
 
-/** With that many, a run needs its memory before it has lasted long enough to be given a small heap. */
+/** With this many files, memory use peaks before the run would switch to a small heap. */
 const manyFiles = 500
 let filesRead = 0
 

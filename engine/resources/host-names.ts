@@ -26,7 +26,7 @@ export function hostNames({ lab, names, addresses, keep, path = hostsFile }: Hos
   const wish = (found: readonly string[]): Late<readonly string[]> => {
     const kept = keep ? found.flatMap(line => line.split(' ').slice(1)) : []
     const sorted = [...new Set([...kept, ...names])].sort()
-    // Without names there are no lines, which a check knows before the hosts have addresses.
+    // No names means no lines, which check mode knows before the hosts have addresses.
     if (sorted.length === 0) return new Late(addresses.what, () => [])
     return addresses.map(all => all.map(address => [address, ...sorted].join(' ')))
   }
@@ -77,8 +77,8 @@ async function read(path: string, lab: string): Promise<Lines> {
 }
 
 /**
- * Writes into the file itself, because it is a mount in many containers. The lines come first: after the last line of a
- * file, which may lack its end, they could not be removed without a trace.
+ * Writes in place, because the file is a mount in many containers. The lines go first: the file may lack a final
+ * newline, so appended lines could not be removed without a trace.
  */
 async function write(path: string, lab: string, lines: readonly string[]): Promise<void> {
   const file = await open(path, 'r+')

@@ -45,7 +45,7 @@ const isSetting = (line: string): boolean => /^[ \t]*[^\s;#]/.test(line)
 const indentOf = (line: string): string => /^[ \t]*/.exec(line)?.[0] ?? ''
 export const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
 
-/** Gives the key exactly these values. Each line has its end. Throws `EditError`. */
+/** Sets the key to exactly these values. Lines include their newline. Throws `EditError`. */
 export function setKey(physical: readonly string[], values: readonly string[], edit: IniEdit): readonly string[] {
   const { section, key, syntax = 'ini' } = edit
   if (values.some(value => /[\r\n]/.test(value) || (syntax !== 'ini' && value.endsWith('\\'))))

@@ -14,7 +14,7 @@ export type ModulesState = {
 
 const checkModule = (name: string): string => checkName('kernel module', name, /^[A-Za-z0-9_-]+$/)
 /** The kernel's own spelling; `modprobe` and files on disk use both. */
-const spelt = (module: string): string => module.replaceAll('-', '_')
+const kernelName = (module: string): string => module.replaceAll('-', '_')
 const confFile = (name: string): string =>
   `/etc/modules-load.d/${checkName('name of a set of modules', name, /^[a-z0-9][a-z0-9_-]*$/)}.conf`
 
@@ -31,11 +31,11 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
       keys: [...modules, file.path],
       script: modulesScript,
       parse: output => {
-        const found = section(output, 'loaded').split('\n').map(spelt)
-        const loaded = modules.filter(module => found.includes(spelt(module)))
+        const found = section(output, 'loaded').split('\n').map(kernelName)
+        const loaded = modules.filter(module => found.includes(kernelName(module)))
         const missing = section(output, 'missing').split('\n')
         const lacks = modules
-          .filter(module => !loaded.includes(module) && missing.includes(spelt(module)))
+          .filter(module => !loaded.includes(module) && missing.includes(kernelName(module)))
           .map(id => ({ kind: 'kernel-module', id }))
         const state = { loaded, file: readPath(section(output, 'files'), file.path) }
         return { ...present(state), ...(lacks.length > 0 && { lacks }) }
@@ -72,8 +72,8 @@ export const kernelModulesAbsent = (name: string): Resource<ModulesState> =>
   })
 
 /**
- * Built-in modules with neither parameters nor version are not in /sys/module. Some show by their feature; the others
- * are in modules.builtin, if the machine has it.
+ * Built-in modules with neither parameters nor version are not in /sys/module. Some are detected by their feature; the
+ * others are in modules.builtin, if the machine has it.
  */
 function modulesScript(keys: readonly string[]): string {
   const names = keys.filter(key => !key.startsWith('/'))
@@ -82,7 +82,7 @@ function modulesScript(keys: readonly string[]): string {
     names.length > 0
       ? sh`
 pattern=
-for module in ${names.map(spelt)}; do
+for module in ${names.map(kernelName)}; do
   if [ -e "/sys/module/$module" ]; then echo "$module"
   elif [ "$module" = br_netfilter ] && [ -e /proc/sys/net/bridge/bridge-nf-call-iptables ]; then echo "$module"
   elif grep -qw -- "$module" /proc/filesystems; then echo "$module"
@@ -105,7 +105,7 @@ fi`
 file=/lib/modules/\${release:-}/modules.dep
 if [ -n "$pattern" ] && [ -e "$file" ]; then
   there=$(grep -Eo "/($pattern)\\.ko" "$file" | tr - _)
-  for module in ${names.map(spelt)}; do case $there in (*"/$module.ko"*) ;; (*) echo "$module" ;; esac; done
+  for module in ${names.map(kernelName)}; do case $there in (*"/$module.ko"*) ;; (*) echo "$module" ;; esac; done
 fi`
       : '',
     heading('files'),

@@ -19,7 +19,7 @@ export function operatorFile(path: string, content: Content): Resource<FileState
   return {
     kind: 'operator-file',
     id: path,
-    probe: onOperator(() => look(path)),
+    probe: onOperator(() => readState(path)),
     diff: is =>
       withoutSecrets(compare({ content: digest(content), mode }, is.is === 'present' ? is.state : {}), content),
     apply: () => writePrivateFile(path, bytes(content)),
@@ -34,7 +34,7 @@ export function operatorFileAbsent(path: string, above: readonly string[] = []):
   return {
     kind: 'operator-file',
     id: path,
-    probe: onOperator(() => look(path)),
+    probe: onOperator(() => readState(path)),
     diff: is => (is.is === 'present' ? removal() : []),
     async apply() {
       await rm(path, { force: true })
@@ -46,7 +46,7 @@ export function operatorFileAbsent(path: string, above: readonly string[] = []):
   }
 }
 
-async function look(path: string): Promise<Answer<FileState>> {
+async function readState(path: string): Promise<Answer<FileState>> {
   try {
     const content = sha256(await readFile(path))
     return present({ content, mode: ((await stat(path)).mode & 0o7777).toString(8).padStart(4, '0') })

@@ -34,7 +34,7 @@ const marker = '/var/lib/andamio/rebooted'
 /** Sets `$boot`. A system container keeps the kernel's boot id, so the start of process 1 is a part of it. */
 const identifyBoot = sh`started=$(cut -d' ' -f22 /proc/1/stat); boot="$(cat /proc/sys/kernel/random/boot_id)/$started"`
 
-/** A host that has booted since certain changes. Waits until it is back, and then reads its facts again. */
+/** Reboots a host after certain changes. Waits until it is back, and then reads its facts again. */
 export function reboot({
   id = 'host',
   freshAfter,
@@ -114,7 +114,7 @@ done`,
   },
 })
 
-/** A host that still answers with the old boot is shutting down slowly; it is not back. */
+/** A host that still reports the old boot id is shutting down slowly; it is not back. */
 async function awaitNextBoot(on: HostWriter, previous: string, limitSeconds: number): Promise<void> {
   const deadline = AbortSignal.timeout(limitSeconds * 1000)
   let detail = 'it does not answer'

@@ -56,8 +56,8 @@ function unchangedScript(path: string, existed: boolean): string {
 }
 
 /**
- * Writes `$file` into an existing file, and ends. That is cut to its length only at the end, so the old content still
- * has its space if the disk is full. Writing clears capabilities, so the attributes are copied once more.
+ * Overwrites an existing file with `$file`, and exits. It truncates last, so the old content keeps its space if the
+ * disk is full. Writing clears capabilities, so the attributes are copied again.
  */
 const overwriteScript = ({ path, owner }: FilePart, backup = false): string => sh`
 if [ -f ${path} ] && [ ! -L ${path} ]; then

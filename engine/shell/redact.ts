@@ -4,7 +4,7 @@ import { revealedSecrets } from './secret.ts'
 /** Shorter values are too common: masking them would make every log unreadable. */
 const shortest = 4
 
-/** Every form of every secret by its beginning, so that a text is scanned once for any number of secrets. */
+/** Every encoding of every secret, indexed by prefix, so that one scan of a text finds all secrets. */
 type Forms = ReadonlyMap<string, readonly string[]>
 let ofRevealed: { readonly count: number; readonly forms: Forms } = { count: 0, forms: new Map() }
 
@@ -13,7 +13,7 @@ let ofRevealed: { readonly count: number; readonly forms: Forms } = { count: 0, 
  * and JSON forms.
  */
 export function redact(text: string, secrets?: Iterable<string>): string {
-  const forms = secrets ? byBeginning(secrets) : formsOfRevealed()
+  const forms = secrets ? indexByPrefix(secrets) : formsOfRevealed()
   if (forms.size === 0) return text
   let redacted = ''
   let copied = 0
@@ -30,8 +30,8 @@ export function redact(text: string, secrets?: Iterable<string>): string {
 }
 
 /**
- * Cleans foreign output for a log or a terminal: first removes escape sequences and control characters, so that a host
- * cannot control the screen, then masks secrets, which an escape sequence could have split.
+ * Cleans untrusted output for a log or a terminal: first removes escape sequences and control characters, so that a
+ * host cannot control the screen, then masks secrets, which an escape sequence could have split.
  */
 export function forLog(text: string, secrets?: Iterable<string>): string {
   return redact(plain(text), secrets)
@@ -43,13 +43,13 @@ export function forLog(text: string, secrets?: Iterable<string>): string {
  */
 export function redactAsItIs(text: string, secrets?: Iterable<string>): string {
   const redacted = redact(text, secrets)
-  if (!steering.test(redacted)) return redacted
+  if (!controlCharacters.test(redacted)) return redacted
   const shown = plain(redacted)
   const clean = redact(shown, secrets)
   return clean === shown ? redacted : clean
 }
 
-const steering = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
+const controlCharacters = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
 
 function plain(text: string): string {
   return stripVTControlCharacters(text)
@@ -60,11 +60,11 @@ function plain(text: string): string {
 /** Rebuilt when another secret has been revealed; none is ever removed. */
 function formsOfRevealed(): Forms {
   const revealed = revealedSecrets()
-  if (revealed.size !== ofRevealed.count) ofRevealed = { count: revealed.size, forms: byBeginning(revealed) }
+  if (revealed.size !== ofRevealed.count) ofRevealed = { count: revealed.size, forms: indexByPrefix(revealed) }
   return ofRevealed.forms
 }
 
-function byBeginning(secrets: Iterable<string>): Forms {
+function indexByPrefix(secrets: Iterable<string>): Forms {
   const forms = new Map<string, string[]>()
   for (const form of new Set([...secrets].filter(({ length }) => length >= shortest).flatMap(formsOf))) {
     const beginning = form.slice(0, shortest)

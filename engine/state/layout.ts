@@ -14,7 +14,7 @@ export interface LabLayout {
 /** One folder per host, deleted with the host. */
 export interface HostLayout {
   readonly folder: string
-  /** The host's own key, made here and delivered in the seed, so that its first answer can be verified. */
+  /** The SSH host key, created here and delivered in the seed, so that the first connection can be verified. */
   readonly hostKey: string
   readonly knownHosts: string
   readonly seed: string

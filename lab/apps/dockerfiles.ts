@@ -8,7 +8,7 @@ import { isInside, listProject } from './project.ts'
 
 export interface FoundDockerfile {
   readonly path: string
-  /** What its place and its file name call it: `api` for api/Dockerfile and for Dockerfile.api. */
+  /** The name implied by its path: `api` for api/Dockerfile and for Dockerfile.api. */
   readonly name: string
   /** Such as Dockerfile.dev beside a Dockerfile. */
   readonly isVariant: boolean

@@ -74,7 +74,7 @@ export function findDeployments(root: string): { choices: readonly Deployment[];
     rank,
     path => new Map([...definitionsIn(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
   )
-  // A folder is read with its subfolders, so one with an alternative inside it is named file by file.
+  // Folders are read recursively, so one that contains an alternative is listed file by file.
   const spell = (chosen: readonly string[]): readonly string[] => {
     const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
     const isWhole = (folder: string) => !left.some(({ path }) => isInside(path, folder))
@@ -102,7 +102,7 @@ function chooseSources(all: Sources, root: string): Sources {
   const inUse = all.filter(({ path }) => !setAside.test(relative(root, path)))
   const usual = inUse.filter(({ path }) => usualFolder.test(relative(root, path)))
   if (usual.length === 0) return inUse.length > 0 ? inUse : all
-  // Beside a folder that runs the app, manifests at the top are trials and exercises.
+  // If a folder runs the app, top-level manifests are experiments and exercises.
   const runsApp = usual.some(({ type, path }) =>
     type === 'plain' ? containersIn([...definitionsIn(ownFiles(path)).values()]).length > 0 : type === 'kustomization',
   )

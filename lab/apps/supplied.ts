@@ -51,8 +51,8 @@ const kinds = { secrets: 'Secret', configMaps: 'ConfigMap' } as const
 const mostBytes = 2 ** 20
 
 /**
- * Adds the entry's Secrets and ConfigMaps, in each namespace whose objects refer to them. One that the manifests have
- * keeps its other keys. A source that cannot be read is a mistake, so the cluster's object is neither emptied nor pruned.
+ * Adds the entry's Secrets and ConfigMaps to each namespace whose objects refer to them. One that the manifests define
+ * keeps its other keys. An unreadable source is an error, so the cluster's object is neither emptied nor pruned.
  */
 export async function supplyObjects(
   documents: readonly ReadObject[],

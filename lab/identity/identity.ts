@@ -1,4 +1,4 @@
-// A lab is its name, its provider and its place (docs/adr/0023-lab-identity.md).
+// A lab is identified by name, provider and place (docs/adr/0023-lab-identity.md).
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
@@ -81,7 +81,7 @@ async function findByPlace(
   return undefined
 }
 
-/** Once, before a folder of an earlier release gets its record: `down` would delete the other lab's keys. */
+/** Runs once, before an earlier release's folder gets its record; else `down` would delete the other lab's keys. */
 async function separateHiddenGuest({ lab: { name, provider }, dockerAt, emit }: Search): Promise<void> {
   const folder = stateFolder(name)
   if (!['local', 'vagrant'].includes(provider) || readLabRecord(folder)) return
@@ -135,7 +135,7 @@ export function recordInventory({ key }: Identity, lab: LabHosts): void {
 const pathOf = ({ file }: LabHosts): string =>
   statSync(file, { throwIfNoEntry: false })?.isFile() ? realpathSync(file) : resolve(file)
 
-/** Reasons to think that the user means another lab or inventory, each with the way to that one. */
+/** Signs that the user means another lab or inventory, each with how to select it. */
 export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly string[] {
   const path = pathOf(lab)
   const show = (file: string): string => shownPath(file, process.cwd())

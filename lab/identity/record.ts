@@ -74,7 +74,7 @@ export function readLabs(key: string): readonly StoredLab[] {
   return [{ ...owner, provider: owner.provider, name, key }, ...others.map(provider => ({ provider, name, key }))]
 }
 
-/** Docker and existing hosts have no files of their own kind. Undefined if no host depends on the folder. */
+/** Docker and static hosts have no provider-specific files. Undefined if no host depends on the folder. */
 function inferOwner(folder: string, [first]: readonly string[]): string | undefined {
   const { network, loginKey } = labLayout(folder)
   if (first === 'local' || first === 'vagrant') return first

@@ -20,8 +20,8 @@ import {
 } from './record.ts'
 
 /**
- * Docker and existing hosts write no files of their own kind. Docker labels what it created from a folder; existing
- * hosts show only if theirs was the last `up`, by an address outside the owner's subnet in the registry's certificate.
+ * Docker and static hosts write no provider-specific files. Docker labels what it created from a folder. A static lab
+ * is detected only if it ran `up` last: the registry's certificate then has an address outside the owner's subnet.
  */
 export async function findHiddenGuest(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
   if (await docker.isHere?.().catch(() => false)) return 'docker'
@@ -86,7 +86,7 @@ function isSame(path: string, copy: string): boolean {
 
 const restoreMarker = 'unfinished-restore'
 
-/** By the inventory of the command that the marker contains. Undefined if that file cannot be found from here. */
+/** Reads the inventory named by the command in the marker. Undefined if that file cannot be found from here. */
 function findRestoredProvider({ name, key }: StoredLab): string | undefined {
   const command = readText(join(stateFolder(key), restoreMarker))
   if (!command.includes('restore')) return undefined
@@ -100,7 +100,7 @@ function findRestoredProvider({ name, key }: StoredLab): string | undefined {
 
 function isNeededBy(guest: StoredLab, entry: string): boolean {
   if (entry === 'network.json') return ['local', 'docker', 'vagrant'].includes(guest.provider)
-  // In doubt it stops both labs: `up` would found an empty cluster on the one that is half restored.
+  // If in doubt, block both labs: `up` would create an empty cluster on the half-restored one.
   if (entry === restoreMarker) return (findRestoredProvider(guest) ?? guest.provider) === guest.provider
   // Records of one lab: its backups, its drill, and what it has merged into the user's own files.
   if (/^(backups|drill|.*-merged)\.json$/.test(entry)) return false

@@ -36,7 +36,7 @@ function sizeOf({ size: { memory, cpus, type } }: InventoryHost): Amounts {
   }
 }
 
-/** What kubeadm's manifests and Flannel's request, in millicores. */
+/** CPU requests of kubeadm's and Flannel's manifests, in millicores. */
 const systemRequests = { controlPlane: 550, etcd: 100, coreDns: 200, flannel: 50 }
 
 /** Counts only the pods that can run nowhere else. */

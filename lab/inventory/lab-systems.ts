@@ -54,7 +54,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
   return Promise.all(loaded)
 }
 
-/** Node names the line of a syntax error only when it reads the file as a program. */
+/** Node reports the line of a syntax error only if the file is its entry point. */
 async function reasonOf({ message }: Error, program: string): Promise<string> {
   const output = await promisify(execFile)(process.execPath, ['--check', program]).then(
     () => '',

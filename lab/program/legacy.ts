@@ -1,4 +1,4 @@
-// Words that releases up to 0.4.0 gave to every playbook. They stay callable; this list does not grow.
+// Exports that releases up to 0.4.0 gave to every playbook. They stay callable; this list does not grow.
 
 export { askToSpend, confirmName } from '../../engine/play/confirm.ts'
 export { forgetLab } from '../../engine/play/forget-lab.ts'

@@ -1,4 +1,4 @@
-// The words that a playbook receives. docs/reference/playbooks.md lists those that users should use.
+// The API that a playbook receives. docs/reference/playbooks.md lists the part meant for users.
 import { ownRoles } from '../inventory/own-roles.ts'
 import { type Phases, upPhases } from './phases.ts'
 

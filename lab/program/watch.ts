@@ -10,11 +10,11 @@ import type { App } from '../apps/app.ts'
 export interface Round {
   /** Aborted, with a text for the user, when a file changes: the run may be waiting for pods that the edit repairs. */
   readonly outdated: AbortSignal
-  /** Names the files that the run is made of. Until then, those of the round before count. */
+  /** Sets the files to watch. Until it is called, the previous round's list applies. */
   watch(listFiles: () => readonly string[]): void
-  /** The connection to this place that the round before has left open, or else a new one. */
+  /** Returns the connection to this place that the previous round left open, or a new one. */
   reuse(place: string, connect: () => Promise<Connection>): Promise<Connection>
-  /** Whether the round before succeeded with the same objects. It has then pruned all that there is to prune. */
+  /** Whether the previous round succeeded with the same objects, so nothing is left to prune. */
   isPruned(objects: string): boolean
 }
 
@@ -132,7 +132,7 @@ function takeSnapshot(listFiles: () => readonly string[]): Snapshot {
 const findChange = (before: Snapshot, after: Snapshot): string | undefined =>
   [...after.keys(), ...before.keys()].find(file => before.get(file) !== after.get(file))
 
-/** Resolves with a file that has changed since `began`, once all files are at rest; with undefined if aborted. */
+/** Resolves with a file changed since `began`, once no file is still changing; with undefined if aborted. */
 async function waitForChange(
   listFiles: () => readonly string[],
   began: number,

@@ -1,4 +1,4 @@
-/** The addresses of an app's Ingress objects, and what an address answers. */
+/** Lists the addresses of an app's Ingress objects, and probes them. */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { isIP } from 'node:net'
@@ -15,7 +15,7 @@ export interface Route {
   readonly scheme: 'http' | 'https'
   /** Undefined for any host. */
   readonly host: string | undefined
-  /** One that an Ingress declares. Without it `/` is tried, where many APIs rightly answer 404. */
+  /** A path that an Ingress declares. Without it `/` is tried, where many APIs rightly return 404. */
   readonly path?: string
 }
 

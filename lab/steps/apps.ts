@@ -43,7 +43,7 @@ export const needPlatform = (): Step =>
     },
   })
 
-/** Throws unless all hosts are running. Unlike `needPlatform`, it logs in to none of them then. */
+/** Throws unless all hosts are running. Unlike `needPlatform`, it needs no login to pass. */
 export const needRunningHosts = (): Step =>
   defineStep({
     title: 'Look for the hosts',
@@ -53,8 +53,8 @@ export const needRunningHosts = (): Step =>
   })
 
 /**
- * Builds new images into the cache if this machine builds them. That needs nothing of the lab, so other steps may run
- * meanwhile, and so does the request for the lease that the push will need.
+ * Builds new images into the cache if this machine builds them. That does not need the lab, so other steps run
+ * meanwhile, as does the lease request for the push.
  */
 export const buildAhead = (): Step =>
   defineStep({
@@ -70,7 +70,7 @@ export const buildAhead = (): Step =>
     },
   })
 
-/** Prints where the apps answer and what, with the NodePorts that the cluster has given them. */
+/** Prints the apps' addresses and responses, with the NodePorts that the cluster has assigned. */
 export const appAddresses = (): Step =>
   defineStep({
     title: 'Print the addresses of the apps',

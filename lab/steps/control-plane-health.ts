@@ -34,7 +34,7 @@ export const checkControlPlane = (): Step =>
     },
   })
 
-/** Otherwise such a plan ends with a count of unknowns, far below their cause. */
+/** Otherwise the plan ends with a count of unknowns, far below their cause. */
 async function remindOfOutage(run: Run): Promise<void> {
   const { ok = 0, unknown = 0 } = run.counts.get(cluster.name) ?? {}
   if (unknown === 0 || ok > 0) return

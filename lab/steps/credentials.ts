@@ -30,7 +30,7 @@ export function credentials(): Step {
     title: 'Make credentials',
     plays: ['Make credentials'],
     readAhead(run: Run): void {
-      // Its facts would discard what later plays have read.
+      // Setting its facts would discard what was read ahead for later plays.
       if (systemsIn(run).some(({ use }) => use.credentials)) run.ahead.stop()
     },
     async perform(run: Run): Promise<void> {

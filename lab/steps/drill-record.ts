@@ -1,4 +1,4 @@
-// A file in the lab's folder exists from before a drill's first change until it is repaired or undone.
+// A drill's record is a file in the lab's folder, kept from before its first change until repair or undo.
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -59,7 +59,7 @@ export function refuseDuringDrill(run: Place, cause: string): void {
   })
 }
 
-/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
+/** Only a reminder: `up` is a valid repair, and the only one for a stopped host. */
 export const remindOfDrill = (): Step =>
   defineStep({
     title: 'Look for an active drill',

@@ -9,7 +9,7 @@ const script = `if [ -e ${hostEnvironment} ]; then . ${hostEnvironment}; fi
 [ -n "\${https_proxy-}" ] && command -v curl >/dev/null || exit 0
 http_proxy=$https_proxy curl -sS --connect-timeout 3 -m 5 -o /dev/null -w '%{http_code} %{num_connects}' http://proxy-check.invalid/ 2>&1 || :`
 
-/** One host for each setting, because many wrong logins may lock an account. Docker's hosts inherit a proxy. */
+/** Tests one host per setting, because many failed logins may lock an account. Docker hosts inherit a proxy. */
 export function proxyChecks(run: Run): readonly Check[] {
   const proxyOf = (host: string): unknown => upstreamVarsOf(run.view(host)).proxy
   const hosts = run

@@ -23,8 +23,8 @@ export const needsForward = async ({ stateFolder, lab }: Run): Promise<boolean> 
   (await readServer(join(stateFolder, 'kubeconfig'), lab.name)) === forwardedServer
 
 /**
- * Points the kubeconfig in the lab's folder at a control plane that runs, whose public address or published port changes
- * when it is started again, renews its certificate, and copies both to a merged context. Does nothing if none was fetched.
+ * Points the lab's kubeconfig at a running control plane, whose public address or published port changes on restart.
+ * Also renews its certificate, and copies both to a merged context. Does nothing if no kubeconfig was fetched.
  */
 export const updateKubeconfig = (): Step =>
   defineStep({
@@ -61,7 +61,7 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
     const current = await adminConf(run.reach())
     if (current.is !== 'present') return current
     const before = (await readServer(path, run.lab.name)) ?? null
-    // With manual changes that are kept, admin.conf is not renewed either.
+    // If manual changes are kept, admin.conf is not renewed either.
     const expiry = surveyOf(run.view(sharedTarget)).managesSettings ? await expiryOf(path) : null
     const [certificate, ca] = [await readCertificate(path), parseCertificate(current.state.conf.ca)]
     const isOtherCluster = Boolean(certificate && ca && !certificate.verify(ca.publicKey))

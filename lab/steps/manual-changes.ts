@@ -30,7 +30,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
   const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
   if (run.options.check)
     run.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
-  // A question of its own, because the run goes on after a no.
+  // A separate prompt, because the run continues after a no.
   const isAgreed =
     run.options.check ||
     run.options.yes ||

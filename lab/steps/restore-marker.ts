@@ -1,5 +1,5 @@
-// A file in the lab's folder exists from the first change of a restore until its cluster runs. In between, `up` would
-// found an empty cluster, or start pods on volumes that are half restored.
+// A marker file in the lab's folder exists from a restore's first change until its cluster runs. In between, `up` would
+// create an empty cluster, or start pods on half-restored volumes.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'

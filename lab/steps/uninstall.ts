@@ -19,7 +19,7 @@ export function uninstall(): Step {
   )
   return defineStep({
     title: 'Uninstall the lab',
-    // Naming none lets `down` accept the groups of any inventory.
+    // With no groups named, `down` accepts those of any inventory.
     plays: remove.plays ?? [],
     async perform(run: Run): Promise<void> {
       if (!run.provider.hostsStay)

@@ -22,8 +22,8 @@ export interface Page {
   readonly hosts: readonly { readonly name: string; readonly count: HostCount }[]
   readonly ticks: readonly { readonly left: string; readonly label: string; readonly atEnd: boolean }[]
   /**
-   * One row for each, because plays may run in parallel. `label` is the position of the name: a bar is often too short
-   * for it.
+   * One row per play, because plays may run in parallel. `label` positions the name, which often does not fit in the
+   * bar.
    */
   readonly plays: readonly {
     readonly name: string
@@ -69,11 +69,11 @@ const columns = ['ok', 'assumed', 'changed', 'unknown', 'unreachable', 'failed']
 const themselves = Object.fromEntries(columns.map(column => [column, column]))
 
 /** Thinner bars are invisible, and a large run has thousands. */
-const LEAST_SHARE = 0.001
+const MIN_BAR_SHARE = 0.001
 /** Seconds that a run must last for a timeline to be useful. */
-const SEEN = 1
-/** Share of the timeline from which a bar has room for its own name. */
-const ROOMY = 0.4
+const MIN_SECONDS = 1
+/** Share of the timeline that a bar needs to hold its own name. */
+const LABEL_SHARE = 0.4
 /** Position from which a tick's label has no room to its right. */
 const LAST_TICK = 0.88
 const TICKS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600]
@@ -127,16 +127,16 @@ export function pageOf(events: readonly Event[]): Page {
         width: percent(span.end - span.start),
         label: labelOf(span, length, percent),
       })),
-    lanes: (length < SEEN ? [] : timeline.lanes).map(name => ({
+    lanes: (length < MIN_SECONDS ? [] : timeline.lanes).map(name => ({
       name,
       bars: timeline.spans
-        .filter(span => span.lane === name && (isBroken(span) || (span.end - span.start) / length >= LEAST_SHARE))
+        .filter(span => span.lane === name && (isBroken(span) || (span.end - span.start) / length >= MIN_BAR_SHARE))
         .sort((a, b) => Number(b.outcome === 'ok') - Number(a.outcome === 'ok')) // changes are drawn on top
         .map(span => barOf(span, path.includes(span), percent)),
     })),
     unfinished: timeline.spans.some(({ outcome }) => outcome === 'unfinished'),
     path: path
-      .filter(span => length >= SEEN && isFelt(span) && (span.end - span.start) / along >= 0.005)
+      .filter(span => length >= MIN_SECONDS && isFelt(span) && (span.end - span.start) / along >= 0.005)
       .map(({ lane, what, start, end, outcome }) => ({
         lane,
         what,
@@ -191,7 +191,7 @@ function ticksOf(length: number): number[] {
 
 /** Returns the label's position: in the bar, or on the side with more room. */
 function labelOf({ start, end }: PlaySpan, length: number, percent: (seconds: number) => string): string {
-  if ((end - start) / length >= ROOMY) return `left:${percent(start)}`
+  if ((end - start) / length >= LABEL_SHARE) return `left:${percent(start)}`
   return start + end < length ? `left:${percent(end)}` : `right:${percent(length - start)}`
 }
 

@@ -34,7 +34,7 @@ export function readRecipe(
       copied: copies.flatMap(({ sources }) => sources.map(path => join(folder, path))),
     }
   } catch {
-    // The check of the build says what is wrong.
+    // The build's validation reports the error.
     return undefined
   }
 }

@@ -2,7 +2,7 @@
 import type { DataEntry } from '../../../engine/inventory/app-entry.ts'
 import type { ComposeProject, Service } from './config.ts'
 
-/** Gives things valid names that differ from each other; the same thing always gets the same one. */
+/** Assigns valid, unique names; the same thing always gets the same name. */
 export class Names {
   readonly #names = new Map<string, string>()
 

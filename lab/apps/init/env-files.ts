@@ -11,8 +11,8 @@ import { isInside, listProject } from '../project.ts'
 type Supplies = Pick<AppEntry, 'secrets' | 'configMaps'>
 
 /**
- * The supplies that one of the app's `parts` is the first to need, with absolute paths. A `kubectl create` command of
- * the project decides, or else the one env file with all keys.
+ * The Secrets and ConfigMaps that one of the app's `parts` needs first, with absolute paths. The source is a
+ * `kubectl create` command in the project, or else the only env file with all keys.
  */
 export function findSupplies(root: string, parts: readonly (readonly AnyObject[])[], index: number): Supplies {
   const files = listProject(root)
@@ -68,7 +68,7 @@ function hasKeys(file: string, keys: readonly string[]): boolean {
     const values = readEnvFile(file)
     return keys.every(key => key in values)
   } catch {
-    // A file that the app may not even use is no mistake.
+    // Not an error: the app may not even use this file.
     return false
   }
 }

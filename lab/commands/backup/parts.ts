@@ -62,7 +62,7 @@ export function needSpace(place: string, path: string, neededBytes: number, free
   })
 }
 
-/** Work that is due once in every run, whatever the state of its target. */
+/** Work to do once per run, whatever the state of its target. */
 export interface Task {
   readonly target: string
   readonly kind: string

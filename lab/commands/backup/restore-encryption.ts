@@ -23,8 +23,8 @@ export interface Encryption extends Candidate {
 }
 
 /**
- * Undefined if the keys of the backup are all that the cluster needs. With `canWait`, also if the user's own file is
- * nowhere yet: a role of theirs may still write it. Throws `backup-mismatch`.
+ * Returns undefined if the backup's keys are enough. With `canWait`, also if the user's own file does not exist yet:
+ * one of their roles may still write it. Throws `backup-mismatch`.
  */
 export async function chooseEncryption(
   run: Run,
@@ -65,7 +65,7 @@ export async function chooseEncryption(
   const { missing, ...found } = best
   if (snapshot && missing.length > 0) {
     const cause = `it has Secrets that are stored with ${missing.join(', ')}, which neither the backup nor the hosts have`
-    // Our rotation purges etcd. After one by hand, its file keeps traces of a key that no Secret needs.
+    // Our key rotation purges etcd. After a manual one, etcd's file keeps traces of a key that no Secret needs.
     if (!isOwn || missing.length === needed.length)
       throw unusableSnapshot(snapshot.name, cause, 'Give a backup that was made while that key was in use.')
     const what = `any Secrets that the snapshot still stores with ${missing.join(', ')}`

@@ -18,7 +18,7 @@ const questions: Readonly<Record<string, string>> = {
   'units-failed.txt': 'systemctl list-units --failed --no-pager --no-legend',
   'kubelet.log': 'journalctl -u kubelet --no-pager -n 400',
   'containerd.log': 'journalctl -u containerd --no-pager -n 400',
-  // From the host, because the API that has them may be what does not start.
+  // Read on the host, because the API server may be the part that does not start.
   'control-plane.log': `for part in etcd kube-apiserver kube-controller-manager kube-scheduler; do
   for log in $(ls -t /var/log/pods/kube-system_"$part"-*/*/*.log 2>/dev/null | head -n 2); do
     echo "== $log"; tail -n 200 "$log"
@@ -65,7 +65,7 @@ export function diagnose(file: string | undefined): Step {
 
 /** What the archive holds, before secrets are masked. */
 export const gather = (run: Run): Promise<readonly Gathered[]> =>
-  Promise.all([...run.lab.hosts.map(({ name }) => ofHost(run, name)), ofCluster(run)])
+  Promise.all([...run.lab.hosts.map(({ name }) => gatherHost(run, name)), gatherCluster(run)])
 
 export interface Gathered {
   readonly from: string
@@ -98,7 +98,7 @@ interface Part {
 }
 
 /** Collects the files of a host; the reason if it does not answer. */
-async function ofHost(run: Run, host: string): Promise<Gathered> {
+async function gatherHost(run: Run, host: string): Promise<Gathered> {
   const found = run.found.get(host) ?? { is: 'absent' }
   if (found.is !== 'running') return none(`hosts/${host}`, host, found.is === 'unknown' ? found.why : found.is, found)
   try {
@@ -135,7 +135,7 @@ const kinds = [
   { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
 ]
 
-async function ofCluster(run: Run): Promise<Gathered> {
+async function gatherCluster(run: Run): Promise<Gathered> {
   try {
     const session = await run.api(cluster)
     if (session.is !== 'present')
@@ -172,7 +172,7 @@ function logsOf(reader: ClusterReader, { metadata, status }: Pod): Promise<Part>
   })
 }
 
-/** Masks what this run does not know as secret, by its shape: private keys, bootstrap tokens and bearer tokens. */
+/** Masks secrets unknown to this run by pattern: private keys, bootstrap tokens and bearer tokens. */
 function clean(text: string): string {
   return forLog(text)
     .replace(/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g, '***')

@@ -45,7 +45,7 @@ async function stops(run: Run, step: Step): Promise<readonly AndamioError[]> {
     await step.perform(run)
     return []
   } catch (error) {
-    if (error instanceof AndamioError) return (await isOfHosts(run, error)) ? [] : [error]
+    if (error instanceof AndamioError) return (await isHostFailure(run, error)) ? [] : [error]
     if (!(error instanceof RunStopped) || run.signal.aborted) throw error
     return []
   }
@@ -54,7 +54,7 @@ async function stops(run: Run, step: Step): Promise<readonly AndamioError[]> {
 /**
  * Whether a step ended because a host that it needs refuses the login, which is reported once, as the host's failure.
  */
-async function isOfHosts(run: Run, { exit }: AndamioError): Promise<boolean> {
+async function isHostFailure(run: Run, { exit }: AndamioError): Promise<boolean> {
   if (!isUnreachable(exit)) return false
   await askHosts(run)
   return [...run.failures.values()].some(isUnreachable)

@@ -75,7 +75,7 @@ export const hostChecks: readonly Check[] = [
     async look(run) {
       const hosts = answering(run)
       if (hosts.length === 0) return noneRunning
-      const found = (await Promise.all(hosts.map(host => endsOn(run, host)))).flat()
+      const found = (await Promise.all(hosts.map(host => readExpiries(run, host)))).flat()
       const [soonest] = [...found].sort((one, other) => one.days - other.days)
       if (soonest === undefined) return 'there are none yet'
       const said = `${soonest.path} on ${soonest.host} ${soonest.days < 0 ? 'has expired' : `expires in ${Math.floor(soonest.days)} days`}`
@@ -145,7 +145,7 @@ interface End {
 }
 
 /** Expiry dates of the keys and certificates on a host; files without one, or that cannot be parsed, are left out. */
-async function endsOn(run: Run, host: string): Promise<readonly End[]> {
+async function readExpiries(run: Run, host: string): Promise<readonly End[]> {
   const answer = await run.reach().readOn(host, readKeys)
   if (answer.is !== 'present') return []
   const lines = answer.state.split('\n')

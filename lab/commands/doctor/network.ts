@@ -9,7 +9,7 @@ import { answering } from './machine.ts'
 
 const seconds = 5
 
-interface Way {
+interface Link {
   readonly from: string
   readonly to: string
   readonly address: string
@@ -22,7 +22,7 @@ export function waysOf(
   run: Pick<Run, 'lab' | 'found'>,
   hosts: readonly string[],
   protocol: 'tcp' | 'udp',
-): readonly Way[] {
+): readonly Link[] {
   const inGroup = (group: string) => hosts.filter(host => run.lab.groups.get(group)?.includes(host))
   return labPorts(run.lab).flatMap(({ to, from, protocol: own, ports: [port], what }) => {
     if (own !== protocol || typeof from === 'string') return []
@@ -41,7 +41,7 @@ type Seen = 'open' | 'closed' | 'unknown'
 const prohibited = 1
 
 /** Tests a TCP port through sshd on the host. `refused` counts as open: before an `up`, no program listens there. */
-async function tcp(run: Run, { from, address, port }: Way): Promise<Seen> {
+async function tcp(run: Run, { from, address, port }: Link): Promise<Seen> {
   const { connection } = await run.session(from)
   try {
     const stream = await within(seconds, connection.forward(address, port))
@@ -55,7 +55,7 @@ async function tcp(run: Run, { from, address, port }: Way): Promise<Seen> {
 }
 
 /** Tests a UDP port. A program that listens already may not answer, so /proc/net/udp of the target is read first. */
-async function udp(run: Run, { from, to, address, port }: Way): Promise<Seen> {
+async function udp(run: Run, { from, to, address, port }: Link): Promise<Seen> {
   const listening = await run.reach().readOn(to, 'cat /proc/net/udp')
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   if (listening.is === 'present' && new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} `, 'm').test(listening.state)) return 'open'
@@ -65,7 +65,7 @@ async function udp(run: Run, { from, to, address, port }: Way): Promise<Seen> {
   return code === 0 || code === 1 ? 'open' : 'closed'
 }
 
-const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: Way) => Promise<Seen>): Check => ({
+const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: Link) => Promise<Seen>): Check => ({
   id: protocol,
   title,
   async look(run) {

@@ -26,7 +26,7 @@ export const confirmDown = (): Step =>
         byName: true,
       })
       forgetExports(run, hosts)
-      // The lookups and a backup have used hosts that are about to vanish.
+      // The lookups and a backup have used hosts that are about to be removed.
       await run.lease?.release()
       await run.disconnect()
     },

@@ -23,7 +23,7 @@ export interface Drill {
   readonly hints: readonly string[]
   /** What the lab lacks for it: `3 members of etcd`. */
   lacks?(run: Run): string | undefined
-  /** Only reads. The same state gives the same faults, so `--check` shows the real ones. */
+  /** Read-only and deterministic, so `--check` shows the faults that a real run would inject. */
   plan(run: Run, seen: Seen): Promise<readonly Fault[]> | readonly Fault[]
 }
 
@@ -37,7 +37,7 @@ const plainWorkers = (run: Run): readonly string[] =>
     [controlPlaneGroup, 'storage', 'registry'].every(group => !hostsIn(run, group).includes(host)),
   )
 
-/** Pods leave a node that is not Ready, and lose their emptyDir volumes: so the worker with the fewest of those. */
+/** Picks the worker with the fewest emptyDir volumes, which pods lose when they leave a NotReady node. */
 function safestWorker(run: Run, { pods }: Seen): string {
   const atRisk = (host: string): number =>
     pods.filter(({ spec }) => spec.nodeName === host && spec.volumes?.some(({ emptyDir }) => emptyDir)).length
@@ -58,8 +58,8 @@ const asObject = (object: KubeObject) => object as AnyObject
 const closedPort = 8088
 
 /**
- * A Service of the lab's applications, at best one that clients use; else that of the DNS. Never a headless one or a
- * webhook's: replicas find each other by the first, and the second could keep the undo out.
+ * Picks an application's Service, preferably one that clients use; else the DNS Service. Never a headless one, which
+ * replicas need to find each other, or a webhook's, which could block the undo.
  */
 function pickService({ lab }: Run, { services, pods }: Seen): Service {
   function isSuitable(service: Service): boolean {

@@ -36,7 +36,7 @@ const causesOf = ({ causes }: LabState, faults: readonly Fault[]): readonly Caus
 
 const effectLimitSeconds = 180
 
-/** Injects the faults, and returns what `status` says of them as soon as it names one. Its output gives nothing away. */
+/** Injects the faults, and returns the causes that `status` reports once it names one. Its output hides the cause. */
 export async function begin(run: Run, { name }: Drill, faults: readonly Fault[]): Promise<readonly Cause[]> {
   await writeRecord(run, { name, startedAt: new Date().toISOString(), hintsShown: 0, faults })
   await injectFaults(run, faults)
@@ -48,7 +48,7 @@ export async function begin(run: Run, { name }: Drill, faults: readonly Fault[])
   return causes
 }
 
-/** Waits until the lab is healthy, and nothing is said of the parts that were broken. */
+/** Waits until the lab is healthy and no cause names a part that was broken. */
 export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
   until(run, 'the lab to recover', limitSeconds, async () => {
     const state = await readState(run)

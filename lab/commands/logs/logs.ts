@@ -13,7 +13,7 @@ import { needCluster } from '../../steps/login.ts'
 export interface LogOptions {
   /** Start of the pods' names. */
   readonly pod: string
-  /** Earlier lines of the containers that run already. */
+  /** Number of earlier lines to show for running containers. */
   readonly tail: number
   readonly follow: boolean
 }

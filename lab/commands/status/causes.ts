@@ -1,4 +1,4 @@
-// From what hosts and objects show to the part that is broken. A consequence of another cause is not listed.
+// Finds root causes in the state of hosts and objects. A consequence of another cause is not listed.
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
@@ -89,7 +89,7 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
     )
     return [stopped.some(({ name }) => name === 'etcd') ? found : { ...found, isWarning: true as const }]
   })
-  // An external etcd is empty until its control plane has been founded.
+  // An external etcd is empty until its control plane is initialized.
   const hasCluster = hosts.some(
     ({ host, files }) => lab.groups.get('cluster')?.includes(host) && !files.has('unfinished'),
   )
@@ -184,7 +184,7 @@ function componentCause(lab: Lab, host: string, { name, manifest, error }: Stopp
   )
 }
 
-/** Without a quorum no member is healthy, so a member that runs is only to blame if nothing else is. */
+/** Without a quorum no member is healthy, so a running member is blamed only if there is no other cause. */
 function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly Cause[]): readonly Cause[] {
   const isExplained = (name: string): boolean => known.some(({ part }) => part.endsWith(` ${name}`))
   const sick = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
@@ -223,7 +223,7 @@ export async function diskCauses(run: Run): Promise<readonly Cause[]> {
   return (await Promise.all(causes)).flat()
 }
 
-/** If the API does not answer and the hosts show no cause, its servers are asked what they lack. */
+/** If the API does not respond and the hosts show no cause, asks each API server why it is not ready. */
 export async function silentServers(run: Run, { hosts }: Evidence, known: readonly Cause[]): Promise<readonly Cause[]> {
   const name = 'kube-apiserver'
   const servers = known.length > 0 ? [] : hosts.filter(({ components }) => components.includes(name))

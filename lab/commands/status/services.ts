@@ -26,7 +26,7 @@ export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' &
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
 
-/** A healthy lab needs no further request. Only the Service of the DNS makes a lab unhealthy. */
+/** Sends no further request for a healthy lab. Only the DNS Service makes a lab unhealthy. */
 export async function serviceCauses(
   run: Pick<Run, 'lab' | 'session'>,
   reader: ClusterReader,
@@ -89,7 +89,7 @@ async function portTrouble(
 
 const connectSeconds = 3
 
-/** Connects from the pod's own node, which no NetworkPolicy keeps out. */
+/** Connects from the pod's own node, which no NetworkPolicy blocks. */
 async function refuses(run: Pick<Run, 'session'>, pod: Pod, port: number): Promise<boolean> {
   const address = String(fieldAt(pod, ['status', 'podIP']))
   const connecting = run.session(pod.spec.nodeName ?? '').then(({ connection }) => connection.forward(address, port))

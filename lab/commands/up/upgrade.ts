@@ -111,7 +111,7 @@ async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonl
 
 const ifUpgrading = (step: Step): Step => ifFound((_, view) => upgradeOf(view) !== undefined, step)
 
-/** Before any host joins, because that has the new version already. */
+/** Runs before any host joins, because a new host already has the new version. */
 export const upgradeControlPlanes = (): Step =>
   ifUpgrading(play('Upgrade the control plane', { on: nodes, roles: [controlPlanesUpgrade] }))
 

@@ -64,7 +64,7 @@ function judgeWorkload(state: ClusterState, namespace: string, name: string): Ve
 /** systemd starts the timers of several hosts up to a minute apart. */
 const timerSlackMs = 90_000
 
-/** The newest snapshot must be of the timer's last run, whatever its schedule is. */
+/** The newest snapshot must come from the timer's last run, whatever its schedule. */
 function judgeSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdict {
   const active = judgeEach(timers, ({ isActive }) => ({
     isMet: isActive,

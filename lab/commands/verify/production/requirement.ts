@@ -29,7 +29,7 @@ export interface Requirement {
   readonly id: string
   readonly title: string
   judge(state: ClusterState): Verdict
-  /** The values that meet it: undefined if the inventory has them already. Missing if no value does. */
+  /** Inventory values that meet it; undefined if they are already set. Omitted if no value can. */
   fix?(inventory: Inventory, state: ClusterState): InventoryValues | undefined
   /** What to know before applying them. */
   readonly caution?: string

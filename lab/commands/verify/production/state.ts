@@ -106,7 +106,7 @@ async function findNewestSnapshot(lab: Reach): Promise<ClusterState['newestSnaps
     : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
 }
 
-/** The API shows its default level only by its effect. Every cluster has this namespace, and nobody labels it. */
+/** The default Pod Security level shows only by its effect. Every cluster has this namespace, and nobody labels it. */
 async function restrictsPods(cluster: Cluster): Promise<boolean> {
   try {
     await cluster.dryRunCreate({
