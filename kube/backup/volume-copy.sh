@@ -3,11 +3,13 @@
 : "${work:?}"
 export LC_ALL=C
 
-# Runs a command, and ignores its complaints about files that have gone in the meantime.
-unless_vanished() {
+# Runs a command, and ignores its complaints about files that have gone or changed meanwhile: the next listing
+# shows those.
+unless_changed() {
   "$@" 2>"$work/errors" && return
   [ -s "$work/errors" ] || return
-  ! grep -vE 'No such file or directory|Not a directory|Exiting with failure status' "$work/errors" >&2
+  ! grep -vE -e 'No such file or directory|Not a directory|Exiting with failure status' \
+    -e 'changed as we read it|replaced while being copied|File removed before' "$work/errors" >&2
 }
 
 # An NFS client with a write delegation may change a file without changing its ctime. Opening the file ends that.
@@ -21,7 +23,7 @@ recall_delegations() {
 # Writes one record for each entry: TYPE INODE CTIME SIZE PATH.
 list_entries() {
   recall_delegations
-  unless_vanished find . -printf '%y %i %C@ %s %p\0' >"$work/unsorted"
+  unless_changed find . -printf '%y %i %C@ %s %p\0' >"$work/unsorted"
   sort -z "$work/unsorted" >"$work/$1"
 }
 
@@ -29,11 +31,13 @@ list_entries() {
 shorten() { cut -zd ' ' -f 1,5- | sort -z; }
 paths() { cut -zd ' ' -f 2-; }
 
-# Makes $work/copy equal to the folder. It copies only what has changed since the last call.
+# Makes $work/copy equal to the folder. It copies only what has changed since the last call. Give `last` if no call follows.
 refresh_copy() {
   mkdir -p "$work/copy"
   touch "$work/old"
   list_entries new
+  # A write to a mapped page changes the file's ctime only if the page is clean.
+  [ "${1:-}" = last ] || sync -f .
   shorten <"$work/new" >"$work/wanted"
   comm -z13 "$work/old" "$work/new" | shorten >"$work/changed"
   (cd "$work/copy" && find . -printf '%y %p\0') | sort -z >"$work/copied"
@@ -42,12 +46,12 @@ refresh_copy() {
     (cd "$work/copy" && xargs -0r rm -rf --)
   comm -z13 "$work/copied" "$work/wanted" | sort -zu - "$work/changed" >"$work/due"
   sed -z '/^d /d' "$work/due" | paths >"$work/files"
-  unless_vanished xargs -0r -s 1000000 -a "$work/files" cp -a --reflink=auto --parents -t "$work/copy" --
+  unless_changed xargs -0r -s 1000000 -a "$work/files" cp -a --reflink=auto --parents -t "$work/copy" --
   # Folders come last, for their times, and because an empty one has no file that creates it.
   sed -zn '/^d /p' "$work/due" | paths >"$work/folders"
   if [ -s "$work/folders" ]; then
     set -- --numeric-owner --acls --xattrs --xattrs-include='*' --file "$work/folders.tar"
-    unless_vanished tar --create --format posix "$@" --no-recursion --null --files-from "$work/folders"
+    unless_changed tar --create --format posix "$@" --no-recursion --null --files-from "$work/folders"
     tar --extract "$@" --directory "$work/copy"
   fi
   mv "$work/new" "$work/old"

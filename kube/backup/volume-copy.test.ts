@@ -70,3 +70,13 @@ test('a change that the pause has not prevented is named', async () => {
   const script = `work=${root}/work\n${functions}\nrefresh_copy; echo longer >kept; list_changes`
   expect(await runScript(script, volume)).toBe('./kept')
 })
+
+test('files that come and go during a pass do not fail it', async () => {
+  const { volume, root } = setUp()
+  const functions = readFileSync(new URL('./volume-copy.sh', import.meta.url), 'utf8')
+  const script = `work=${root}/work\n${functions}
+touch ../busy; (while [ -e ../busy ]; do mkdir a; : >a/f; mv a b; rm -r b; done) & trap 'rm -f ../busy' EXIT
+for _ in $(seq 20); do refresh_copy last; done; rm ../busy; wait; refresh_copy last`
+  await runScript(script, volume)
+  expect(await describeTree(`${root}/work/copy`)).toBe(await describeTree(volume))
+})

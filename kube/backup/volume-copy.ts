@@ -78,8 +78,8 @@ export async function copyVolume(
       timeoutSeconds: copySeconds,
     })
   on.waiting(`a copy of ${folder}`, copySeconds)
-  // After sync, the next write to a mapped page changes the file's ctime. The second pass catches up with a long first one.
-  await call('rm -rf "$work"; mkdir -m 0700 "$work"; sync -f .; refresh_copy; sync -f .; refresh_copy')
+  // The second pass catches up with a long first one.
+  await call('rm -rf "$work"; mkdir -m 0700 "$work"; refresh_copy; refresh_copy')
   on.signal.throwIfAborted()
   const record = `${paths.pauses}/${randomUUID()}`
   const began = performance.now()
@@ -91,7 +91,7 @@ export async function copyVolume(
       ),
     )
     for (const pause of pauses) if (pause.status === 'rejected') throw pause.reason
-    output = await call('refresh_copy; list_changes')
+    output = await call('refresh_copy last; list_changes')
   } finally {
     // A node that does not answer resumes them by itself.
     await Promise.allSettled(
