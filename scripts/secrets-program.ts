@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { constants, existsSync } from 'node:fs'
-import { access, mkdir, mkdtemp, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { access, appendFile, mkdir, mkdtemp, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { armor, Encrypter, identityToRecipient } from 'age-encryption'
@@ -84,6 +84,7 @@ async function editSecrets(file: string): Promise<string> {
   const values = parseSecrets(text)
   if (typeof values === 'string') throw await refuse(values, `${secretsForm} To correct it: ${again} ${quote(file)}`)
   await writeEncrypted(target, text, recipients)
+  await listRecipients(file, recipients)
   await rm(draft, { force: true })
   return `Saved ${file} for ${counted(recipients.length, 'key')}, with ${[...values.keys()].join(', ')}.`
 }
@@ -116,7 +117,8 @@ const versionOf = async (file: string): Promise<string> =>
     .digest('hex')
     .slice(0, 8)
 
-const recipientsFile = (file: string): string => `${file}.recipients`
+/** A draft has the recipients of its file. */
+const recipientsFile = (file: string): string => `${file.replace(/\.[0-9a-f]{8}\.draft$/, '')}.recipients`
 
 /** The user's own public keys, and those of colleagues. An age file does not name its recipients, so they are listed. */
 async function recipientsOf(file: string): Promise<readonly string[]> {
@@ -131,6 +133,15 @@ async function recipientsOf(file: string): Promise<readonly string[]> {
         next: 'Write one key on each line; it begins with age1.',
       })
   return [...new Set([...(await ownRecipients()), ...listed.filter(isEntry)])]
+}
+
+/** Adds the user's own keys to the list, or the next colleague who saves the file would shut them out. */
+async function listRecipients(file: string, recipients: readonly string[]): Promise<void> {
+  const list = recipientsFile(file)
+  if (!existsSync(list)) return
+  const text = await readFile(list, 'utf8')
+  const missing = recipients.filter(key => !text.split('\n').some(line => line.trim() === key))
+  if (missing.length > 0) await appendFile(list, `${/[^\n]$/.test(text) ? '\n' : ''}${missing.join('\n')}\n`)
 }
 
 const isEntry = (line: string): boolean => line !== '' && !line.startsWith('#')
