@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RoleEntry } from '../inventory/lab.ts'
 import { foldNames } from '../report/text.ts'
-import { askRoles, joinTwins, rehearseRole } from './ask-roles.ts'
+import { askRoles, joinTwins, rehearseRole, type Wanted } from './ask-roles.ts'
 import { hidesHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import type { AnyRole } from './role.ts'
@@ -18,8 +18,8 @@ export interface Assignment extends Omit<RoleEntry, 'role'> {
   readonly isSkipped?: boolean
 }
 
-/** Within a play, each host gets all its roles at once, so that one round trip probes them. */
-export const playAssigned = (title: string, assignments: readonly Assignment[]): Step => ({
+/** Within a play, each host gets all its roles at once, so that one round trip probes them. `all` has every stage. */
+export const playAssigned = (title: string, assignments: readonly Assignment[], all = assignments): Step => ({
   title,
   roles: assignments.map(({ role }) => role),
   groups: ['all'],
@@ -35,7 +35,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[]):
     run.unlessDone.push(() => describeUnstarted(run, remaining))
     for (const play of plays) {
       remaining.shift()
-      await performPlay(run, play, remaining)
+      await performPlay(run, play, remaining, all)
     }
   },
 })
@@ -89,7 +89,12 @@ const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assign
 const namesOf = (entries: readonly Assignment[]): string =>
   [...new Set(entries.map(({ role }) => role.name))].join(', ')
 
-async function performPlay(run: Run, { title, entries }: Play, later: readonly Play[]): Promise<void> {
+async function performPlay(
+  run: Run,
+  { title, entries }: Play,
+  later: readonly Play[],
+  all: readonly Assignment[],
+): Promise<void> {
   const rolesOf = rolesByHost(run, entries)
   if (rolesOf.size === 0) return
   const laterRolesOf = rolesByHost(
@@ -102,8 +107,24 @@ async function performPlay(run: Run, { title, entries }: Play, later: readonly P
       const wanted = await askRoles(run, host, rolesOf.get(host) ?? [])
       // Two plays that disagree about a resource would undo each other in every run.
       if (laterRolesOf.has(host)) joinTwins([...wanted, ...(await askRoles(run, host, laterRolesOf.get(host) ?? []))])
-      return wanted
+      return joinAcrossPlays(run, host, wanted, all)
     }),
+  )
+}
+
+/** A firewall with the rules of one play alone would close the ports of the others, also of those that are skipped. */
+async function joinAcrossPlays(
+  run: Run,
+  host: string,
+  wanted: readonly Wanted[],
+  all: readonly Assignment[],
+): Promise<readonly Wanted[]> {
+  const isShared = ({ resource }: Wanted): boolean => resource.joinsAcrossPlays === true && !resource.attempt
+  if (!wanted.some(isShared)) return wanted
+  const ofAll = await askRoles(run, host, rolesByHost(run, all).get(host) ?? [])
+  const first = wanted.findIndex(isShared)
+  return wanted.flatMap((one, index) =>
+    index === first ? joinTwins(ofAll.filter(isShared)) : isShared(one) ? [] : [one],
   )
 }
 

@@ -77,6 +77,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
   unsure?(is: Present<S> | Absent, will: WillChange): string | undefined
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined
+  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
+  readonly joinsAcrossPlays?: true
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(is: Present<S> | Absent): readonly AnyResource[]
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */

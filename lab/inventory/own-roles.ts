@@ -51,7 +51,7 @@ export async function loadOwnRoles(
       const assigned = stages.flatMap(stage => loaded.value.filter(entry => entry.stage === stage))
       if (assigned.length === 0) return []
       const isFirstStep = lab.provider === 'static' && !hasCluster(lab)
-      return [...(isFirstStep ? [] : [rehearse(assigned)]), playAssigned(title, assigned)]
+      return [...(isFirstStep ? [] : [rehearse(assigned)]), playAssigned(title, assigned, loaded.value)]
     },
   }
 }
