@@ -121,7 +121,7 @@ describe('--kubeconfig', () => {
       expect(text).toContain('self-reported')
       expect(text).not.toMatch(/<script|<i>|<b>Ana/)
     }
-    expect((await grade('--collect', folder)).stdout).toMatch(/"<b>Ana","r.json",".*",,0,2.5,0.5,0,\r\n$/)
+    expect((await grade('--collect', folder)).stdout).toMatch(/"<b>Ana","r.json",".*",,"context \w+",0,2.5,0.5,0,\r\n$/)
   })
 
   test('an API that does not answer, or refuses the user, is not graded', async () => {
@@ -187,12 +187,12 @@ describe('--collect', () => {
     write('in/e.json', resultOf('Zubin', 'passed', { name: 'blog', sha256: 'other' }))
     const { exit, stdout, stderr } = await grade('--collect', at('in'))
     expect(stdout.replaceAll(`"${time}"`, 'TIME').split('\r\n')).toEqual([
-      '\uFEFF"student","file","time","note","self-reported points","possible","not graded","web","disk"',
-      `"'=1+1","c.json",TIME,,,2.5,2.5,,`,
-      '"Muñoz, ""Ana""","a/result.json",TIME,"2 results of this student",2,2.5,0.5,2,',
-      '"muñoz, ""ana""","b/result.json",TIME,"2 results of this student",0,2.5,0.5,0,',
-      '"Zoe","d.json",TIME,"another version of the rubric shop",,,,,',
-      '"Zubin","e.json",TIME,"another rubric: blog",,,,,',
+      '\uFEFF"student","file","time","note","lab","self-reported points","possible","not graded","web","disk"',
+      `"'=1+1","c.json",TIME,,,,2.5,2.5,,`,
+      '"Muñoz, ""Ana""","a/result.json",TIME,"2 results of this student",,2,2.5,0.5,2,',
+      '"muñoz, ""ana""","b/result.json",TIME,"2 results of this student",,0,2.5,0.5,0,',
+      '"Zoe","d.json",TIME,"another version of the rubric shop",,,,,,',
+      '"Zubin","e.json",TIME,"another rubric: blog",,,,,,',
       '',
     ])
     expect([exit, stderr]).toEqual([
@@ -223,6 +223,14 @@ describe('--collect', () => {
       '1 self-reported result; 5 files left out',
       '',
     ])
+  })
+
+  test('names a submission without a result, but not the project beside one', async () => {
+    write('in/ana/result.json', resultOf('Ana'))
+    write('in/ana/shop/package.json', {})
+    write('in/bo/result.html', '')
+    const { exit, stderr } = await grade('--collect', at('in'))
+    expect([exit, stderr]).toEqual([3, '  bo: there is no result as JSON\n1 self-reported result; 1 file left out\n'])
   })
 
   test('joins 300 results, also a second time, and keeps the CSV if there are none', async () => {

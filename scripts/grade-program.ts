@@ -106,7 +106,9 @@ async function grade(
   }
   const result = await results.createResult(rubric, graded, values.student)
   stdout.write(results.formatResult(result, stdout))
-  const files = await results.writeResultFiles(values, result)
+  // After `stop`, the same command must not replace the result to hand in.
+  const keepsFiles = result.checks.every(({ outcome }) => outcome === 'not-graded')
+  const files = await results.writeResultFiles(values, result, { keepsFiles })
   if (files.length > 0) stdout.write(`Result: ${files.join(', ')}\n`)
   if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
   return results.exitOfResult(result)

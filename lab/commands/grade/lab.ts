@@ -1,4 +1,5 @@
 // Grades a lab: asks what may be done on it, then makes the checks of all four forms.
+import { basename } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import { limitTo } from '../../../engine/inventory/groups.ts'
 import { CheckFailed, expect, runCheck } from '../../../engine/play/checks.ts'
@@ -48,7 +49,7 @@ export function gradeLab(rubric: Rubric, disturb: boolean, report: (graded: Grad
           ? withChecks(run, { disturb: true, ids }, checks => lab.markWith(checks))
           : lab.markWith({ harmless: [], disruptive: [] }))
         if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
-        report({ target: `lab ${run.lab.name}`, marks })
+        report({ target: `lab ${run.lab.name} (${basename(run.lab.file)})`, marks })
       },
     }),
   ]
@@ -178,7 +179,7 @@ class GradedLab implements Target {
     const { connection } = await this.#run.session(host)
     try {
       const options = { timeoutSeconds: timeout, maxOutputBytes: 1e6, signal: this.#run.signal }
-      const { code, signal, stdout } = await connection.exec(`${exportKubeconfig}\n${script}`, options)
+      const { code, signal, stdout } = await connection.exec(`${exportKubeconfig}\nset -e\n${script}`, options)
       // A command may print a Secret.
       return compare(
         { status: code ?? signal, output: `${stdout}`.trim() },

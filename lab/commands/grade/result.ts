@@ -1,4 +1,5 @@
 // The result of grading: as a table for the terminal, and as the files that a student hands in.
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { type ExitCode, exitCode, fileUnwritable, usageError } from '../../../engine/errors.ts'
@@ -100,9 +101,13 @@ export async function refuseResultFiles(files: ResultFiles): Promise<void> {
   for (const { file, begins } of list) await refuseUnwritable(file, begins)
 }
 
-/** Returns the paths that were written. */
-export async function writeResultFiles(files: ResultFiles, result: Result): Promise<readonly string[]> {
-  const list = listFiles(files)
+/** Returns the paths that were written. With `keepsFiles`, those that exist are left alone. */
+export async function writeResultFiles(
+  files: ResultFiles,
+  result: Result,
+  { keepsFiles = false } = {},
+): Promise<readonly string[]> {
+  const list = listFiles(files).filter(({ file }) => !keepsFiles || !existsSync(file))
   for (const { file, write } of list)
     await write(file, result).catch(error => Promise.reject(fileUnwritable(file, error)))
   return list.map(({ file }) => file)
