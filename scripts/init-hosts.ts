@@ -23,14 +23,14 @@ export function sizeWorkers(inventory: Document, objects: readonly AnyObject[]):
 export const isCompact = (hosts: readonly string[]): boolean =>
   hosts.includes('cp') && hosts.every(host => /^(cp|worker\d+)$/.test(host))
 
-/** Turns local.yaml or docker.yaml into a compact lab with these hosts. Its `cp` is that of single.yaml. */
+/** Turns local.yaml into a compact lab with these hosts. Its `cp` is that of single.yaml. */
 export function makeCompact(inventory: Document, names: readonly string[]): void {
-  const { cp, worker1: worker } = inventory.toJS().hosts
+  const { worker1: worker } = inventory.toJS().hosts
   const groups = ['control-plane', 'workers', 'storage', 'registry']
   const hosts = inventory.get('hosts')
   if (!isMap(hosts) || !isMap(inventory.contents)) throw new Error('the shipped inventory has no hosts')
   hosts.items = names.map(name => {
-    const host = name === 'cp' ? { groups, memory: '4G', ...(cp.cpus && { cpus: 2 }) } : worker
+    const host = name === 'cp' ? { groups, memory: '4G', cpus: 2 } : worker
     return inventory.createPair(name, inventory.createNode(host, { flow: true }))
   })
   const next = Math.max(0, ...names.map(name => Number(name.replace(/\D/g, '')))) + 1

@@ -46,7 +46,7 @@ export function initProgram(args: readonly string[]): Promise<number> {
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
         .choices(shipped)
-        .default(usual, 'as few hosts as the app needs; local as root on x86-64 Linux, else docker'),
+        .default(usual, 'as root on x86-64 Linux, as few local hosts as the app needs; else docker'),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
@@ -68,7 +68,8 @@ export function initProgram(args: readonly string[]): Promise<number> {
     const inventory = readShipped(from, dirname(resolve(out)))
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
     const kept = earlier.find(({ provider }) => provider === inventory.get('provider'))
-    const mayShrink = !kept && program.getOptionValueSource('from') === 'default'
+    // Docker cannot always end a container that has both the NFS server and a client of it.
+    const mayShrink = !kept && from === 'local' && program.getOptionValueSource('from') === 'default'
     const compact = mayShrink ? findCompactLab(inventory, objects) : findCompactHosts(kept, from)
     if (compact) makeCompact(inventory, compact)
     const size = compact ? '' : sizeWorkers(inventory, objects)
@@ -122,7 +123,7 @@ function readShipped(name: string, folder: string): Document {
 
 /** The hosts of a compact lab that exists. With those of `--from local`, its storage and registry would move. */
 function findCompactHosts(lab: StoredLab | undefined, from: string): readonly string[] | undefined {
-  if (!lab || !['local', 'docker'].includes(from)) return undefined
+  if (!lab || from !== 'local') return undefined
   const hosts = listHostFolders(stateFolder(lab.key)).map(folder => basename(folder))
   return isCompact(hosts) ? hosts.toSorted() : undefined
 }
