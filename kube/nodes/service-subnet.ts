@@ -1,4 +1,6 @@
 // The range of a cluster's Service addresses. It is chosen when the cluster is founded, and cannot change.
+import { isIPv4 } from 'node:net'
+import { usageError } from '../../engine/errors.ts'
 import { defineFact } from '../../engine/play/fact.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
@@ -27,8 +29,21 @@ export function pinnedServiceSubnet({ lab }: Pick<RoleView, 'lab'>): Cidr | unde
 }
 
 /** Without the step `surveyControlPlane`, only the inventory can name another range than the default. */
-export const serviceSubnetOf = (view: Pick<RoleView, 'lab'>): Cidr =>
-  view.lab.fact(serviceSubnetFact).value ?? pinnedServiceSubnet(view) ?? defaultServiceSubnet
+export function serviceSubnetOf({ lab }: Pick<RoleView, 'lab'>): Cidr {
+  const known = lab.fact(serviceSubnetFact).value ?? pinnedServiceSubnet({ lab })
+  if (known) return known
+  const inside = lab.hostsOf('all').find(host => {
+    const address = lab.addressOf(host).value ?? ''
+    return isIPv4(address) && overlaps(address, defaultServiceSubnet)
+  })
+  if (inside === undefined) return defaultServiceSubnet
+  throw usageError({
+    code: 'network-overlap',
+    message: `The default Service range ${defaultServiceSubnet} contains ${inside}`,
+    cause: 'This playbook does not read which range the cluster has.',
+    next: 'Name the range in vars: { service-network: { subnet } }, or begin the playbook with phases.surveyLab().',
+  })
+}
 
 const candidates: readonly Cidr[] = [defaultServiceSubnet, '10.245.0.0/16', '172.28.0.0/16', '192.168.128.0/18']
 

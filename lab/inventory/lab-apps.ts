@@ -16,7 +16,6 @@ import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { lint } from '../../kube/manifest/lint/lint.ts'
 import { failedReading, type Note } from '../../kube/manifest/read/reading.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
-import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { keyFor, systemImages } from '../../kube/systems/images.ts'
 import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/system.ts'
@@ -27,6 +26,7 @@ import { refuseFiles, reportFindings } from './lab-findings.ts'
 import { type AppImageUse, describeOrigins, listImageUses } from './lab-images.ts'
 import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
+import { expectedServiceSubnet } from './network-needs.ts'
 import * as roles from './roles.ts'
 
 /** Apps share their names with systems, with the keys under `vars:`, and with the values of templates. */
@@ -126,7 +126,7 @@ function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): rea
     kubernetesVersion,
     nodes: planNodes(lab.hosts),
     apps: Object.keys(lab.apps ?? {}),
-    serviceSubnet: serviceSubnetOf(inventoryView(lab, '')),
+    serviceSubnet: expectedServiceSubnet(lab),
     buildOf: buildsOf(apps),
     outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
   })

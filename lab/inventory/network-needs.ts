@@ -6,7 +6,7 @@ import { givenVars, inventoryView } from '../../engine/play/role.ts'
 import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
-import { pinnedServiceSubnet, serviceNetworkVars } from '../../kube/nodes/service-subnet.ts'
+import { chooseServiceSubnet, pinnedServiceSubnet, serviceNetworkVars } from '../../kube/nodes/service-subnet.ts'
 
 export function networkNeeds(lab: LabHosts, refuse: RefuseHost): void {
   refuseHostsIn(lab, refuse, 'pods', podSubnet)
@@ -46,6 +46,17 @@ export function providerNetworks({ provider, settings }: LabHosts): ReadonlyMap<
       const network = settings[field]
       return typeof network === 'string' && /^[\d.]+\/\d+$/.test(network) ? [[field, network] as const] : []
     }),
+  )
+}
+
+/** The range that a new lab would get, as far as its inventory shows. */
+export function expectedServiceSubnet(lab: LabHosts): Cidr {
+  const addresses = lab.hosts.flatMap(({ size }) =>
+    [size.address, size.internal].map(String).filter(one => isIPv4(one)),
+  )
+  return (
+    pinnedServiceSubnet(inventoryView(lab, '')) ??
+    chooseServiceSubnet([...providerNetworks(lab).values(), ...addresses])
   )
 }
 

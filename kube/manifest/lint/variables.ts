@@ -1,7 +1,9 @@
 /** Variables of containers and builds whose values cannot work. No finding quotes more of a value than its host. */
+
 import { isIPv4 } from 'node:net'
 import { overlaps } from '../../../engine/state/subnet.ts'
 import { completeName } from '../../images/dockerfile.ts'
+import { apiServiceAddress, dnsServiceAddress } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
 import { containerFields, type Field, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../references.ts'
@@ -145,18 +147,20 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
         next: "Write a Service's name if pods use it, or else the address that `up` prints.",
         isFatal: isDataStore,
       }
-    // kubeadm gives the first and the tenth address to the API server and to DNS.
-    if (!isInServiceRange(host, scope) || /^10\.96\.0\.10?$/.test(host)) continue
+    const api = apiServiceAddress(scope.serviceSubnet)
+    if (!isInServiceRange(host, scope) || [api, dnsServiceAddress(scope.serviceSubnet)].includes(host)) continue
     if (catalog.ofKind('Service').some(({ object }) => fieldAt(object, ['spec', 'clusterIP']) === host)) continue
     yield {
       ...finding,
       message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service asks for that address`,
       next: `Write the Service's name. For a machine outside the lab: \`vars: { service-network: { except: [${host}] } }\``,
       isFatal: true,
+      // The address of the Service `kubernetes` shows whether the cluster has got another range.
       isResolved: async reader =>
-        (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(
-          ({ spec }) => fieldAt(spec, ['clusterIP']) === host,
-        ),
+        (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(({ metadata: { namespace, name }, spec }) => {
+          const address = fieldAt(spec, ['clusterIP'])
+          return address === host || (`${namespace}/${name}` === 'default/kubernetes' && address !== api)
+        }),
     }
   }
 }
