@@ -96,8 +96,8 @@ async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() =>
   if (found) return async () => found
   const { code, stdout, stderr } = await askTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
-  if (code === 0 && !isTooOld) return async () => ({})
   if (supply && (await supply.canFetch())) return supply.fetch
+  if (code === 0 && !isTooOld) return async () => ({})
   throw new AndamioError({
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,
