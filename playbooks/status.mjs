@@ -13,4 +13,6 @@ const about = {
   patienceSeconds: 3,
 }
 
-await playbook('status', about, (words, options) => [words.status(() => labPlays(words, options))])
+await playbook('status', about, (words, options) => [
+  words.status(() => labPlays({ ...words, ...words.internal.deferLoadErrors(words.ownRoles) }, options)),
+])

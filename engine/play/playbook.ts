@@ -8,14 +8,14 @@ import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactAsItIs } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
-import { hosts, sharedTarget } from './hosts.ts'
+import { sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { type Holder, holderOf, holderWords, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
 import { refuseLeftOut, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
-import { recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
+import { type Build, recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
 import { Watchdog } from './watchdog.ts'
 
 interface Playbook {
@@ -23,8 +23,8 @@ interface Playbook {
   readonly steps: readonly Step[]
   /** Takes the lab's lock, because the playbook changes things. Check mode never takes it. */
   readonly exclusive: boolean
-  /** It needs its hosts running, so the run ends when one dies. Other playbooks stop hosts on purpose. */
-  readonly buildsLab?: boolean
+  /** Set if it builds the lab: the run then ends when a host dies. Other playbooks stop hosts on purpose. */
+  readonly build?: Build | undefined
   /**
    * For a playbook that only reads. `drift`: unknown state counts as a difference, too. `findings`: changes that would
    * be made do not count.
@@ -191,14 +191,14 @@ class Execution {
   }
 
   async performSteps(run: Run, located: LocatedLab): Promise<ExitCode> {
-    const { steps, tells, buildsLab } = this.#playbook
+    const { steps, tells, build } = this.#playbook
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
     // A playbook with findings reports this as one of them.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
     await run.find()
     refuseLeftOut(run, steps)
     if (this.#locks) await located.claim?.(run.provider)
-    if (this.#locks && buildsLab) void this.#endIfHostDies(run)
+    if (this.#locks && build) void this.#endIfHostDies(run)
     for (const step of steps.filter(step => !this.#questions.includes(step) && !step.offline)) {
       if (this.isInterrupted) throw new RunStopped(exitCode.interrupted)
       await step.perform(run)
@@ -206,7 +206,7 @@ class Execution {
     const exit = this.isInterrupted ? exitCode.interrupted : verdict(run, this.#playbook)
     if (!this.#locks || exit !== exitCode.done) return exit
     located.succeeded?.()
-    if (buildsLab) recordFinishedRun(run.stateFolder, this.#context.command, !run.isPartial && createsHosts(steps))
+    if (build) recordFinishedRun(run.stateFolder, { ...build, isWhole: build.isWhole && !run.isPartial })
     return exit
   }
 
@@ -231,8 +231,8 @@ class Execution {
     this.#underWay.on(stamped)
     this.#watchdog.on(stamped)
     this.#hasBegun ||= begins(stamped)
-    if (isChange(stamped) && this.#lock && this.#playbook.buildsLab && this.#run)
-      recordUnfinishedRun(this.#run.stateFolder, this.#context.command)
+    if (isChange(stamped) && this.#lock && this.#playbook.build && this.#run)
+      recordUnfinishedRun(this.#run.stateFolder, this.#playbook.build)
     for (const reporter of this.#context.reporters) reporter.on(stamped)
     this.#hasEnded = event.type === 'run.end'
   }
@@ -307,9 +307,6 @@ class Execution {
     })
   }
 }
-
-export const createsHosts = (steps: readonly Step[]): boolean =>
-  steps.some(({ plays }) => plays?.includes(hosts().title))
 
 function memoize<T>(make: (key: string) => T): (key: string) => T {
   const made = new Map<string, T>()

@@ -27,6 +27,15 @@ interface Options {
   readonly writes?: boolean | undefined
 }
 
+/** For `status`: the objects that could be read, whatever mistakes the others have. */
+export const declaredObjects = (catalog: Catalog): readonly AnyResource[] =>
+  catalog.objects.map(declared => resourceOf(declared, catalog))
+
+const resourceOf = (declared: Declared, catalog: Catalog, writes?: boolean): AnyResource => ({
+  ...manifest(declared, catalog, writes),
+  health: objectHealth(declared),
+})
+
 /** The resources that apply the objects, wait for them and prune, in order. Throws if there are mistakes. */
 export function applied(catalog: Catalog, { readySeconds, only, prune, writes }: Options = {}): readonly AnyResource[] {
   refuseMistakes(catalog.mistakes)
@@ -40,9 +49,7 @@ export function applied(catalog: Catalog, { readySeconds, only, prune, writes }:
   const unblock = (on: ClusterWriter) => rebindVolumes(on, catalog)
   const resources = orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
     if ('apply' in step)
-      return included.has(step.apply)
-        ? [{ ...manifest(step.apply, catalog, writes), batch: step.batch, health: objectHealth(step.apply) }]
-        : []
+      return included.has(step.apply) ? [{ ...resourceOf(step.apply, catalog, writes), batch: step.batch }] : []
     const { name, bundle, objects } = step.wait
     const awaited = objects.filter(declared => isSelected(declared) && isAwaited(declared.object))
     if (awaited.length === 0 || readySeconds === undefined) return []

@@ -98,14 +98,14 @@ test('up names a vanished host whose private key is not kept here, as on EC2', a
   expect((await machine.up(machine.lab('local'))).warnings).toEqual([expect.stringContaining('empty disks')])
 })
 
-test('an up that has changed the lab stays on record until one succeeds', async () => {
+test('a failed run stays on record until a whole up succeeds, and no restore is advised again', async () => {
   const machine = new TestMachine()
   const lab = machine.lab('local')
   const fail = stepOf(() => Promise.reject(new Error('the lid was closed')))
-  const { folder } = await machine.run('up', lab, [hosts(), fail])
-  expect(readUnfinishedRun(folder)).toBe('up')
+  const { folder } = await machine.run('restore', lab, [hosts(), fail], { command: 'restore monday --yes' })
+  expect(readUnfinishedRun(folder)?.advice).toMatch(/up(\.mjs)?$/)
   await machine.run('up', lab, [], { command: 'up --app shop' })
-  expect(readUnfinishedRun(folder)).toBe('up')
+  expect(readUnfinishedRun(folder)?.advice).toMatch(/up(\.mjs)?$/)
   await machine.up(lab, { command: 'up --yes' })
   expect(readUnfinishedRun(folder)).toBeUndefined()
 })

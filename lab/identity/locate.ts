@@ -1,6 +1,9 @@
 // Tells a run which lab it is for, and keeps that lab's record.
-import { createsHosts, type LabSearch, type LocatedLab } from '../../engine/play/playbook.ts'
+import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
+import { hosts } from '../../engine/play/hosts.ts'
+import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
+import type { Build } from '../../engine/play/unfinished-run.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
 
@@ -25,6 +28,26 @@ export const purposeOf = (playbook: string, steps: readonly Step[]): Pick<Purpos
   buildsLab: playbook === 'up' || createsHosts(steps),
   removesLab: playbook === 'down',
 })
+
+const createsHosts = (steps: readonly Step[]): boolean => steps.some(({ plays }) => plays?.includes(hosts().title))
+
+interface Call {
+  readonly playbook: string
+  readonly steps: readonly Step[]
+  readonly command: string
+  readonly asked: Asked
+  readonly skipsRoles: boolean
+}
+
+/** A restore that has got past its own marker has put back all data. Repeating it would replace newer data. */
+export const buildOf = ({ playbook, steps, command, asked, skipsRoles }: Call): Build | undefined =>
+  purposeOf(playbook, steps).buildsLab
+    ? {
+        advice: commandFor({ asked }, playbook === 'restore' ? 'up' : playbook),
+        command,
+        isWhole: createsHosts(steps) && !skipsRoles,
+      }
+    : undefined
 
 export async function locateLab(search: LabSearch, purpose: Purpose): Promise<LocatedLab> {
   const { lab, emit, signal, locks, needsLab, providerAt } = search

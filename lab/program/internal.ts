@@ -2,4 +2,5 @@
 
 export { sshConfig } from '../commands/ssh-config/ssh-config.ts'
 export { askToStopNodes } from '../steps/pod-data.ts'
+export { deferLoadErrors } from './loaded-roles.ts'
 export { restorePhases } from './phases.ts'

@@ -44,7 +44,7 @@ import { platformFact } from '../../roles/images/platform.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
-import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
+import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
@@ -181,6 +181,7 @@ export async function runPlaybook(
   const silent = !acts || options.check || options.json
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
   const purpose = purposeOf(name, checked)
+  const build = buildOf({ playbook: name, steps: checked, command, asked, skipsRoles: skipped !== undefined })
   const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
   const leaseOn = (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
   const optional = ownRoles.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
@@ -189,7 +190,7 @@ export async function runPlaybook(
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: checked, exclusive: acts, tells: about.tells, buildsLab: purpose.buildsLab },
+      { name, steps: checked, exclusive: acts, tells: about.tells, build },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },

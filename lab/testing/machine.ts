@@ -29,7 +29,7 @@ import { labHere } from '../../providers/testing/lab-here.ts'
 import type { CallResult } from '../../providers/testing/stand-in.ts'
 import { vagrantProvider } from '../../providers/vagrant/provider.ts'
 import { VagrantStandIn } from '../../providers/vagrant/testing/stand-in.ts'
-import { locateLab, purposeOf, type Recover } from '../identity/locate.ts'
+import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
   title: 'Test',
@@ -98,7 +98,7 @@ export class TestMachine {
     })
     const { exit, events } = await performSteps([noteFolder, ...steps], {
       exclusive: true,
-      buildsLab: purpose.buildsLab,
+      build: buildOf({ playbook: name, steps, command: more.command ?? name, asked: {}, skipsRoles: false }),
       locate: search => locateLab(search, { ...purpose, yes, ignored: doubts, recover }),
       lab,
       options: { playbook: name, check, yes, pruneData },

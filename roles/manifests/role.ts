@@ -10,7 +10,7 @@ import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
 import { ownerOf } from '../../kube/manifest/ownership.ts'
-import { applied } from '../../kube/manifest/pipeline.ts'
+import { applied, declaredObjects } from '../../kube/manifest/pipeline.ts'
 import { mapNodePorts } from '../../kube/manifest/update.ts'
 import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
 import { imagesOfSystem } from '../../kube/systems/images.ts'
@@ -43,10 +43,11 @@ export const manifests = defineRole({
     platform: 'linux/amd64',
   },
   resources(vars, view): readonly AnyResource[] {
+    if (view.lab.fact(healthOnlyFact).value) return declaredObjects(labObjects(view))
     const only = selectedApp(view)
     const systems = systemsOf(view)
     const catalog = readCatalog(vars, view, system =>
-      (only === undefined || system === only) && !view.lab.fact(healthOnlyFact).value
+      only === undefined || system === only
         ? imagesOfSystem(systems, system, platformOf(view), context => referenceOf(view, context))
         : withoutImages,
     )

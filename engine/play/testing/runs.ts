@@ -1,10 +1,12 @@
 /** Runs for tests. A test names what matters to it; by default nothing is confirmed and no host can be reached. */
+
 import type { ExitCode } from '../../errors.ts'
 import type { Event } from '../../report/events.ts'
 import { type PlaybookContext, perform } from '../playbook.ts'
 import { Run } from '../run.ts'
 import type { RunOptions, RunParts } from '../run-parts.ts'
 import type { Step } from '../step.ts'
+import type { Build } from '../unfinished-run.ts'
 import { labOf, runningHere, strictProvider } from './lab.ts'
 
 type Overrides<Parts> = Partial<Omit<Parts, 'options'>> & { readonly options?: Partial<RunOptions> }
@@ -29,13 +31,13 @@ export function createRun({ options, ...parts }: Overrides<RunParts>): Run {
 /** Performs a whole playbook, by default on the running host `a`. With `exclusive`, it takes the lab's lock. */
 export async function performSteps(
   steps: readonly Step[],
-  overrides: Overrides<PlaybookContext> & { readonly exclusive?: boolean; readonly buildsLab?: boolean },
+  overrides: Overrides<PlaybookContext> & { readonly exclusive?: boolean; readonly build?: Build | undefined },
 ): Promise<{ readonly exit: ExitCode; readonly events: readonly Event[] }> {
-  const { exclusive = false, buildsLab = false, reporters = [], ...context } = overrides
+  const { exclusive = false, build, reporters = [], ...context } = overrides
   const options = { ...defaultOptions, ...overrides.options }
   const events: Event[] = []
   const exit = await perform(
-    { name: options.playbook, steps, exclusive, buildsLab },
+    { name: options.playbook, steps, exclusive, build },
     {
       lab: labOf(['a']),
       warnings: [],

@@ -314,11 +314,15 @@ function isStarting(pod: Pod, reason: string): boolean {
   )
 }
 
+/** The timestamp is the end of its grace period. A pod that hangs beyond it may keep its successor from starting. */
+export const isEnding = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
+  deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
+
 /** One for each workload. A pod that is only starting or ending has none. */
 function podCauses(lab: Lab, pods: readonly Pod[]): readonly Cause[] {
   const causes = pods.flatMap(pod => {
     const { ready, reason, container, restarts } = podStanding(pod)
-    if (ready || reason === 'Terminating' || isStarting(pod, reason)) return []
+    if (ready || isEnding(pod) || isStarting(pod, reason)) return []
     const { namespace, name } = pod.metadata
     const hasCrashed =
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))

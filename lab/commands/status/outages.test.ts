@@ -72,10 +72,12 @@ const exitOf = (lab: FakeLab, stateFolder = writeFolder()) =>
       error => error.exit ?? Promise.reject(error),
     )
 
-test('a pod that is ending is no fault', async () => {
+test('a pod that is ending is no fault, until it is overdue', async () => {
   const lab = new FakeLab()
   lab.edit('Pod', 'web-1', { metadata: { deletionTimestamp: new Date().toISOString() } })
   expect(await exitOf(lab)).toBe(0)
+  lab.edit('Pod', 'web-1', { metadata: { deletionTimestamp: new Date(Date.now() - 600_000).toISOString() } })
+  expect([await exitOf(lab), lab.text]).toEqual([70, expect.stringContaining('describe pod web-1')])
 })
 
 test('a claim that is being deleted is named while a backup can save its files', async () => {

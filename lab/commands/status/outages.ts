@@ -1,4 +1,5 @@
 // What must work is derived from the plays of `up`: each of their resources whose failure stops the lab has a `health`.
+
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { askRoles } from '../../../engine/play/ask-roles.ts'
 import type { AnyRole } from '../../../engine/play/role.ts'
@@ -8,6 +9,7 @@ import { failureOf } from '../../../engine/play/stop.ts'
 import { ask } from '../../../engine/resource/ask.ts'
 import type { Outage } from '../../../engine/resource/health.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
+import { defaultServiceSubnet, serviceSubnetFact } from '../../../kube/nodes/service-subnet.ts'
 import { packagesFact } from '../../../kube/source.ts'
 import { healthOnlyFact } from '../../../roles/manifests/role.ts'
 import type { Cause } from './causes.ts'
@@ -22,8 +24,10 @@ export interface Outages {
 
 /** Neither promise rejects. A mistake in a role or manifest is a warning, because the lab may work in spite of it. */
 export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
-  run.setFact(healthOnlyFact, true)
+  // No health depends on these, but roles ask for them.
+  run.setFact(serviceSubnetFact, defaultServiceSubnet)
   for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
+  run.setFact(healthOnlyFact, true)
   const steps = (async () => playsOfUp())()
   const rolesOf = async (target: string): Promise<readonly AnyRole[]> =>
     (await steps).flatMap(step => step.rolesOn?.(run, target) ?? [])

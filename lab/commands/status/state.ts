@@ -11,7 +11,15 @@ import { podStanding, readiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { newestBackup } from '../backup/history.ts'
-import { type Cause, type ClusterObjects, diskCauses, hostCauses, objectCauses, silentServers } from './causes.ts'
+import {
+  type Cause,
+  type ClusterObjects,
+  diskCauses,
+  hostCauses,
+  isEnding,
+  objectCauses,
+  silentServers,
+} from './causes.ts'
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
 import type { Outages } from './outages.ts'
 import { serviceCauses } from './services.ts'
@@ -105,7 +113,7 @@ const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
 
 /** A pod that is ending is no fault: its workload has another, or is gone too. */
 function podsUnready({ pods }: Seen): readonly string[] {
-  const unready = pods.filter(pod => !podStanding(pod).ready && !pod.metadata.deletionTimestamp).length
+  const unready = pods.filter(pod => !podStanding(pod).ready && !isEnding(pod)).length
   return unready === 0 ? [] : [`${unready} of ${counted(pods.length, 'pod')} not ready`]
 }
 

@@ -15,7 +15,7 @@ export function findUnfinishedRestore(run: Run): readonly Cause[] {
 }
 
 export function findUnfinishedRun(run: Run): readonly Cause[] {
-  const next = run.heldBy || existsSync(restoreMarker(run)) ? undefined : readUnfinishedRun(run.stateFolder)
+  const next = run.heldBy || existsSync(restoreMarker(run)) ? undefined : readUnfinishedRun(run.stateFolder)?.advice
   const text = 'A run that changed the lab has failed or was interrupted, so the lab may differ from its inventory'
   return next === undefined ? [] : [{ part: 'the last run', text, next, isWarning: true }]
 }

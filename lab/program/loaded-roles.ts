@@ -1,0 +1,21 @@
+import { defineRole } from '../../engine/play/role.ts'
+import { defineStep } from '../../engine/play/step.ts'
+import type { OwnRoles } from '../inventory/own-roles.ts'
+import { type Phases, upPhases } from './phases.ts'
+
+/** Words for `status`, in which a user's role that cannot be loaded fails by itself, and hides no other role. */
+export function deferLoadErrors(given: OwnRoles): { readonly ownRoles: OwnRoles; readonly phases: Phases } {
+  const plays: OwnRoles['plays'] = (title, ...stages) => {
+    try {
+      return given.plays(title, ...stages)
+    } catch (error) {
+      const fail = (): never => {
+        throw error
+      }
+      const role = defineRole({ name: 'unloaded', summary: '', vars: {}, resources: fail })
+      return [defineStep({ title, rolesOn: () => [role], perform: fail })]
+    }
+  }
+  const ownRoles = { ...given, plays }
+  return { ownRoles, phases: upPhases(ownRoles) }
+}
