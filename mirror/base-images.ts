@@ -1,6 +1,6 @@
 import { chmod, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { debianItself, sourcesFor } from '../engine/provider/apt-sources.ts'
+import { defaultDebianArchives, sourcesFor } from '../engine/provider/apt-sources.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { quote } from '../engine/shell/quote.ts'
 import {
@@ -62,7 +62,7 @@ async function bootstrap(image: MadeImage, work: StepWork): Promise<void> {
   const { release } = image
   const archive = join(work.scratch, 'layer.tar')
   const official = join(work.scratch, 'debian.sources')
-  await writeFile(official, sourcesFor(debianItself, release))
+  await writeFile(official, sourcesFor(defaultDebianArchives, release))
   // Outside /etc/apt/sources.list.d, mmdebstrap's own source file would remain beside ours.
   const customize = [
     'rm -f "$1"/etc/apt/sources.list "$1"/etc/apt/sources.list.d/* "$1"/etc/apt/apt.conf.d/99mmdebstrap',

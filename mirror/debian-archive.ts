@@ -1,6 +1,6 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { debianItself, debianSite, debianSource } from './debian.ts'
+import { debianSite, debianSource, defaultDebianArchives } from './debian.ts'
 import type { StepWork } from './step.ts'
 
 type ArchiveWork = Pick<StepWork, 'scratch' | 'run' | 'progress' | 'signal'>
@@ -23,7 +23,9 @@ export interface DebianSuite {
  * change.
  */
 export async function openSuite(work: ArchiveWork, name: string, sites?: readonly string[]): Promise<DebianSuite> {
-  const [site = debianItself, ...others] = sites ?? [...new Set([await debianSite(work.run), debianItself])]
+  const [site = defaultDebianArchives, ...others] = sites ?? [
+    ...new Set([await debianSite(work.run), defaultDebianArchives]),
+  ]
   const folder = join(work.scratch, `apt-${name}`)
   const archives = join(folder, 'archives')
   for (const needed of ['lists/partial', 'archives/partial']) await mkdir(join(folder, needed), { recursive: true })

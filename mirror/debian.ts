@@ -4,7 +4,7 @@ import { AndamioError } from '../engine/errors.ts'
 /** Keys of Debian's own archive, from the package `debian-archive-keyring`. */
 const debianKeyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
 
-export const debianItself = 'http://deb.debian.org/debian'
+export const defaultDebianArchives = 'http://deb.debian.org/debian'
 
 /**
  * Debian archive to use: the one that this machine's apt uses, because it is near and reachable; Debian's own on a
@@ -15,7 +15,7 @@ export async function debianSite(run: (program: string, args: readonly string[])
     '\n',
   )
   const own = sites.find(line => line.startsWith('Debian ') && !line.includes('security'))
-  return own?.split(' ')[1] ?? debianItself
+  return own?.split(' ')[1] ?? defaultDebianArchives
 }
 
 /** One line for a sources.list. */

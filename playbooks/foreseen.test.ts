@@ -6,7 +6,7 @@ import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type Ended, inProcess } from '../lab/testing/in-process.ts'
-import { lackOfNetwork } from '../providers/local/network.ts'
+import { findNetworkBlocker } from '../providers/local/network.ts'
 
 suiteNeeds('linux')
 
@@ -76,8 +76,8 @@ describe('a subnet that this machine routes to', () => {
 
   it('is detected by the code that creates the network', async () => {
     const wish = { lab: 'foreseen', record: join(home, 'foreseen', 'network.json'), hosts: [] }
-    expect(await lackOfNetwork({ ...wish, subnet: '127.0.0.0/24' })).toMatchObject({ code: 'subnet-taken' })
-    expect(await lackOfNetwork(wish)).toBeUndefined()
+    expect(await findNetworkBlocker({ ...wish, subnet: '127.0.0.0/24' })).toMatchObject({ code: 'subnet-taken' })
+    expect(await findNetworkBlocker(wish)).toBeUndefined()
   })
 })
 

@@ -2,7 +2,7 @@ import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/err
 import { type Options, optionsOf } from '../engine/play/options.ts'
 import type { Read } from '../engine/play/read-arguments.mjs'
 import { readOptions } from '../engine/play/read-options.mjs'
-import { fileTrouble } from '../engine/play/stop.ts'
+import { toFileSystemError } from '../engine/play/stop.ts'
 import { watchOutput } from '../engine/process/output.mjs'
 import { failureText } from '../engine/report/failures.ts'
 import { refuseUnwritable, writeReport } from '../engine/report/file.ts'
@@ -62,7 +62,7 @@ export async function gradeProgram(
     if (rubric) return await grade(rubric, read, options, surroundings)
     throw usageError({ message: 'There is no rubric to grade', next: 'Name a YAML file, or file-manager.' })
   } catch (thrown) {
-    const error = fileTrouble(thrown) ?? thrown
+    const error = toFileSystemError(thrown) ?? thrown
     if (!(error instanceof AndamioError)) throw error
     stderr.write(failureText(error.failure, stderr, env))
     return error.exit

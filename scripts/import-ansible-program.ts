@@ -5,7 +5,7 @@ import { type AndamioError, exitCode, fileUnwritable, usageError } from '../engi
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { labName } from '../engine/inventory/names.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
-import { withManuals } from '../engine/report/manuals.mjs'
+import { resolveDocPaths } from '../engine/report/manuals.mjs'
 import { counted } from '../engine/report/text.ts'
 import { type Converted, convert } from './ansible/convert.ts'
 import type { AnsibleInventory } from './ansible/model.ts'
@@ -89,7 +89,7 @@ function report({ hosts, groups }: Converted, text: string, skipped: AnsibleInve
   })
   const how = known.length > 0 ? `try ${known.join(' ')}` : 'edit the file, or use --group FROM=TO'
   console.error(`No host is in ${missing.join(', ')}, which a cluster needs: ${how}.`)
-  console.error(withManuals('Without a cluster, the hosts need only your own `roles:` (docs/guides/roles.md).'))
+  console.error(resolveDocPaths('Without a cluster, the hosts need only your own `roles:` (docs/guides/roles.md).'))
 }
 
 function renamedBy(given: readonly string[], known: readonly string[]): ReadonlyMap<string, string> {

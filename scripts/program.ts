@@ -3,7 +3,7 @@ import { AndamioError, exitCode } from '../engine/errors.ts'
 import { helpFooter } from '../engine/play/help-footer.mjs'
 import { understood } from '../engine/play/options.ts'
 import { readArguments } from '../engine/play/read-arguments.mjs'
-import { fileTrouble } from '../engine/play/stop.ts'
+import { toFileSystemError } from '../engine/play/stop.ts'
 import { watchOutput } from '../engine/process/output.mjs'
 import { failureText } from '../engine/report/failures.ts'
 
@@ -27,7 +27,7 @@ export async function asProgram(
     understood(read, command.name())
     return await work()
   } catch (thrown) {
-    const error = fileTrouble(thrown) ?? thrown
+    const error = toFileSystemError(thrown) ?? thrown
     if (!(error instanceof AndamioError)) throw error
     process.stderr.write(failureText(error.failure, process.stderr, process.env))
     return error.exit

@@ -76,7 +76,7 @@ export interface SshEndpoint {
   /** Jump hosts, outermost first. */
   readonly jump: readonly SshEndpoint[]
   /** Lines of ssh_config files that set any of this, for messages. */
-  readonly saidIn?: readonly string[]
+  readonly configLocations?: readonly string[]
 }
 
 /** A directory to create if it is missing; its content is kept. */

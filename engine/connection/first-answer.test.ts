@@ -21,20 +21,20 @@ it('accepts only a banner as an answer', async () => {
 it('waits for a server that is not up yet', async () => {
   const port = await findFreePort()
   let tries = 0
-  const stillHope = async () => {
+  const throwIfHostFailed = async () => {
     tries += 1
     if (tries === 2) await startServer(socket => socket.end('SSH-2.0-x\r\n'), port)
   }
-  expect(await waitForSsh({ address: '127.0.0.1', port, limitSeconds: 10, stillHope })).toBe(true)
+  expect(await waitForSsh({ address: '127.0.0.1', port, limitSeconds: 10, throwIfHostFailed })).toBe(true)
   expect(tries).toBe(2)
 })
 
 it('stops waiting at an interrupt, during an attempt and between two', async () => {
   const interrupted = async (port: number, interrupt: AbortController) => {
-    const stillHope = vi.fn(async () => interrupt.abort())
-    const wait = { address: '127.0.0.1', port, limitSeconds: 60, stillHope, signal: interrupt.signal }
+    const throwIfHostFailed = vi.fn(async () => interrupt.abort())
+    const wait = { address: '127.0.0.1', port, limitSeconds: 60, throwIfHostFailed, signal: interrupt.signal }
     await expect(waitForSsh(wait)).rejects.toMatchObject({ name: 'AbortError' })
-    return stillHope.mock.calls.length
+    return throwIfHostFailed.mock.calls.length
   }
   const interrupt = new AbortController()
   expect(await interrupted(await startServer(() => interrupt.abort()), interrupt)).toBe(0)
@@ -44,7 +44,7 @@ it('stops waiting at an interrupt, during an attempt and between two', async () 
 it('gives up after its time limit, or as soon as the host has failed', async () => {
   const port = await startServer(socket => socket.destroy())
   const wait = { address: '127.0.0.1', port, limitSeconds: 0.3 }
-  expect(await waitForSsh({ ...wait, stillHope: async () => undefined })).toBe(false)
-  const stillHope = () => Promise.reject(new Error('it has ended'))
-  await expect(waitForSsh({ ...wait, limitSeconds: 60, stillHope })).rejects.toThrow('it has ended')
+  expect(await waitForSsh({ ...wait, throwIfHostFailed: async () => undefined })).toBe(false)
+  const throwIfHostFailed = () => Promise.reject(new Error('it has ended'))
+  await expect(waitForSsh({ ...wait, limitSeconds: 60, throwIfHostFailed })).rejects.toThrow('it has ended')
 })

@@ -24,17 +24,17 @@ export interface AnswerWait {
   readonly port: number
   readonly limitSeconds: number
   /** Called between tries; throws to give up early. */
-  stillHope(): Promise<void>
+  throwIfHostFailed(): Promise<void>
   readonly signal?: AbortSignal | undefined
 }
 
 /** Waits for the banner of an SSH server. Returns false after the time limit. */
 export async function waitForSsh(wait: AnswerWait): Promise<boolean> {
-  const { address, port, limitSeconds, stillHope, signal } = wait
+  const { address, port, limitSeconds, throwIfHostFailed, signal } = wait
   const deadline = performance.now() + limitSeconds * 1000
   while (performance.now() < deadline) {
     if (await unlessAborted(signal, sshAnswers(address, port, 2000), () => undefined)) return true
-    await stillHope()
+    await throwIfHostFailed()
     await pause(100)
   }
   return false

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type ProgramResult, startProgram } from '../process/run.ts'
 import type { Connection, ExecOptions, ExecResult } from './connection.ts'
 import { unreachable } from './failures.ts'
-import { asRoot, attend, limited, type Running, refuseWithoutSudo } from './running-command.ts'
+import { asRoot, limited, type Running, refuseWithoutSudo, superviseCommand } from './running-command.ts'
 
 interface LocalOptions {
   /** Prefix of every command: `['chroot', '/srv/root']`, or an `unshare` with a private root. */
@@ -41,7 +41,7 @@ class LocalConnection implements Connection {
     const running = this.#start(user.uid === 0 ? command : asRoot(limited(command, options.timeoutSeconds)))
     this.#running.add(running)
     try {
-      const result = await attend(running, options, { host: this.host, command })
+      const result = await superviseCommand(running, options, { host: this.host, command })
       if (user.uid !== 0) refuseWithoutSudo(result, this.host, user.username)
       this.#roundTrips++
       return result

@@ -6,7 +6,7 @@ import { useEmptyFolder } from '../testing/scratch.ts'
 import type { ExecResult } from './connection.ts'
 import { startHere } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
-import { attend, limited, type Running } from './running-command.ts'
+import { limited, type Running, superviseCommand } from './running-command.ts'
 
 suiteNeeds('linux')
 
@@ -23,7 +23,7 @@ const open = (): Running => {
 }
 const broken = (cause: string): Error => new Error(cause)
 const answer = (running: Running, timeoutSeconds = 20): Promise<ExecResult> =>
-  attend(running, { timeoutSeconds }, { host: 'here', command: 'it' })
+  superviseCommand(running, { timeoutSeconds }, { host: 'here', command: 'it' })
 const shell = (): RootShell => new RootShell(open(), broken)
 const run = (in_: RootShell, command: string, input?: string): Promise<ExecResult> =>
   answer(in_.start(limited(command, 10), input === undefined ? undefined : Buffer.from(input)))

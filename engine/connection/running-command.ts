@@ -21,7 +21,7 @@ export interface Running {
 const graceMilliseconds = 1000
 
 /** Feeds a command, reads its output up to the limit, and ends it on a timeout or an interrupt. */
-export async function attend(
+export async function superviseCommand(
   running: Running,
   options: ExecOptions,
   place: { readonly host: string; readonly command: string },

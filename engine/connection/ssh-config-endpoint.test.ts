@@ -57,7 +57,7 @@ it('uses the same values as ssh, and reports their lines', () => {
     otherKnownHosts: [`${home}/other`, ...systemKnownHosts],
     hostKeyAlias: 'one',
     jump: [],
-    saidIn: [2, 4, 10, 3, 5, 6, 8, 7, 9].map(line => `~/.ssh/config:${line}`),
+    configLocations: [2, 4, 10, 3, 5, 6, 8, 7, 9].map(line => `~/.ssh/config:${line}`),
   })
 })
 
@@ -81,7 +81,7 @@ it("tests `Match user` with the inventory's user, else with the default one", ()
 })
 
 it("uses ssh's own defaults otherwise", () => {
-  const { saidIn, ...rest } = login('', { host: 'w1' })
+  const { configLocations, ...rest } = login('', { host: 'w1' })
   const usual = { address: 'w1', port: 22, user: 'root', identityFiles: [], agent: true, jump: [] }
   const [knownHostsFile, second] = ['known_hosts', 'known_hosts2'].map(name => `${home}/.ssh/${name}`)
   expect(rest).toEqual({ ...usual, knownHostsFile, otherKnownHosts: [second, ...systemKnownHosts] })

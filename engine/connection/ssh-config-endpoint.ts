@@ -75,7 +75,7 @@ function resolve(asked: AskedLogin, way: Way): SshEndpoint {
       const keys = [...way.keys, ...(asked.identityFiles ?? [])]
       return resolve(through, { config: way.config, user: userInfo().username, keys, beyond })
     }),
-    ...(said.places.length > 0 ? { saidIn: said.places } : {}),
+    ...(said.places.length > 0 ? { configLocations: said.places } : {}),
   }
 }
 

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import { expect, it, test, vi } from 'vitest'
 import type { SshEndpoint } from './connection.ts'
-import { dialFailure, inTurnAt, sshSocket } from './ssh-dial.ts'
+import { dialFailure, sshSocket, throttleLogin } from './ssh-dial.ts'
 import { listen } from './testing/http.ts'
 
 test('at most ten concurrent logins at one sshd; those at others do not wait for them', async () => {
@@ -13,13 +13,13 @@ test('at most ten concurrent logins at one sshd; those at others do not wait for
   })
   const logins = ['192.0.2.1', '192.0.2.2'].flatMap(address =>
     Array.from({ length: 12 }, () =>
-      inTurnAt({ address, port: 22 }, async () => {
+      throttleLogin({ address, port: 22 }, async () => {
         begun.push(address)
         await released
       }),
     ),
   )
-  const other = inTurnAt({ address: '192.0.2.1', port: 2222 }, async () => 'another sshd')
+  const other = throttleLogin({ address: '192.0.2.1', port: 2222 }, async () => 'another sshd')
   expect(await other).toBe('another sshd')
   const begunAt = (address: string): number => begun.filter(each => each === address).length
   expect([begunAt('192.0.2.1'), begunAt('192.0.2.2')]).toEqual([10, 10])

@@ -54,7 +54,7 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
   const { ready, lockedFiles, notes } = await keys.logins(endpoint)
   if (ready.length > 0) {
     try {
-      return await inTurnAt(endpoint, () => logIn(host, endpoint, ready, options, via))
+      return await throttleLogin(endpoint, () => logIn(host, endpoint, ready, options, via))
     } catch (error) {
       if (lockedFiles().length === 0 || !(error instanceof LoginRefused))
         throw explainError(error, host, endpoint, notes)
@@ -68,7 +68,7 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
   })
   if (unlocked.length === 0) throw loginRefused(host, endpoint, { notes, locked: locked[0] })
   try {
-    return await inTurnAt(endpoint, () => logIn(host, endpoint, unlocked, options, via))
+    return await throttleLogin(endpoint, () => logIn(host, endpoint, unlocked, options, via))
   } catch (error) {
     throw explainError(error, host, endpoint, notes)
   }
@@ -164,7 +164,7 @@ const maxPendingLogins = 10
 const turns = new Map<string, LimitFunction>()
 
 /** Limits concurrent logins at the same sshd. Logins at different ones do not wait for each other. */
-export function inTurnAt<T>(sshd: { readonly address: string; readonly port: number }, logIn: () => Promise<T>) {
+export function throttleLogin<T>(sshd: { readonly address: string; readonly port: number }, logIn: () => Promise<T>) {
   const key = `${sshd.address} ${sshd.port}`
   const turn = turns.get(key) ?? pLimit(maxPendingLogins)
   turns.set(key, turn)
@@ -247,8 +247,8 @@ const nameIt =
   'Check its spelling. Names in the inventory are not in DNS: set an address, or a HostName ' + 'in ~/.ssh/config.'
 
 /** Includes the lines of ssh_config that were used. */
-function placeOf(host: string, { user, address, port, saidIn = [] }: SshEndpoint): string {
-  const lines = [...saidIn].sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
+function placeOf(host: string, { user, address, port, configLocations = [] }: SshEndpoint): string {
+  const lines = [...configLocations].sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
   const by = lines.length === 0 ? '' : `, by ${lines.join(', ')}`
   return `${host} (${user}@${address}:${port}${by})`
 }
@@ -277,7 +277,7 @@ function loginRefused(host: string, endpoint: SshEndpoint, { notes, shown, locke
 }
 
 /** Name of a jump host in messages. */
-export const onTheWay = (address: string, host: string): string => `${address} (on the way to ${host})`
+export const jumpHostLabel = (address: string, host: string): string => `${address} (on the way to ${host})`
 const isOnTheWay = (name: string): boolean => name.includes(' (on the way to ')
 
 function nextAfter(host: string, user: string, shown: number | undefined, locked: string | undefined): string {

@@ -6,9 +6,16 @@ import type { Secret } from '../shell/secret.ts'
 import type { Connection, ExecOptions, ExecResult, SshEndpoint } from './connection.ts'
 import { commandTimeout, unlessAborted, unreachable } from './failures.ts'
 import { RootShells, rootShellCommand } from './root-shell.ts'
-import { asRoot, attend, limited, type Running, refuseWithoutSudo, statusOfTimeout } from './running-command.ts'
+import {
+  asRoot,
+  limited,
+  type Running,
+  refuseWithoutSudo,
+  statusOfTimeout,
+  superviseCommand,
+} from './running-command.ts'
 import { isRefusedSession, type SshLink, startOn } from './ssh-channel.ts'
-import { type DialOptions, dial, onTheWay } from './ssh-dial.ts'
+import { type DialOptions, dial, jumpHostLabel } from './ssh-dial.ts'
 import { PasswordSudo } from './sudo.ts'
 
 export interface SshOptions extends DialOptions {
@@ -59,7 +66,7 @@ async function dialChain(host: string, endpoint: SshEndpoint, options: DialOptio
   try {
     for (const hop of hopsOf(endpoint)) {
       // Errors name the jump host, not the host behind it.
-      const name = hop === endpoint ? host : onTheWay(hop.address, host)
+      const name = hop === endpoint ? host : jumpHostLabel(hop.address, host)
       chain.push(await dial(name, hop, options, chain.at(-1)))
     }
     return chain
@@ -107,7 +114,7 @@ class SshConnection implements Connection {
       const { running, fed } = await this.#start(command, options)
       this.#underWay++
       try {
-        const result = await attend(running, fed, { host: this.host, command })
+        const result = await superviseCommand(running, fed, { host: this.host, command })
         if (this.#user !== 'root') refuseWithoutSudo(result, this.host, this.#user)
         this.#roundTrips++
         // The host's own time limit may end the command before the local one does.
@@ -167,6 +174,6 @@ class SshConnection implements Connection {
 
 interface Started {
   readonly running: Running
-  /** Options that remain for `attend`. */
+  /** Options that remain for `superviseCommand`. */
   readonly fed: ExecOptions
 }

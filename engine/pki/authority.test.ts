@@ -9,7 +9,7 @@ import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { existingAuthority, openAuthority } from './authority.ts'
-import { whyRenew } from './standing.ts'
+import { renewalReason } from './standing.ts'
 import { makeAuthority } from './x509.ts'
 
 suiteNeeds('openssl')
@@ -88,7 +88,7 @@ test('says why a certificate must be renewed', async () => {
   const pair = { key: key.reveal(), certificate }
   const later = (days: number) => new Date(Date.now() + days * 86_400_000)
   const why = (changes: object, days = 0) =>
-    whyRenew({ ...pair, ...changes }, authority.certificate, [...names, '::1'], later(days))
+    renewalReason({ ...pair, ...changes }, authority.certificate, [...names, '::1'], later(days))
   expect(why({})).toBeUndefined()
   expect(why({}, 263)).toBeUndefined()
   expect(why({}, 266)).toContain('it expires on')

@@ -3,7 +3,7 @@ import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { AndamioError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
-import { daysLeft, renewBeforeDays, whyRenew } from './standing.ts'
+import { daysLeft, renewalReason, renewBeforeDays } from './standing.ts'
 
 const authorityDays = 3650
 /** Browsers and Go accept longer ones, but a lab without an `up` for more than a year is probably forgotten. */
@@ -64,7 +64,7 @@ interface Pair {
 function authority(stateFolder: string, ca: Pair): Authority {
   const existingServer = async (name: string, names: readonly string[]): Promise<ServerCertificate | undefined> => {
     const pair = await read(stateFolder, name)
-    return pair && whyRenew(pair, ca.certificate, names) === undefined ? asServer(pair) : undefined
+    return pair && renewalReason(pair, ca.certificate, names) === undefined ? asServer(pair) : undefined
   }
   const server = async (
     name: string,

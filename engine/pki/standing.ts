@@ -8,7 +8,7 @@ export const renewBeforeDays = 30
  * Returns why a server's certificate must be renewed, or undefined if it is still good: signed by that CA, with exactly
  * these DNS names and addresses, matching the key, and not in the last third of its lifetime.
  */
-export function whyRenew(
+export function renewalReason(
   pair: { readonly key: string; readonly certificate: string },
   authority: string,
   names: readonly string[],

@@ -20,7 +20,7 @@ export interface Wanted {
  * request to a host also returns its facts. If a role needs a fact that is not known yet, the host is asked for its
  * facts first.
  */
-export async function askRoles(run: Run, target: string, roles: readonly AnyRole[]): Promise<readonly Wanted[]> {
+export async function evaluateRoles(run: Run, target: string, roles: readonly AnyRole[]): Promise<readonly Wanted[]> {
   const first = ask(run, target, roles)
   if (first.missed.length === 0) return first.wanted
   for (const host of new Set(first.missed.map(({ host }) => host)))
@@ -64,7 +64,7 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
  * Evaluates a role before any host is created, and throws (exit 64) for a mistake in it. An error after the role has
  * read a late value proves nothing, and is left to the play.
  */
-export function rehearseRole(run: Run, host: string, role: AnyRole): void {
+export function validateRole(run: Run, host: string, role: AnyRole): void {
   let hasReadLate = false
   const late = (what: string) =>
     new Late<never>(what, () => {
@@ -131,7 +131,7 @@ function placeholderFor(host: string, role: string): Wanted {
  * Merges identical declarations of a resource by several roles, e.g. a package or a folder. Throws if they differ: the
  * last one would win, and the next run would find the first one unmet.
  */
-export function joinTwins(wanted: readonly Wanted[]): readonly Wanted[] {
+export function mergeDuplicates(wanted: readonly Wanted[]): readonly Wanted[] {
   const joined = new Map<string | Wanted, Wanted>()
   for (const one of wanted) {
     const { kind, id, attempt, expand } = one.resource

@@ -1,5 +1,5 @@
 import { type AndamioError, usageError } from '../errors.ts'
-import { keptOf } from './forget-lab.ts'
+import { listStateFiles } from './forget-lab.ts'
 import { ask, isYes } from './prompt.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
@@ -24,7 +24,7 @@ export function confirmName(consequence: string): Step {
 /** Prints a notice if there is no lab. Throws `hosts-stay` if the provider cannot remove hosts. */
 export async function hasLabToRemove(run: Run): Promise<boolean> {
   if (run.provider.hostsStay) throw hostsStay(run.provider.name)
-  if (hasHosts(run) || (await keptOf(run)).length > 0) return true
+  if (hasHosts(run) || (await listStateFiles(run)).length > 0) return true
   run.emit({ type: 'notice', level: 'info', text: `There is no lab ${run.lab.name} on this machine.` })
   return false
 }

@@ -15,12 +15,12 @@ export function forgetLab({ hostsStay = false } = {}): Step {
     async perform(run: Run): Promise<void> {
       const remain = !hostsStay && hasHosts(run)
       if (run.options.check || run.isPartial || remain) return
-      const kept = await keptOf(run)
+      const kept = await listStateFiles(run)
       await Promise.all(kept.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
     },
   })
 }
 
 /** Lists the lab's files on this machine. */
-export const keptOf = async ({ stateFolder }: Pick<Run, 'stateFolder'>): Promise<readonly string[]> =>
+export const listStateFiles = async ({ stateFolder }: Pick<Run, 'stateFolder'>): Promise<readonly string[]> =>
   listContents(stateFolder)

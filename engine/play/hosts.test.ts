@@ -57,7 +57,7 @@ test('check mode reports predicted errors of the hosts beside its plan, and what
     const { events } = await performSteps([hosts()], { options: { check }, provider: async () => provider })
     return events
   }
-  const shown = await look({ leavesAsIs: async () => ['a is too small'] })
+  const shown = await look({ unappliedDifferences: async () => ['a is too small'] })
   expect(shown.at(-2)).toMatchObject({ type: 'notice', text: 'a is too small' })
   const mistaken = await look({ findBlockers: () => Promise.reject(usageError({ message: 'no such file' })) })
   expect(mistaken.at(-1)).toMatchObject({ type: 'run.end', exit: 64, failure: { message: 'no such file' } })

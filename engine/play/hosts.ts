@@ -28,7 +28,7 @@ export function hosts(): Step {
         // The plan holds on any machine, so this is only a reminder.
         run.remind(endsAtOnce(failure))
       }
-      for (const text of (await run.provider.leavesAsIs?.()) ?? []) run.remind(text)
+      for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
       const own = only(hosts, host => run.takesPart(host))
       await remindOfVanished(run, [...own.keys()])

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { identify, type ProcessIdentity } from '../process/identity.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { labsFolder, stateFolder } from './folders.ts'
-import { type Holder, lockLab, removeDead, rightTo } from './lab-lock.ts'
+import { type Holder, lockLab, removalLockPath, removeDead } from './lab-lock.ts'
 
 const folder = useEmptyFolder()
 
@@ -87,8 +87,8 @@ describe('a stale lock that another run is removing', () => {
   it('has one winner after several holders of the removal lock were killed in turn', async () => {
     for (let round = 0; round < 10; round++) {
       const [first, second, third] = [await leaveDeadLock(), await deadHolder(), await deadHolder()]
-      await leave(rightTo(lockPath, first), second)
-      await leave(rightTo(lockPath, first, second), third)
+      await leave(removalLockPath(lockPath, first), second)
+      await leave(removalLockPath(lockPath, first, second), third)
       const tries = await Promise.allSettled(Array.from({ length: 8 }, () => lockLab(folder, 'up')))
       expect(tries.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
       expect(await readdir(folder)).toEqual(['lock'])
@@ -98,7 +98,7 @@ describe('a stale lock that another run is removing', () => {
 
   it('is waited for while that run removes it, however long that takes', async () => {
     const [dead, remover] = [await leaveDeadLock(), await startHolder()]
-    const right = rightTo(lockPath, dead)
+    const right = removalLockPath(lockPath, dead)
     await leave(right, remover.holder)
     await utimes(right, 1, 1)
     let ended = false

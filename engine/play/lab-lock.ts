@@ -65,7 +65,7 @@ export async function refuseHeld(stateFolder: string): Promise<void> {
 }
 
 /** `up by root@here, process 4711, since 2026-01-01T12:00:00.000Z`. */
-export const holderWords = ({ process, playbook, who, since }: Holder): string =>
+export const describeHolder = ({ process, playbook, who, since }: Holder): string =>
   `${playbook} by ${who}, process ${process.pid}, since ${since}`
 
 /** Creates the folder too, and retries if an exiting run has just removed it. */
@@ -96,7 +96,7 @@ function locked(path: string, holder: Holder): AndamioError {
   return new AndamioError(
     {
       code: 'lab-locked',
-      message: `Another run holds this lab: ${holderWords(holder)}`,
+      message: `Another run holds this lab: ${describeHolder(holder)}`,
       place: path,
       cause: "Concurrent runs could undo each other's changes.",
       next: `Wait for it to end, or end process ${holder.process.pid}; that releases the lock.`,
@@ -139,7 +139,7 @@ async function tryLink(from: string, to: string): Promise<boolean> {
  * Path of the removal lock for the lock of a dead run. With several dead runs, the last ones died while holding the
  * removal lock of the one before.
  */
-export const rightTo = (path: string, ...dead: readonly Holder[]): string =>
+export const removalLockPath = (path: string, ...dead: readonly Holder[]): string =>
   `${path}.${createHash('sha256').update(JSON.stringify(dead)).digest('hex').slice(0, 32)}`
 
 /**
@@ -151,13 +151,13 @@ export const rightTo = (path: string, ...dead: readonly Holder[]): string =>
  */
 export async function removeDead(path: string, dead: Holder, mine: string): Promise<void> {
   const line = [dead]
-  const rights = [rightTo(path, dead)]
+  const rights = [removalLockPath(path, dead)]
   for (let right = rights[0] as string; !(await tryLink(mine, right)); right = rights.at(-1) as string) {
     const other = await readHolder(right)
     if (!other) return
     if (await isAlive(other.process)) return setTimeout(20)
     line.push(other)
-    rights.push(rightTo(path, ...line))
+    rights.push(removalLockPath(path, ...line))
   }
   let exists = true
   try {

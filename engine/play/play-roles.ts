@@ -4,7 +4,7 @@ import type { Change, Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
 import { convergeList, NotConverged } from '../resource/converge.ts'
 import { type Answer, type AnyResource, lossesOf, operator, type Ref, unknown } from '../resource/resource.ts'
-import { askRoles, joinTwins, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
+import { evaluateRoles, mergeDuplicates, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
 import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
 import type { Reading } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
@@ -21,7 +21,7 @@ export async function playRoles(
   isHost: boolean,
   roles: readonly AnyRole[],
 ): Promise<void> {
-  await playList(run, play, target, isHost, () => askRoles(run, target, roles))
+  await playList(run, play, target, isHost, () => evaluateRoles(run, target, roles))
 }
 
 /** Reads the state of the roles' resources on one target. */
@@ -33,7 +33,7 @@ export async function readRoles(
 ): Promise<Reading> {
   // Hosts are slowest, so their scripts go first: `askHost` sends them after one turn of the event loop.
   if (!isHost) await setImmediate().then(() => setImmediate())
-  const wanted = joinTwins(await askRoles(run, target, roles))
+  const wanted = mergeDuplicates(await evaluateRoles(run, target, roles))
   const resources = wanted.map(({ resource }) => resource)
   return { wanted, answers: await askSettled(run, target, resources, await sourcesOf(run, target, isHost)) }
 }
@@ -58,7 +58,7 @@ export async function playList(
   const naming = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
   try {
     const early = await run.ahead.take(play, target)
-    for (const { resource, role } of early?.wanted ?? joinTwins(await makeList())) roleOf.set(resource, role)
+    for (const { resource, role } of early?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     refuseUnseenChanges(list)
     const sources = await sourcesOf(run, target, isHost)
@@ -90,7 +90,7 @@ export async function playList(
           const { attempt } = parent
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: { ...(attempt && { attempt }), ...child } }))
-          const admitted = joinTwins(wanted).map(({ resource }) => resource)
+          const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
           for (const child of admitted) {
             roleOf.set(child, role)

@@ -6,11 +6,11 @@ import type { LabHosts } from '../inventory/lab.ts'
 import { peakMemory, startup } from '../process/startup.ts'
 import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
-import { redactAsItIs } from '../shell/redact.ts'
+import { redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
 import { sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
-import { type Holder, holderOf, holderWords, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
+import { describeHolder, type Holder, holderOf, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
 import { refuseLeftOut, type Step } from './step.ts'
@@ -323,7 +323,7 @@ const beingChanged = (holder: Holder): Parameters<Emit>[0] => {
   return {
     type: 'notice',
     level: 'warning',
-    text: `A run is changing this lab: ${holderWords(holder)}. This report may show a state between its changes.`,
+    text: `A run is changing this lab: ${describeHolder(holder)}. This report may show a state between its changes.`,
     data: { heldBy: { playbook, who, since, process: process.pid } },
   }
 }
@@ -384,8 +384,8 @@ export function redactEvent(event: Event): Event {
 }
 
 function redacted(value: unknown): unknown {
-  if (typeof value === 'string') return redactAsItIs(value)
+  if (typeof value === 'string') return redactKeepingControls(value)
   if (Array.isArray(value)) return value.map(redacted)
   if (value === null || typeof value !== 'object') return value
-  return Object.fromEntries(Object.entries(value).map(([key, part]) => [redactAsItIs(key), redacted(part)]))
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [redactKeepingControls(key), redacted(part)]))
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RoleEntry } from '../inventory/lab.ts'
 import { foldNames } from '../report/text.ts'
-import { askRoles, joinTwins, rehearseRole, type Wanted } from './ask-roles.ts'
+import { evaluateRoles, mergeDuplicates, validateRole, type Wanted } from './ask-roles.ts'
 import { hidesHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import type { AnyRole } from './role.ts'
@@ -47,7 +47,7 @@ export const rehearse = (assignments: readonly Assignment[]): Step =>
     offline: true,
     async perform(run: Run): Promise<void> {
       const selected = assignments.filter(entry => isSelected(run, entry))
-      for (const [host, roles] of rolesByHost(run, selected)) for (const role of roles) rehearseRole(run, host, role)
+      for (const [host, roles] of rolesByHost(run, selected)) for (const role of roles) validateRole(run, host, role)
     },
   })
 
@@ -104,9 +104,10 @@ async function performPlay(
   const batches = { serial: entries[0]?.serial, forks: run.options.forks }
   await playInBatches(run, title, [...rolesOf.keys()], batches, host =>
     playList(run, title, host, true, async () => {
-      const wanted = await askRoles(run, host, rolesOf.get(host) ?? [])
+      const wanted = await evaluateRoles(run, host, rolesOf.get(host) ?? [])
       // Two plays that disagree about a resource would undo each other in every run.
-      if (laterRolesOf.has(host)) joinTwins([...wanted, ...(await askRoles(run, host, laterRolesOf.get(host) ?? []))])
+      if (laterRolesOf.has(host))
+        mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
       return joinAcrossPlays(run, host, wanted, all)
     }),
   )
@@ -121,11 +122,12 @@ async function joinAcrossPlays(
 ): Promise<readonly Wanted[]> {
   const isShared = ({ resource }: Wanted): boolean => resource.joinsAcrossPlays === true && !resource.attempt
   if (!wanted.some(isShared)) return wanted
-  const ofAll = await askRoles(run, host, rolesByHost(run, all).get(host) ?? [])
+  const ofAll = await evaluateRoles(run, host, rolesByHost(run, all).get(host) ?? [])
   const first = wanted.findIndex(isShared)
   return wanted.flatMap((one, index) =>
-    index === first ? joinTwins(ofAll.filter(isShared)) : isShared(one) ? [] : [one],
+    index === first ? mergeDuplicates(ofAll.filter(isShared)) : isShared(one) ? [] : [one],
   )
+  changes
 }
 
 function describeUnstarted(run: Run, plays: readonly Play[]): { readonly text: string } | undefined {

@@ -4,7 +4,7 @@ import type { LabHosts } from '../inventory/lab.ts'
 import type { Found, Provider } from '../provider/provider.ts'
 import type { Emit, Event, Json } from '../report/events.ts'
 import type { Answer, Ref } from '../resource/resource.ts'
-import { type Holder, holderWords } from './lab-lock.ts'
+import { describeHolder, type Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
 
 export interface RunOptions {
@@ -117,7 +117,7 @@ function gathered(begun: readonly Begun[]): readonly string[] {
  */
 export const byUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, words: string): string =>
   heldBy
-    ? `Wait for the end of the run that holds this lab: ${holderWords(heldBy)}.`
+    ? `Wait for the end of the run that holds this lab: ${describeHolder(heldBy)}.`
     : `${words}: ${commandFor(lab, 'up')}`
 
 /** Whether any host of the lab exists, or may exist. */

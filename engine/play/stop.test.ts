@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { labsFolder } from './folders.ts'
-import { fileTrouble } from './stop.ts'
+import { toFileSystemError } from './stop.ts'
 
 const folder = useEmptyFolder()
 beforeEach(() => void vi.stubEnv('XDG_STATE_HOME', join(folder, 'state')))
@@ -12,7 +12,7 @@ beforeEach(() => void vi.stubEnv('XDG_STATE_HOME', join(folder, 'state')))
 const refused = (code: string, syscall: string, path?: string) =>
   Object.assign(new Error(`${code}: refused, ${syscall}`), { code, syscall, ...(path ? { path } : {}) })
 
-const failureFor = (error: unknown, uid = 1000) => fileTrouble(error, uid)?.failure
+const failureFor = (error: unknown, uid = 1000) => toFileSystemError(error, uid)?.failure
 
 it.each([
   ['EACCES', 'mkdir'],

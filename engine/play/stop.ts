@@ -39,7 +39,7 @@ export const isUnreachable = (exit: ExitCode): boolean =>
  */
 export function failureOf(error: unknown): Failure {
   if (error instanceof AndamioError) return error.failure
-  const trouble = fileTrouble(error)
+  const trouble = toFileSystemError(error)
   if (trouble) return trouble.failure
   const mistake = playbookFailure(error)
   if (mistake) return mistake
@@ -86,7 +86,7 @@ const full = ['ENOSPC', 'EDQUOT']
  * Turns an error of this machine's file system into `disk-full` or `path-unusable`. Undefined for any other error,
  * which is a bug.
  */
-export function fileTrouble(error: unknown, uid = process.getuid?.()): AndamioError | undefined {
+export function toFileSystemError(error: unknown, uid = process.getuid?.()): AndamioError | undefined {
   if (!(error instanceof Error)) return undefined
   const { code = '', path, syscall = '' } = error as NodeJS.ErrnoException
   // Running out of inotify watches has the same code as a full disk.

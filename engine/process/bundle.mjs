@@ -115,7 +115,7 @@ function runScript(bundle) {
 const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
 
 /** From here on, memory matters more than speed. */
-export function endStart() {
+export function finishStartup() {
   // First, because a small heap drops compiled code that has not run lately.
   saveCodeCaches()
   keepHeapSmall()

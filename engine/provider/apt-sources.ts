@@ -21,7 +21,7 @@ export interface DebianArchive {
 }
 
 /** Used if this machine has no Debian archive, as on Ubuntu. */
-export const debianItself: readonly DebianArchive[] = [
+export const defaultDebianArchives: readonly DebianArchive[] = [
   { uri: 'http://deb.debian.org/debian', suites: ['bookworm', 'bookworm-updates'] },
   { uri: 'http://deb.debian.org/debian-security', suites: ['bookworm-security'] },
 ]
@@ -107,5 +107,5 @@ export async function machineArchives(): Promise<readonly DebianArchive[]> {
   const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
   const paths = ['/etc/apt/sources.list', ...names.map(name => join(folder, name))]
   const archives = debianArchives(await Promise.all(paths.map(async name => ({ name, text: await textOf(name) }))))
-  return archives.length > 0 ? archives : debianItself
+  return archives.length > 0 ? archives : defaultDebianArchives
 }

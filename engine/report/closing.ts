@@ -2,7 +2,7 @@ import type { Failure, HostCount, RunEnd, UnsentNotice } from './events.ts'
 import { heading, styleOf } from './layout.ts'
 import { type LineOptions, wrapParts } from './lines.ts'
 import { lossSummary, lossText, lossVerb } from './losses.ts'
-import { withManuals } from './manuals.mjs'
+import { resolveDocPaths } from './manuals.mjs'
 import { add, type FailedAt, formatCounts, type Tally, zero } from './tally.ts'
 import { counted, duration, foldNames, harmless, megabytes, withoutName, wrap } from './text.ts'
 
@@ -54,7 +54,7 @@ const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new
 
 function section(title: string, mark: string, warnings: readonly UnsentNotice[], look: Look): readonly string[] {
   const rows = textsOf(warnings).flatMap(text =>
-    wrap(withManuals(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
+    wrap(resolveDocPaths(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
   )
   return rows.length === 0 ? [] : ['', heading(title, look), ...rows]
 }
@@ -135,8 +135,8 @@ export function failureBlock({ where, failure }: FailedAt, { style, columns }: L
     ...labelled('place', failure.place === where ? undefined : failure.place),
     ...labelled('cause', failure.cause),
     ...labelled('output', stderr, style.dim),
-    ...labelled('next', failure.next && withManuals(failure.next)),
-    ...labelled('code', withManuals(`${failure.code} (docs/errors.md)`), style.dim),
+    ...labelled('next', failure.next && resolveDocPaths(failure.next)),
+    ...labelled('code', resolveDocPaths(`${failure.code} (docs/errors.md)`), style.dim),
   ]
 }
 

@@ -2,7 +2,7 @@ import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { formatTimes, type HostLine } from './host-lines.ts'
 import { HANG, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
 import { lossText } from './losses.ts'
-import { withManuals } from './manuals.mjs'
+import { resolveDocPaths } from './manuals.mjs'
 import { formatCounts, resultOf } from './tally.ts'
 import { counted, duration, foldNames, oneLine, withoutName, wrap } from './text.ts'
 
@@ -153,7 +153,7 @@ export class Lines {
     const result = this.#laidOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
     if (next === undefined) return result
     // Never shortened, because it may be a command.
-    const advice = `next: ${withManuals(next)}`
+    const advice = `next: ${resolveDocPaths(next)}`
     const indent = indentFor([advice], columns())
     return [...result, ...wrap(advice, columns() - indent).map(line => ' '.repeat(indent) + line)]
   }

@@ -10,4 +10,4 @@ const folder = fileURLToPath(new URL('../../docs', import.meta.url))
  * `node_modules/andamio/docs/errors.md`.
  * @param {string} text
  */
-export const withManuals = text => text.replace(/(?<![\w/.-])docs\/(?=[\w/-]+\.md\b)/g, `${relative('', folder)}/`)
+export const resolveDocPaths = text => text.replace(/(?<![\w/.-])docs\/(?=[\w/-]+\.md\b)/g, `${relative('', folder)}/`)

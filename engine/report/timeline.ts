@@ -29,7 +29,7 @@ const TOLERANCE = 0.05
 const MIN_SECONDS = 0.05
 
 /** Whether it took long enough to be shown. */
-export const isFelt = ({ start, end }: Pick<Span, 'start' | 'end'>): boolean => end - start >= MIN_SECONDS
+export const isNoticeable = ({ start, end }: Pick<Span, 'start' | 'end'>): boolean => end - start >= MIN_SECONDS
 
 /** Records what a run spent its time on. */
 export class Timeline {
@@ -120,12 +120,12 @@ const SLOWEST = 10
 /** The startup time before the run, listed separately. */
 function startLines(startup: readonly Stretch[], look: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
   const whole = startup.reduce((sum, { seconds }) => sum + seconds, 0)
-  if (!isFelt({ start: 0, end: whole })) return []
+  if (!isNoticeable({ start: 0, end: whole })) return []
   const line = ({ what, seconds }: Stretch) => `  ${duration(seconds).padStart(12)}  ${what}`
   return [
     '',
     heading('BEFORE IT BEGAN', look),
-    ...startup.filter(({ seconds }) => isFelt({ start: 0, end: seconds })).map(line),
+    ...startup.filter(({ seconds }) => isNoticeable({ start: 0, end: seconds })).map(line),
     look.style.dim(line({ what: 'in all, which the run does not count', seconds: whole })),
   ]
 }
@@ -139,7 +139,7 @@ export function profileLines(timeline: Timeline, look: Pick<LineOptions, 'style'
     return `  ${time}  ${lane.padEnd(lanes)}  ${clip(what, Math.max(20, columns() - lanes - 20))}`
   }
   const slowest = [...timeline.spans]
-    .filter(isFelt)
+    .filter(isNoticeable)
     .sort((a, b) => b.end - b.start - (a.end - a.start))
     .slice(0, SLOWEST)
   const before = startLines(timeline.startup, look)
@@ -154,7 +154,7 @@ export function profileLines(timeline: Timeline, look: Pick<LineOptions, 'style'
     ...slowest.map(line),
     '',
     heading('CRITICAL PATH', look),
-    ...path.filter(span => isFelt(span) && span.end - span.start >= along / 200).map(line),
+    ...path.filter(span => isNoticeable(span) && span.end - span.start >= along / 200).map(line),
     style.dim(`  ${duration(along).padStart(12)}  of ${duration(timeline.seconds)}`),
   ]
 }

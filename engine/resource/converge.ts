@@ -8,7 +8,7 @@ import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import type { HostWriter } from './host.ts'
 import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
 import { type Explain, readTexts } from './show-texts.ts'
-import { missesChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
+import { hasUndetectedChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
 
 export interface Verdict {
   /** `failed` only if the run continues after the failure. */
@@ -74,7 +74,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   const will = sinceLastChange(resource, context.will)
   const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, will) === undefined
   const changes = isPredictable ? resource.diff(start, will) : resource.diff(now, nothing)
-  const unseen = missesChange(resource, now, changes, will) ? will : nothing
+  const unseen = hasUndetectedChange(resource, now, changes, will) ? will : nothing
   const pending = resource.diff(now, unseen)
   if (pending.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.

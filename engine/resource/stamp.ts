@@ -51,7 +51,7 @@ export function sinceLastChange(resource: AnyResource, will: WillChange): WillCh
  * Whether a predicted restart is due although the host does not show it. Checksums do not show a new mode, nor content
  * that was restored after a manual edit, which the program may have reloaded.
  */
-export function missesChange(
+export function hasUndetectedChange(
   resource: AnyResource,
   now: Present<Json> | Absent,
   predicted: readonly Change[],

@@ -10,7 +10,7 @@ import { sha256 } from './content.ts'
 import { obstaclesAt, replacementWarnings } from './file-part.ts'
 import { batchScript, type PathState, readPath } from './path-state.ts'
 import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
-import { changedMeanwhile } from './replace-file.ts'
+import { concurrentEditError } from './replace-file.ts'
 
 export interface AuthorizedKeysOptions {
   readonly user: string
@@ -82,7 +82,7 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
       const { before, text } = edit(is)
       const stdin = Buffer.from(`${sha256(Buffer.from(before, 'latin1'))}\n${text}`, 'latin1')
       const output = await on.run(asUser(user, writeScript), { what: `write the authorized keys of ${user}`, stdin })
-      if (output === 'changed') throw changedMeanwhile(on, `~${user}/.ssh/authorized_keys`)
+      if (output === 'changed') throw concurrentEditError(on, `~${user}/.ssh/authorized_keys`)
     },
   }
 }

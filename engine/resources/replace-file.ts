@@ -41,7 +41,7 @@ ${raw(renameScript(path, backup))}`
   // The checksum goes through stdin: in a command, it would let others test guesses of a secret in the file.
   if (expected) await on.upload(file)
   const output = await on.run(script, expected ? { what, stdin: `${expected}\n` } : { what, file })
-  if (output === 'changed') throw changedMeanwhile(on, path)
+  if (output === 'changed') throw concurrentEditError(on, path)
 }
 
 const validateScript = (path: string, validate: string): string => sh`(
@@ -103,7 +103,7 @@ function renameScript(path: string, backup = false): string {
 mv -fT -- "$file" ${path}`
 }
 
-export const changedMeanwhile = ({ host }: HostWriter, path: string): AndamioError =>
+export const concurrentEditError = ({ host }: HostWriter, path: string): AndamioError =>
   new AndamioError({
     code: 'file-changed',
     message: `Another program changed ${path} on ${host} after it was read`,

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { forLog, redact, redactAsItIs } from './redact.ts'
+import { forLog, redact, redactKeepingControls } from './redact.ts'
 import { Secret } from './secret.ts'
 
 const canary = 'p4ss w/ö+rd\'"%'
@@ -97,9 +97,9 @@ describe('forLog', () => {
   })
 })
 
-describe('redactAsItIs', () => {
+describe('redactKeepingControls', () => {
   test('keeps control characters, unless one splits a secret', () => {
-    expect(redactAsItIs('a\r\n\u001b[1mb hunter2-long', ['hunter2-long'])).toBe('a\r\n\u001b[1mb ***')
-    expect(redactAsItIs('a\u001b[1mb hunter\u001b[1m2-long', ['hunter2-long'])).toBe('ab ***')
+    expect(redactKeepingControls('a\r\n\u001b[1mb hunter2-long', ['hunter2-long'])).toBe('a\r\n\u001b[1mb ***')
+    expect(redactKeepingControls('a\u001b[1mb hunter\u001b[1m2-long', ['hunter2-long'])).toBe('ab ***')
   })
 })

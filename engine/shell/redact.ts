@@ -41,7 +41,7 @@ export function forLog(text: string, secrets?: Iterable<string>): string {
  * Like `redact`, but keeps control characters, unless one of them splits a secret: removing it later would restore the
  * secret.
  */
-export function redactAsItIs(text: string, secrets?: Iterable<string>): string {
+export function redactKeepingControls(text: string, secrets?: Iterable<string>): string {
   const redacted = redact(text, secrets)
   if (!controlCharacters.test(redacted)) return redacted
   const shown = plain(redacted)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { addressIn, allot, freeSubnet, overlaps } from './subnet.ts'
+import { addressIn, assignAddresses, freeSubnet, overlaps } from './subnet.ts'
 
 describe('a free subnet', () => {
   it('is the first one if none is in use', () => {
@@ -32,26 +32,29 @@ describe('assigning addresses', () => {
   const subnet = '10.55.0.0/24'
 
   it('counts from .10 in the order of the hosts', () => {
-    expect(allot(subnet, [{ name: 'cp' }, { name: 'nfs' }], {})).toEqual({ cp: '10.55.0.10', nfs: '10.55.0.11' })
+    expect(assignAddresses(subnet, [{ name: 'cp' }, { name: 'nfs' }], {})).toEqual({
+      cp: '10.55.0.10',
+      nfs: '10.55.0.11',
+    })
   })
 
   it('keeps every address when a host is added in front', () => {
     const had = { cp: '10.55.0.10', nfs: '10.55.0.11' }
-    const now = allot(subnet, [{ name: 'worker' }, { name: 'cp' }, { name: 'nfs' }], had)
+    const now = assignAddresses(subnet, [{ name: 'worker' }, { name: 'cp' }, { name: 'nfs' }], had)
     expect(now).toEqual({ ...had, worker: '10.55.0.12' })
   })
 
   it('gives a host its requested address, and gives it to no other', () => {
-    const now = allot(subnet, [{ name: 'a' }, { name: 'b', address: '10.55.0.10' }], {})
+    const now = assignAddresses(subnet, [{ name: 'a' }, { name: 'b', address: '10.55.0.10' }], {})
     expect(now).toEqual({ a: '10.55.0.11', b: '10.55.0.10' })
   })
 
   it('keeps the address of a host that left the inventory but still runs', () => {
-    expect(allot(subnet, [{ name: 'b' }], { a: '10.55.0.10' })).toEqual({ a: '10.55.0.10', b: '10.55.0.11' })
+    expect(assignAddresses(subnet, [{ name: 'b' }], { a: '10.55.0.10' })).toEqual({ a: '10.55.0.10', b: '10.55.0.11' })
   })
 
   it('reports when none is left', () => {
     const hosts = Array.from({ length: 245 }, (_, index) => ({ name: `h${index}` }))
-    expect(() => allot(subnet, hosts, {})).toThrow('no address left for h244')
+    expect(() => assignAddresses(subnet, hosts, {})).toThrow('no address left for h244')
   })
 })

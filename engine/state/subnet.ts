@@ -48,7 +48,7 @@ export const switchNumber = 2
  * Assigns an address to each host: the requested one, the previous one, or the lowest free one from .10 on. Hosts that
  * have an address but are not in `hosts` keep it until they are removed.
  */
-export function allot(
+export function assignAddresses(
   subnet: Cidr,
   hosts: readonly { readonly name: string; readonly address?: string }[],
   had: Readonly<Record<string, string>>,

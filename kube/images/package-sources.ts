@@ -1,7 +1,12 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { type DebianRelease, debianItself, machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
+import {
+  type DebianRelease,
+  defaultDebianArchives,
+  machineArchives,
+  sourcesFor,
+} from '../../engine/provider/apt-sources.ts'
 import { askTool } from './tool.ts'
 
 /**
@@ -68,7 +73,7 @@ export async function packageSources(
     },
     secrets: secretsIn([...Object.values(withLogins), ...proxies, ...archives.map(({ uri }) => uri)].join('\n')),
     aptSources: release => {
-      const [own, official] = [archives, debianItself].map(from => sourcesFor(from, release))
+      const [own, official] = [archives, defaultDebianArchives].map(from => sourcesFor(from, release))
       return own === official ? undefined : own
     },
   }

@@ -87,8 +87,8 @@ async function separateHiddenGuest({ lab: { name, provider }, dockerAt, emit }: 
   if (!['local', 'vagrant'].includes(provider) || readLabRecord(folder)) return
   const [owner, ...guests] = readLabs(name)
   if (owner?.provider !== provider || guests.length > 0) return
-  const { findHiddenGuest } = await import('./shared-folder.ts')
-  const hidden = await findHiddenGuest(folder, await dockerAt(folder))
+  const { findUnrecordedLab } = await import('./shared-folder.ts')
+  const hidden = await findUnrecordedLab(folder, await dockerAt(folder))
   if (hidden) await separate({ ...owner, provider: hidden }, emit)
 }
 

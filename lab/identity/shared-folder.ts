@@ -23,7 +23,7 @@ import {
  * Docker and static hosts write no provider-specific files. Docker labels what it created from a folder. A static lab
  * is detected only if it ran `up` last: the registry's certificate then has an address outside the owner's subnet.
  */
-export async function findHiddenGuest(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
+export async function findUnrecordedLab(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
   if (await docker.isHere?.().catch(() => false)) return 'docker'
   const subnet = readRecord(labLayout(folder).network)?.subnet
   const addresses = readAddresses(join(folder, 'pki/registry.crt'))

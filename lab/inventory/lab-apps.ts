@@ -4,7 +4,7 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
-import { fileTrouble } from '../../engine/play/stop.ts'
+import { toFileSystemError } from '../../engine/play/stop.ts'
 import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { didYouMean } from '../../engine/suggest.ts'
@@ -150,7 +150,7 @@ function checkSystems({ lab, known, app }: Files): {
       if (app ? system.name === app : !systems.includes(system)) systemImages(used, platformOf(view), system.name)
       return []
     } catch (error) {
-      return failedReading(fileTrouble(error) ?? error).mistakes
+      return failedReading(toFileSystemError(error) ?? error).mistakes
     }
   })
   const catalog = labObjects(view)

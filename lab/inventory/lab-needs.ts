@@ -12,8 +12,8 @@ import { desiredVersion } from '../../kube/source.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
 import { endOfLifeWarnings } from '../../kube/versions.ts'
 import { ec2Needs } from '../../providers/ec2/needs.ts'
-import { configOf, loginOf, refuseMissingKeys, refuseUnplaced } from '../../providers/static/static.ts'
-import { refuseOddMachines } from '../../providers/vagrant/needs.ts'
+import { configOf, loginOf, refuseMissingKeys, validateStaticAddresses } from '../../providers/static/static.ts'
+import { validateVagrantInventory } from '../../providers/vagrant/needs.ts'
 import { controlPlaneNeeds, versionNeeds } from './control-plane-needs.ts'
 import { appNeeds } from './lab-apps.ts'
 import { portNeeds } from './lab-ports.ts'
@@ -190,7 +190,7 @@ export const inventoryNeeds =
     portNeeds(lab, refuse)
     appNeeds(lab, refuse)
     networkNeeds(lab, refuse)
-    refuseOddMachines(lab, refuse)
-    refuseUnplaced(lab, refuse)
+    validateVagrantInventory(lab, refuse)
+    validateStaticAddresses(lab, refuse)
     labNeeds(steps, systems)(lab, refuse)
   }

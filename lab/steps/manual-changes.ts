@@ -1,5 +1,5 @@
 import { usageError } from '../../engine/errors.ts'
-import { askRoles } from '../../engine/play/ask-roles.ts'
+import { evaluateRoles } from '../../engine/play/ask-roles.ts'
 import { agrees } from '../../engine/play/confirm.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -61,7 +61,7 @@ const settingsKinds = ['kubelet-settings', 'static-pods', 'cluster-settings']
 /** Ignores certificate expiry and stopped processes: they are not manual edits. */
 async function differencesOn(run: Run, host: string): Promise<readonly Difference[]> {
   const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
-  const wanted = await askRoles(run, host, roles)
+  const wanted = await evaluateRoles(run, host, roles)
   const resources = wanted.map(({ resource }) => resource).filter(({ kind }) => settingsKinds.includes(kind))
   const answers = await ask(resources, { session: api => run.api(api) })
   const silent = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')

@@ -4,7 +4,7 @@
 import { programIn } from '../../engine/inventory/called-as.mjs'
 import { readOptions } from '../../engine/play/read-options.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
-import { withManuals } from '../../engine/report/manuals.mjs'
+import { resolveDocPaths } from '../../engine/report/manuals.mjs'
 import { loadProgram } from './program.mjs'
 
 let isImporting = false
@@ -35,7 +35,7 @@ export async function playbook(name, about, steps) {
   performance.mark('andamio called')
   const read = readOptions(name, programIn().args, about)
   if ('help' in read) {
-    process.stdout.write(withManuals(read.help))
+    process.stdout.write(resolveDocPaths(read.help))
     return
   }
   const { asProgram } = await loadProgram('playbook')

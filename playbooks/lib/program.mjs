@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
-import { bundleOf, endStart, load } from '../../engine/process/bundle.mjs'
+import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const entries = {
@@ -66,7 +66,7 @@ function watchEndOfStart(began) {
     const { user, system } = process.cpuUsage(began)
     if (user + system < startMicroseconds) return
     clearInterval(timer)
-    endStart()
+    finishStartup()
   }, 200).unref()
 }
 

@@ -7,7 +7,7 @@ import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
-import { allot, readRecord, writeRecord } from '../../engine/state/subnet.ts'
+import { assignAddresses, readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import { type Container, type DockerClient, labelled, nameOf, ownerOf } from './client.ts'
 import { nameOfNetwork, type Way } from './network.ts'
@@ -196,7 +196,7 @@ async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
   const name = nameOf(lab, host)
   const record = readRecord(layout.network)
   if (record === undefined) throw new Error(`${host} must not be created before its network`)
-  const addresses = allot(record.subnet, [{ name: host }], record.addresses)
+  const addresses = assignAddresses(record.subnet, [{ name: host }], record.addresses)
   writeRecord(layout.network, { ...record, addresses })
   const way = await spec.way()
   const bind = way.by === 'port' ? way.bind : '127.0.0.1'
@@ -248,13 +248,13 @@ async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
     return
   }
   let lastChecked = performance.now()
-  const stillHope = async () => {
+  const throwIfHostFailed = async () => {
     if (performance.now() - lastChecked < 5000) return
     const container = await containerOf(client, layout, host)
     lastChecked = performance.now()
     if (container?.state !== 'running') throw await bootFailure(spec, `its container is ${container?.state ?? 'gone'}`)
   }
-  if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, stillHope, signal })) return
+  if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
   throw await bootFailure(spec, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 
   async function bootFailure({ recreate }: HostSpec, cause: string): Promise<AndamioError> {

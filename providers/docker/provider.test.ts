@@ -139,8 +139,8 @@ describe('a lab', () => {
 
   it('shows how limits differ, and the command that changes them', async () => {
     await convergeHere((await provider()).create())
-    expect(await (await provider()).leavesAsIs?.()).toEqual([])
-    expect(await (await provider({ cp: { memory: '2G', cpus: 1 } })).leavesAsIs?.()).toEqual([
+    expect(await (await provider()).unappliedDifferences?.()).toEqual([])
+    expect(await (await provider({ cp: { memory: '2G', cpus: 1 } })).unappliedDifferences?.()).toEqual([
       'cp keeps its limits. To change them: docker update --memory 2G --memory-swap 2G andamio-test-cp',
     ])
   })

@@ -12,7 +12,7 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { everyHost, formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { addressIn, readRecord } from '../../engine/state/subnet.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../shared/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
@@ -89,7 +89,7 @@ export async function dockerProvider(
       writeFileAtomically(ownerFile(layout), owner)
       for (const { host } of containers) mkdirSync(layout.host(host).folder, { recursive: true })
     },
-    async leavesAsIs() {
+    async unappliedDifferences() {
       const owner = ownerOf(layout)
       if (owner === undefined) return []
       const owned = (await client.containers()).filter(one => one.owner === owner)
@@ -163,7 +163,7 @@ export async function dockerProvider(
       shared: [noDockerNetwork(network), noDockerImage(client, lab.name), noLoginKey(lab.name, stateFolder)],
     }),
     ...knownImage({
-      record: new ImageRecord(join(cacheFolder, 'docker', 'images'), neverOfAnImage),
+      record: new ImageRecord(join(cacheFolder, 'docker', 'images'), clockAssertion),
       image: () => `${image} ${process.arch}`,
       fresh,
       sure: settings.image === undefined ? pristineGuest : pristineCustomGuest,

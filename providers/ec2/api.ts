@@ -4,7 +4,7 @@ import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
 import { createProxyAgent } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { bundleOf, endStart, load } from '../../engine/process/bundle.mjs'
+import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
 export const calls = [
@@ -121,7 +121,7 @@ function loadSdk(): Promise<Sdk> {
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
   loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
     // Startup tuning does not help a run that waits for AWS, and the SDK would grow the heap permanently.
-    endStart()
+    finishStartup()
     return load(bundle, entry)
   })
   return loadedSdk

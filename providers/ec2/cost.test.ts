@@ -9,12 +9,12 @@ import {
   billOf,
   describeCost,
   describeExpiry,
-  foreseenCost,
+  forecastCost,
   requireWithinBudget,
   spending,
 } from './cost.ts'
 import type { HostSpec } from './launch.ts'
-import { estimate, pricedTypes, pricesOf } from './prices.ts'
+import { estimate, pricedTypes, pricesDate } from './prices.ts'
 import { realClock } from './retry.ts'
 import { hostTag, idTag, labTag, type SeenInstance, tagList } from './seen.ts'
 
@@ -54,7 +54,7 @@ test('every type that the project names has its price, and the table its date', 
   )
   expect(named.size).toBeGreaterThanOrEqual(3)
   expect([...named].filter(type => !pricedTypes.includes(type))).toEqual([])
-  expect(pricesOf).toMatch(/^20\d\d-(0[1-9]|1[0-2])$/)
+  expect(pricesDate).toMatch(/^20\d\d-(0[1-9]|1[0-2])$/)
 })
 
 test.each(['ec2', 'academy'])('the inventory %s says what its hosts cost', async inventory => {
@@ -70,7 +70,7 @@ test.each(['ec2', 'academy'])('the inventory %s says what its hosts cost', async
     })),
   )
   expect(all).toHaveLength(5)
-  const cost = foreseenCost(ec2.region, all)
+  const cost = forecastCost(ec2.region, all)
   expect(text).toContain(`about ${cost.desired.hourly.toFixed(2)} USD`)
   expect(describeCost(cost)).toMatch(
     new RegExp(`^about ${cost.desired.hourly.toFixed(2)} USD an hour, \\d+ USD a month`),
@@ -103,7 +103,7 @@ const priced = (type: string, ...otherTypes: string[]) => ({
   publicAddress: false,
 })
 const worker = priced('t3.small', 'm5.2xlarge', 't3a.small')
-const three = foreseenCost('us-east-1', [worker, worker, worker])
+const three = forecastCost('us-east-1', [worker, worker, worker])
 
 test('the upper price is that of the most expensive allowed types', () => {
   expect(three.desired.hourly).toBeCloseTo(3 * 0.0208, 6)
@@ -111,7 +111,7 @@ test('the upper price is that of the most expensive allowed types', () => {
   expect(describeCost(three)).toMatch(
     /^about 0\.06 USD an hour, 46 USD a month, up to 1\.15 USD an hour, 841 USD a month if only /,
   )
-  const cheaper = foreseenCost('us-east-1', [priced('t3.small', 't3a.small')])
+  const cheaper = forecastCost('us-east-1', [priced('t3.small', 't3a.small')])
   expect(cheaper.most).toEqual(cheaper.desired)
   expect(describeCost(cheaper)).not.toContain('up to')
 })
@@ -121,7 +121,7 @@ test('hosts that may cost more than the inventory allows are refused, and so is 
   expect(() => requireWithinBudget(three, 0.2, 'lab.yaml')).toThrow(expect.objectContaining(refusedBy(refused)))
   expect(() => requireWithinBudget(three, 1.16, 'lab.yaml')).not.toThrow()
   expect(() => requireWithinBudget(three, undefined, 'lab.yaml')).not.toThrow()
-  const unknown = foreseenCost('us-east-1', [priced('t3.small', 'x9.huge')])
+  const unknown = forecastCost('us-east-1', [priced('t3.small', 'x9.huge')])
   expect(unknown.most).toEqual({ hourly: unknown.desired.hourly, unpriced: ['x9.huge'] })
   expect(unknown.desired.unpriced).toEqual([])
   expect(() => requireWithinBudget(unknown, 5, 'lab.yaml')).toThrow(expect.objectContaining({ exit: 64 }))
@@ -135,16 +135,16 @@ test('with hours, the price includes the total, the end, and the cost that remai
     publicAddress: true,
     expiry: { hours: 2, atEnd },
   })
-  const workers = foreseenCost('us-east-1', [host('worker1', 'terminate')])
+  const workers = forecastCost('us-east-1', [host('worker1', 'terminate')])
   expect(describeCost(workers)).toMatch(/^about 0\.03 USD an hour, 0\.07 USD in 2 hours \(/)
   expect(describeExpiry(workers)).toBe('then its hosts end by themselves, each by a timer of its own.')
-  const storage = foreseenCost('us-east-1', [host('worker1', 'terminate'), host('nfs', 'stop')])
+  const storage = forecastCost('us-east-1', [host('worker1', 'terminate'), host('nfs', 'stop')])
   expect(storage.stopping).toEqual({ hosts: ['nfs'], hourly: (73 * 0.08) / 730 })
   expect(describeExpiry(storage)).toBe(
     'then its hosts end by themselves, each by a timer of its own. ' +
       'nfs only stops: its disk costs 6 USD a month until it is removed.',
   )
-  const two = foreseenCost('us-east-1', [host('nfs1', 'stop'), host('nfs2', 'stop')])
+  const two = forecastCost('us-east-1', [host('nfs1', 'stop'), host('nfs2', 'stop')])
   expect(describeExpiry(two)).toContain('nfs1 and nfs2 only stop: their disks cost 12 USD a month')
   expect(describeExpiry(three)).toBe('until it is removed.')
 })
@@ -224,7 +224,7 @@ const specs = ['cp', 'worker1', 'nfs'].map(name => spec(name))
 
 const billTextOf = (instances: readonly SeenInstance[] | undefined, awaited: readonly string[] = []) => {
   const account = { region: 'us-east-1', lastInstances: instances }
-  const journal = { id: 'mine', mayCome: (what: string) => awaited.some(host => what.endsWith(host)) }
+  const journal = { id: 'mine', mayAppear: (what: string) => awaited.some(host => what.endsWith(host)) }
   const lab = { name: 'test', account, journal } as unknown as Parameters<typeof billableLeftovers>[0]
   return billableLeftovers(lab, specs, 'npx zx playbooks/down.mjs --inventory ec2')
 }
@@ -306,7 +306,7 @@ test.each([
   ['ap-southeast-2', 'c5.large', 0, 0.111],
   ['ap-east-1', 't3.medium', 0, 0.0584],
 ])('a limit just below the real price is refused: %s, %s, %i GiB', (region, type, disk, price) => {
-  const cost = foreseenCost(region, [{ ...priced(type), disk }])
+  const cost = forecastCost(region, [{ ...priced(type), disk }])
   expect(() => requireWithinBudget(cost, price * 0.999, 'lab.yaml')).toThrow('more than the inventory allows')
   expect(() => requireWithinBudget(cost, price * 1.05, 'lab.yaml')).not.toThrow()
 })

@@ -5,13 +5,13 @@ import { counted } from '../../engine/report/text.ts'
 import { type Account, placeOf } from './account.ts'
 import { type Ec2Lab, mine } from './lab.ts'
 import { gibibytes, type HostSpec, whatOf } from './launch.ts'
-import { dearestOf, type Estimate, estimate, hoursOfMonth, pricesOf } from './prices.ts'
-import { goesByItself, idTag, isAlive, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
+import { type Estimate, estimate, hoursOfMonth, mostExpensiveType, pricesDate } from './prices.ts'
+import { idTag, isAlive, isAutoDeleted, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
 
 /** The part of a host's definition that determines its cost. */
 type PricedSpec = Pick<HostSpec, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>
 
-export interface ForeseenCost {
+export interface CostForecast {
   /** If AWS has capacity for the first type of each host. */
   readonly desired: Estimate
   /** If each host gets the most expensive type that it may have. */
@@ -24,8 +24,8 @@ export interface ForeseenCost {
   readonly stopping: { readonly hosts: readonly string[]; readonly hourly: number }
 }
 
-export function foreseenCost(region: string, hosts: readonly PricedSpec[]): ForeseenCost {
-  const priciest = hosts.map(host => ({ ...host, type: dearestOf([host.type, ...host.otherTypes]) }))
+export function forecastCost(region: string, hosts: readonly PricedSpec[]): CostForecast {
+  const priciest = hosts.map(host => ({ ...host, type: mostExpensiveType([host.type, ...host.otherTypes]) }))
   // An unpriced type never counts as the most expensive, but AWS may still launch it.
   const others = hosts.flatMap(({ otherTypes, ...host }) => otherTypes.map(type => ({ ...host, type })))
   const desired = estimate(region, hosts)
@@ -45,16 +45,16 @@ export function foreseenCost(region: string, hosts: readonly PricedSpec[]): Fore
 }
 
 /** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types are available (prices of ...)`. */
-export function describeCost({ desired, most, hours }: ForeseenCost): string {
+export function describeCost({ desired, most, hours }: CostForecast): string {
   const other =
     most.hourly > desired.hourly ? `, up to ${formatCost(most.hourly, hours)} if only other types are available` : ''
   const rest =
     most.unpriced.length === 0 ? '' : `, and what ${most.unpriced.join(' and ')} cost: they are not in the table`
-  return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesOf}, without traffic)`
+  return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesDate}, without traffic)`
 }
 
 /** Ends the sentence with how long the lab costs that, and what it costs afterwards. */
-export function describeExpiry({ hours, stopping }: ForeseenCost): string {
+export function describeExpiry({ hours, stopping }: CostForecast): string {
   if (hours === undefined) return 'until it is removed.'
   const end = 'then its hosts end by themselves, each by a timer of its own.'
   if (stopping.hosts.length === 0) return end
@@ -72,7 +72,7 @@ const formatCost = (hourly: number, hours: number | undefined): string => {
 }
 
 /** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
-export function requireWithinBudget(cost: ForeseenCost, most: number | undefined, file: string): void {
+export function requireWithinBudget(cost: CostForecast, most: number | undefined, file: string): void {
   if (most === undefined || (cost.upperBound <= most && cost.most.unpriced.length === 0)) return
   const bound = `the upper bound for this region is ${cost.upperBound.toFixed(3)}`
   throw overBudget(
@@ -104,7 +104,7 @@ export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise
   })
   if (toMake.length + toStart.length === 0) return undefined
   const started = toStart.map(spec => ({ ...spec, type: seen(spec)?.type ?? spec.type, otherTypes: [] }))
-  const { desired, most } = foreseenCost(lab.account.region, [...toMake, ...started])
+  const { desired, most } = forecastCost(lab.account.region, [...toMake, ...started])
   const upTo = most.hourly > desired.hourly ? `, up to ${most.hourly.toFixed(2)}` : ''
   const unpriced = most.unpriced.length === 0 ? '' : `, besides ${most.unpriced.join(' and ')} of unknown price`
   const what = [
@@ -129,7 +129,7 @@ export function billableLeftovers(
 ): Words | undefined {
   const existing = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
   const awaited = specs.flatMap(({ name }) =>
-    journal.mayCome(whatOf(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
+    journal.mayAppear(whatOf(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
   )
   if (existing.length + awaited.length === 0) return undefined
   const stopped = existing.filter(isStopped)
@@ -204,7 +204,7 @@ export async function billOf(account: Account): Promise<Bill> {
   for (const volume of volumes.flatMap(({ Volumes = [] }) => Volumes)) {
     const instanceId = volume.Attachments?.find(({ InstanceId = '' }) => existing.has(InstanceId))?.InstanceId
     if (instanceId !== undefined) disks.set(instanceId, (disks.get(instanceId) ?? 0) + (volume.Size ?? 0))
-    else if (!goesByItself(volume.State, volume.Attachments ?? [], id => !existing.has(id))) orphaned.push(volume)
+    else if (!isAutoDeleted(volume.State, volume.Attachments ?? [], id => !existing.has(id))) orphaned.push(volume)
   }
   return {
     hosts: alive.map(({ lab, seen }) => billHost(region, lab, seen, disks.get(seen.id) ?? 0)),

@@ -74,15 +74,15 @@ const warningMinutes = 30
  * A systemd timer on the host, so that a forgotten lab shuts itself down. AWS then applies the instance's shutdown
  * behaviour. A timer that expired while the host was off does not fire at boot.
  */
-export const hostEnd = (expires: Late<string>): readonly AnyResource[] => [
+export const expiryTimer = (expires: Late<string>): readonly AnyResource[] => [
   systemdUnit({ name: service, unitFile: expires.map(serviceFile) }),
   systemdUnit({ name: timer, unitFile: expires.map(timerFile), enabled: true, running: true }),
 ]
 
-export const noHostEnd = (): readonly AnyResource[] => [systemdUnitAbsent(timer), systemdUnitAbsent(service)]
+export const noExpiryTimer = (): readonly AnyResource[] => [systemdUnitAbsent(timer), systemdUnitAbsent(service)]
 
 /** The same timer for cloud-init, so that a host expires even if no run logs in to it. */
-export const hostEndAtBirth = (expires: string) => ({
+export const expiryTimerUserData = (expires: string) => ({
   write_files: [
     { path: unitPath(service), content: serviceFile(expires), permissions: '0644' },
     { path: unitPath(timer), content: timerFile(expires), permissions: '0644' },
@@ -91,7 +91,7 @@ export const hostEndAtBirth = (expires: string) => ({
 })
 
 /** Whether a resource belongs to the expiry timer. Without `hours`, a new host certainly has none. */
-export const isHostEnd = (id: string): boolean => id === service || id === timer
+export const isExpiryTimer = (id: string): boolean => id === service || id === timer
 
 const unitPath = (unit: string): string => `/etc/systemd/system/${unit}`
 

@@ -10,7 +10,7 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { Account } from './account.ts'
-import { type Ec2Lab, make, marks, mine, mustShow, ours, prefix } from './lab.ts'
+import { type Ec2Lab, make, marks, mine, ours, prefix, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { fingerprintTag, type SeenKey, tagged } from './seen.ts'
 import { isService } from './service-error.ts'
@@ -25,7 +25,7 @@ interface DeliveredKey {
 export function deliverNewKey(host: string, layout: HostLayout): void {
   const { private: privateKey, public: publicKey } = makeKeyPair(`andamio ${host}`)
   writeFileAtomically(layout.hostKey, privateKey)
-  knowHostBy(host, layout, [publicKey])
+  pinHostKeys(host, layout, [publicKey])
   // Write the public half last: its presence shows that the pair is complete.
   writeFileAtomically(`${layout.hostKey}.pub`, `${publicKey}\n`)
 }
@@ -42,7 +42,7 @@ const readDeliveredPublicKey = (layout: HostLayout): string | undefined =>
 /** Deletes the private half, which is not needed here once the host has its own key. */
 const deletePrivateKey = (layout: HostLayout): Promise<void> => rm(layout.hostKey, { force: true })
 
-export function knowHostBy(host: string, layout: HostLayout, keys: readonly string[]): void {
+export function pinHostKeys(host: string, layout: HostLayout, keys: readonly string[]): void {
   writeFileAtomically(layout.knownHosts, keys.map(key => `${host} ${withoutComment(key)}\n`).join(''))
 }
 
@@ -81,14 +81,14 @@ export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'
  * Reads the key that the host generated from its console output, which anyone who can describe the instance can read.
  * Does nothing if the key is already known. Throws `ec2-no-host-key`.
  */
-export async function knowByConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
+export async function pinKeyFromConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
   if (isKnown(lab, name)) return
   const { clock } = lab.account
   const deadline = clock.now() + limitSeconds * 1000
   for (let pause = firstPause; ; pause = Math.min(pause * 1.5, longestPause)) {
     const output = await consoleOf(lab.account, id)
     const key = keyIn(output)
-    if (key !== undefined) return knowHostBy(name, lab.layout.host(name), [key])
+    if (key !== undefined) return pinHostKeys(name, lab.layout.host(name), [key])
     if (clock.now() > deadline) throw missingKeyError(lab, name, id, output)
     const wait = { type: 'wait', host: name, limitSeconds, seconds: 0 } as const
     lab.emit({ ...wait, what: 'its console output at AWS, which has its host key' })
@@ -162,7 +162,7 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
       const hasOwnKey = is.is === 'present' && !is.state.delivered
       const key = hasOwnKey ? await readKey(on) : await makeKey(on, host, layout)
       await on.run(reloadAndVerifyScript(key), { what: 'have sshd show the host key' })
-      knowHostBy(host, layout, [key])
+      pinHostKeys(host, layout, [key])
       await deletePrivateKey(layout)
     },
   }
@@ -173,7 +173,7 @@ const readKey = async (on: HostWriter): Promise<string> =>
 
 async function makeKey(on: HostWriter, host: string, layout: HostLayout): Promise<string> {
   const made = withoutComment(await on.run(keygenScript, { what: 'make a host key' }))
-  knowHostBy(host, layout, [...knownKeys(host, layout), made])
+  pinHostKeys(host, layout, [...knownKeys(host, layout), made])
   // Move the public half last: until it is in place the key counts as the old one, and another is made. Sync before and
   // after, so that a power failure cannot leave the host without a key.
   const move = sh`sync -d ${next} ${`${next}.pub`}
@@ -230,7 +230,7 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
       const TagSpecifications = tagged(marks(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
       const spec = { KeyName, PublicKeyMaterial, TagSpecifications }
       await make(lab, what, 'importKeyPair', api => api.importKeyPair(spec), 'InvalidKeyPair.Duplicate')
-      await mustShow(lab, account.keys, keys => keys.some(key => key.fingerprint === fingerprint), what)
+      await waitUntilListed(lab, account.keys, keys => keys.some(key => key.fingerprint === fingerprint), what)
     },
   }
 }
@@ -239,14 +239,14 @@ export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => readState(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayCome(what))),
+    probe: onOperator(async () => readState(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayAppear(what))),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]),
     apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
   }
 }
 
-function readState(lab: Ec2Lab, keys: readonly SeenKey[], mayCome = false): Answer<KeyPairState> {
-  if (keys.length === 0 && !mayCome) return absent
+function readState(lab: Ec2Lab, keys: readonly SeenKey[], mayAppear = false): Answer<KeyPairState> {
+  if (keys.length === 0 && !mayAppear) return absent
   const [key] = keys
   return present({
     names: keys.map(({ name }) => name),

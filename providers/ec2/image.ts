@@ -3,8 +3,8 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { pristineAnswer } from '../local/pristine.ts'
-import { isHostEnd } from './expiry.ts'
-import { type Ec2Lab, mustShow, ours } from './lab.ts'
+import { isExpiryTimer } from './expiry.ts'
+import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
 import { everyHost, imageTag, type SeenGroup, tagList } from './seen.ts'
 import { isService } from './service-error.ts'
 
@@ -45,12 +45,12 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
       const { account } = lab
       const { ImageId = '' } = desired === undefined ? await newestImage(lab) : await imageOf(lab, desired)
       const isAnchor = ({ group }: SeenGroup) => group === everyHost
-      await mustShow(lab, account.groups, groups => groups.some(isAnchor), `security group ${everyHost}`)
+      await waitUntilListed(lab, account.groups, groups => groups.some(isAnchor), `security group ${everyHost}`)
       const anchor = ours(lab, await account.groups.now()).find(isAnchor)
       if (!anchor) throw new Error('there is no security group of all hosts, whose tag holds the image')
       const tags = { Resources: [anchor.id], Tags: tagList({ [imageTag]: ImageId }) }
       await account.call('createTags', api => api.createTags(tags))
-      await mustShow(lab, account.groups, groups => pinned(lab, groups) === ImageId, 'tag of the image')
+      await waitUntilListed(lab, account.groups, groups => pinned(lab, groups) === ImageId, 'tag of the image')
     },
   }
 }
@@ -136,7 +136,7 @@ const sameOnUbuntu = ['apt-repository', 'assertion', 'command', 'hostname', 'nfs
  */
 export function pristineInstance(host: string, kind: string, id: string, ownImage = false): Answer<Json> | undefined {
   // A new host serves the delivered key and has no expiry timer.
-  if (kind === 'own-host-key' || isHostEnd(id)) return absent
+  if (kind === 'own-host-key' || isExpiryTimer(id)) return absent
   // Nothing is known about a custom image, and Ubuntu ships its own version of this package.
   if (ownImage || id === 'open-iscsi') return undefined
   const answer = pristineAnswer(host, kind, id)

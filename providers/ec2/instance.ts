@@ -11,7 +11,7 @@ export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string):
   ours(lab, seen.filter(isAlive)).filter(one => one.host === host)
 
 /** A host's instances with this lab's id, even terminated ones; see `mine`. */
-export const mineOf = (
+export const ownInstancesOf = (
   lab: Pick<Ec2Lab, 'journal'>,
   seen: readonly SeenInstance[],
   host: string,
@@ -79,9 +79,9 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
     id: host,
     probe: onOperator(async () => {
       // Include instances that are shutting down: they still hold resources that are removed next.
-      const seen = mineOf(lab, await account.instances.now(), host).filter(one => !isTerminated(one))
+      const seen = ownInstancesOf(lab, await account.instances.now(), host).filter(one => !isTerminated(one))
       const ids = seen.map(({ id }) => id)
-      return ids.length === 0 && !journal.mayCome(what) ? absent : present({ ids })
+      return ids.length === 0 && !journal.mayAppear(what) ? absent : present({ ids })
     }),
     diff: is =>
       is.is === 'absent'
@@ -95,7 +95,8 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
           .catch(error => {
             throw isService(error, 'OperationNotPermitted') ? terminationProtected(lab, host, error.said) : error
           })
-      const gone = (seen: readonly SeenInstance[]) => (mineOf(lab, seen, host).every(isTerminated) ? true : undefined)
+      const gone = (seen: readonly SeenInstance[]) =>
+        ownInstancesOf(lab, seen, host).every(isTerminated) ? true : undefined
       const wait = { who: host, what: 'its instance to end', limitSeconds: terminateLimitSeconds }
       if (!(await account.poll(account.instances, gone, wait))) throw terminationTimedOut(lab, host)
       journal.settled(what)
@@ -107,7 +108,7 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
 async function findIdsToTerminate(lab: Ec2Lab, host: string): Promise<readonly string[]> {
   const { account, journal } = lab
   const findIds = (seen: readonly SeenInstance[]) => {
-    const left = mineOf(lab, seen, host).filter(one => !isTerminated(one))
+    const left = ownInstancesOf(lab, seen, host).filter(one => !isTerminated(one))
     const ids = left.filter(isAlive).map(({ id }) => id)
     const isTerminating = left.length > ids.length
     return ids.length > 0 || isTerminating ? ids : undefined

@@ -55,11 +55,11 @@ export class Journal {
   /** Requested resources that may still appear. */
   get awaited(): readonly string[] {
     const { pending } = this.#read() ?? { pending: {} }
-    return Object.keys(pending).filter(what => this.mayCome(what))
+    return Object.keys(pending).filter(what => this.mayAppear(what))
   }
 
   /** Whether a requested resource may still appear. */
-  mayCome(what: string): boolean {
+  mayAppear(what: string): boolean {
     return this.secondsLeft(what) > 0
   }
 

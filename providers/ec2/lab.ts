@@ -38,7 +38,7 @@ export interface Ec2Lab {
   /** Hosts created in this run. They are still unchanged. */
   readonly fresh: Set<string>
   /** Hosts whose expiry was changed in this run: their own timers are outdated. */
-  readonly endMoved: Set<string>
+  readonly expiryChanged: Set<string>
   /** Image id from the inventory, in place of the newest image. */
   readonly image?: string | undefined
   readonly login: Login
@@ -204,7 +204,7 @@ export async function make(
 }
 
 /** Waits until EC2 lists a change (eventual consistency). Throws `ec2-not-shown`. */
-export async function mustShow<S>(
+export async function waitUntilListed<S>(
   lab: Ec2Lab,
   reading: Reading<S>,
   shows: (seen: S) => boolean,

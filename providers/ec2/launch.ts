@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import type { Image, Instance, RunInstancesRequest } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
-import { type ExpirySpec, expiryFrom, hostEndAtBirth } from './expiry.ts'
-import { deliveredKey, deliverNewKey, knowHostBy } from './host-key.ts'
+import { type ExpirySpec, expiryFrom, expiryTimerUserData } from './expiry.ts'
+import { deliveredKey, deliverNewKey, pinHostKeys } from './host-key.ts'
 import { imageOf, pinned } from './image.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, type Identity, marks, mustShow, ours, prefix } from './lab.ts'
+import { type Ec2Lab, type Identity, marks, ours, prefix, waitUntilListed } from './lab.ts'
 import { ownSubnet } from './network.ts'
 import {
   atEndTag,
@@ -46,7 +46,7 @@ export const userData = ({ host, hostKey, expires }: FirstBoot): string =>
     ...(hostKey
       ? { ssh_keys: { ed25519_private: hostKey.private, ed25519_public: hostKey.public } }
       : { ssh_genkeytypes: ['ed25519'] }),
-    ...(expires === undefined ? {} : hostEndAtBirth(expires)),
+    ...(expires === undefined ? {} : expiryTimerUserData(expires)),
   })}\n`
 
 export const whatOf = (host: string): string => `instance of ${host}`
@@ -66,10 +66,10 @@ export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance>
   const layout = lab.layout.host(spec.name)
   // If a request was not listed in time, AWS never ran it: its token is unused.
   const delivered = lab.hostKeys === 'delivered'
-  for (let fresh = !journal.mayCome(what) || (delivered && !deliveredKey(layout)); ; fresh = true) {
+  for (let fresh = !journal.mayAppear(what) || (delivered && !deliveredKey(layout)); ; fresh = true) {
     // A new token gets a new key, created first: requests with the same token must be identical.
     if (fresh && delivered) deliverNewKey(spec.name, layout)
-    if (fresh && !delivered) knowHostBy(spec.name, layout, [])
+    if (fresh && !delivered) pinHostKeys(spec.name, layout, [])
     const first = fresh ? journal.askNew(what) : journal.ask(what)
     const instance = await tryPlacements(lab, spec, await gatherInputs(lab, spec, first.since), first.attempt)
     // The instance from an earlier request was terminated: retry with a new token.
@@ -177,7 +177,7 @@ async function gatherInputs(lab: Ec2Lab, spec: HostSpec, since: number): Promise
   const idsIn = (seen: readonly SeenGroup[]) =>
     spec.groups.flatMap(group => seen.find(known => known.group === group)?.id ?? [])
   const hasAllGroups = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
-  await mustShow(lab, account.groups, hasAllGroups, 'security groups')
+  await waitUntilListed(lab, account.groups, hasAllGroups, 'security groups')
   const seen = ours(lab, await account.groups.now())
   const image = pinned(lab, seen)
   if (image === undefined) throw new Error('no image is pinned for the lab')

@@ -9,7 +9,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { labEndpoint } from '../shared/keys.ts'
 import { consoleOf } from './host-key.ts'
-import { mineOf } from './instance.ts'
+import { ownInstancesOf } from './instance.ts'
 import type { Ec2Lab, Login } from './lab.ts'
 import type { HostSpec } from './launch.ts'
 import { isAlive, type SeenInstance } from './seen.ts'
@@ -36,7 +36,8 @@ export async function answers(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const { address, port, jump } = endpoint
-  if (jump.length === 0) return waitForSsh({ address, port, limitSeconds, stillHope: async () => undefined, signal })
+  if (jump.length === 0)
+    return waitForSsh({ address, port, limitSeconds, throwIfHostFailed: async () => undefined, signal })
   try {
     const options = { patienceSeconds: limitSeconds, ...(signal ? { signal } : {}) }
     await (await connectSsh(host, endpoint, options)).close()
@@ -54,7 +55,7 @@ export function findHosts(
   seen: readonly SeenInstance[],
 ): ReadonlyMap<string, Found> {
   const alive = seen.filter(isAlive)
-  return new Map(hosts.map(host => [host, findHost(lab, host, mineOf(lab, alive, host))]))
+  return new Map(hosts.map(host => [host, findHost(lab, host, ownInstancesOf(lab, alive, host))]))
 }
 
 function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {

@@ -11,7 +11,7 @@ import {
 } from '../../engine/resource/resource.ts'
 import { everywhere, type Reading, type SeenPart } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
-import { type Ec2Lab, type Identity, make, marks, mine, mustShow, ours } from './lab.ts'
+import { type Ec2Lab, type Identity, make, marks, mine, ours, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { tagged, zoneTag } from './seen.ts'
 import { isService } from './service-error.ts'
@@ -182,7 +182,7 @@ function addedRange(lab: Ec2Lab): Resource<true, undefined> {
           // An earlier request has added it, and it is not listed yet.
           if (!isService(error, 'CidrConflict')) throw error
         })
-      await mustShow(lab, account.network.vpcs, has, 'second address range')
+      await waitUntilListed(lab, account.network.vpcs, has, 'second address range')
     },
   }
 }
@@ -223,11 +223,11 @@ function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefi
         const send = await part.make(lab)
         await make(lab, what, part.call, send, part.already)
       }
-      await mustShow(lab, reading, seen => seen.some(matches), what)
+      await waitUntilListed(lab, reading, seen => seen.some(matches), what)
       const [created] = await find()
       if (created?.vpc !== undefined || !part.attach) return
       await part.attach(lab, created?.id ?? '').catch(ignoreAlreadyAttached)
-      await mustShow(lab, reading, seen => seen.some(({ vpc }) => vpc !== undefined), what)
+      await waitUntilListed(lab, reading, seen => seen.some(({ vpc }) => vpc !== undefined), what)
     },
   }
 }
@@ -240,7 +240,7 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
     id,
     probe: onOperator(async () => {
       const seen = mine(lab, await reading.now()).filter(matches)
-      if (seen.length === 0 && !lab.journal.mayCome(what)) return absent
+      if (seen.length === 0 && !lab.journal.mayAppear(what)) return absent
       return present({ ids: seen.map(({ id }) => id), attached: true })
     }),
     diff: is =>
@@ -286,8 +286,8 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
     async apply() {
       const { account } = lab
       // A new resource may be in one EC2 response and missing from the next.
-      await mustShow(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
-      await mustShow(lab, network.routes, seen => seen.length > 0, 'route table')
+      await waitUntilListed(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
+      await waitUntilListed(lab, network.routes, seen => seen.length > 0, 'route table')
       const [gateway] = ours(lab, await network.gateways.now())
       const [routes] = await network.routes.now()
       if (!gateway || !routes) throw new Error('there is no internet gateway or no route table')
@@ -299,7 +299,7 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
         if (!isService(error, 'RouteAlreadyExists')) throw error
         await account.call('replaceRoute', api => api.replaceRoute(spec))
       }
-      await mustShow(lab, network.routes, ([seen]) => seen?.gateway === gateway.id, 'route to the internet')
+      await waitUntilListed(lab, network.routes, ([seen]) => seen?.gateway === gateway.id, 'route to the internet')
     },
   }
 }

@@ -2,7 +2,7 @@
  * When these prices were last checked. aws.amazon.com/ec2/pricing/on-demand was unreachable then, so these are the
  * prices that ten other tables agree on.
  */
-export const pricesOf = '2026-11'
+export const pricesDate = '2026-11'
 
 const sizes = ['large', 'xlarge', '2xlarge'] as const
 
@@ -35,7 +35,7 @@ const hourly = new Map(
   ]),
 )
 /** The most expensive type with a known price; the first type if no price is known. */
-export const dearestOf = (types: readonly [string, ...string[]]): string =>
+export const mostExpensiveType = (types: readonly [string, ...string[]]): string =>
   types.reduce((priciest, type) => ((hourly.get(type) ?? 0) > (hourly.get(priciest) ?? 0) ? type : priciest))
 export const pricedTypes: readonly string[] = [...hourly.keys()]
 

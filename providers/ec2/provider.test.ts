@@ -139,7 +139,7 @@ test('things that only have the name of the lab are neither found nor removed', 
 
 test('a host keeps its type, and a message says so; any of the allowed types is fine', async () => {
   const told = async (size: object, there: There = {}) =>
-    (await provider(there, {}, size).leavesAsIs?.()) ?? ['no answer']
+    (await provider(there, {}, size).unappliedDifferences?.()) ?? ['no answer']
   expect(await told({})).toEqual([])
   expect(await told({ type: 't3a.medium', otherTypes: ['t3.medium'] })).toEqual([])
   expect(await told({ type: 't3.large' }, { lab: 'another' })).toEqual([])
@@ -153,7 +153,7 @@ test('a host keeps its type, and a message says so; any of the allowed types is 
 
 test('a different disk size or zone is reported too', async () => {
   const told = async (there: There, settings: object, size: object) =>
-    (await provider({ cidr: 'none', ...there }, settings, size).leavesAsIs?.()) ?? ['no answer']
+    (await provider({ cidr: 'none', ...there }, settings, size).unappliedDifferences?.()) ?? ['no answer']
   expect(await told({ disk: '20' }, { zones: ['eu-west-1b', 'eu-west-1a'] }, {})).toEqual([])
   // Made by an earlier version, without the tag.
   expect(await told({}, {}, { disk: '50G' })).toEqual([])

@@ -16,14 +16,14 @@ import { type Ec2Api, openApi } from './api.ts'
 import {
   billableLeftovers,
   billOf,
+  type CostForecast,
   describeCost,
   describeExpiry,
-  type ForeseenCost,
-  foreseenCost,
+  forecastCost,
   requireWithinBudget,
   spending,
 } from './cost.ts'
-import { hostEnd, isDue, noHostEnd, warnOfExpiry } from './expiry.ts'
+import { expiryTimer, isDue, noExpiryTimer, warnOfExpiry } from './expiry.ts'
 import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
 import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
@@ -96,9 +96,9 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     lab.once('refusals', () => refusals(lab, missing, checkLimits))
 
   /** Cost of the whole lab. Throws `ec2-too-dear`. */
-  const checkedCost = (): ForeseenCost => {
+  const checkedCost = (): CostForecast => {
     const eligible = specs.map(host => dropIneligibleTypes(lab, host))
-    const cost = foreseenCost(settings.region, eligible)
+    const cost = forecastCost(settings.region, eligible)
     requireWithinBudget(cost, settings.mostPerHour, context.lab.file)
     return cost
   }
@@ -115,13 +115,13 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   /** A new host gets its expiry at its first boot. */
   const knowsItsEnd = (host: string): boolean =>
-    !lab.endMoved.has(host) && (lab.fresh.has(host) || lastSeen(host) === undefined)
+    !lab.expiryChanged.has(host) && (lab.fresh.has(host) || lastSeen(host) === undefined)
 
   const endOn = (host: string): readonly AnyResource[] => {
-    if (!settings.hours) return noHostEnd()
+    if (!settings.hours) return noExpiryTimer()
     if (knowsItsEnd(host)) return []
     const terminates = specs.some(({ name, expiry }) => name === host && expiry?.atEnd === 'terminate')
-    return [...hostEnd(endOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
+    return [...expiryTimer(endOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
   }
 
   /** Zones in which this run adds a subnet to the lab's own network. */
@@ -189,7 +189,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       const id = (await listNamed(lab)).find(one => one.lab !== undefined)?.lab
       if (id !== undefined) lab.journal.begin(id)
     },
-    async leavesAsIs() {
+    async unappliedDifferences() {
       return inventoryDifferences(lab, specs.filter(takesPart), commandFor(context.lab, 'up'))
     },
     findNameConflict: () => findNameConflict(lab),
@@ -246,7 +246,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       explained ||= answer === undefined
       return answer
     },
-    estimate: () => `The lab of ${context.lab.file} costs ${describePrice(foreseenCost(settings.region, specs))}`,
+    estimate: () => `The lab of ${context.lab.file} costs ${describePrice(forecastCost(settings.region, specs))}`,
   }
 }
 
@@ -267,7 +267,7 @@ const letInByNobody = ({ jump = [], ...settings }: SettingsOf<'ec2'>): readonly 
     ]
   })
 
-const describePrice = (cost: ForeseenCost): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
+const describePrice = (cost: CostForecast): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
 
 /** Explains why unknown entries in a plan are harmless. */
 const unmet =
@@ -347,7 +347,7 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
     ineligibleTypes: new Set(),
     zonesOf: new Map(),
     fresh: new Set(),
-    endMoved: new Set(),
+    expiryChanged: new Set(),
     groups: lab.groups,
     network,
     image: settings.image,

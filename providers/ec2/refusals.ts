@@ -7,7 +7,7 @@ import { isFirstSubnet, vpcRequest } from './network.ts'
 import { groupRequest } from './security-group.ts'
 import { everyHost, type Marked } from './seen.ts'
 import { isIneligible, isService, type ServiceError } from './service-error.ts'
-import { refuseElsewhere, refuseFullSubnet, refuseTypesElsewhere } from './vpc.ts'
+import { refuseFullSubnet, refuseNetworkChange, refuseUnofferedTypes } from './vpc.ts'
 
 /** After one of these errors all other calls would fail too. */
 const fatalCodes = /^ec2-(busy|not-reached|no-credentials|credentials-\w+)$/
@@ -39,7 +39,7 @@ export async function refusals(
   })
   if (found.length > 0) return found
   await collect(checkLimits)
-  await collect(() => refuseElsewhere(lab))
+  await collect(() => refuseNetworkChange(lab))
   if (specs.length === 0 || found.some(({ failure }) => failure.code === 'ec2-network-differs')) return found
   let vpcs: readonly Marked[] | undefined
   await collect(async () => {
@@ -53,7 +53,7 @@ export async function refusals(
   if (needsVpc) await collect(() => dryRunVpc(lab))
   else if (groups.length === 0) await collect(() => dryRunGroup(lab))
   if (network.subnet !== undefined) await collect(() => refuseFullSubnet(lab, specs))
-  await collect(() => refuseTypesElsewhere(lab, specs))
+  await collect(() => refuseUnofferedTypes(lab, specs))
   // AWS reports a missing VPC only after it has checked the permissions.
   const ignoredCodes = needsVpc || found.length > 0 ? ['VPCIdNotSpecified', 'MissingInput'] : []
   const images: Image[] = []

@@ -3,7 +3,7 @@ import type { Remains } from '../../engine/provider/provider.ts'
 import type { Reading } from './account.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, mine } from './lab.ts'
-import { goesByItself, idTag, isAlive, isGone, type Marked, ofLab, readTags } from './seen.ts'
+import { idTag, isAlive, isAutoDeleted, isGone, type Marked, ofLab, readTags } from './seen.ts'
 import { isService } from './service-error.ts'
 
 /** The lab's resources of one kind, and how to remove one. */
@@ -91,14 +91,16 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
     ...describe('key pair', keys),
     ...volumes.flatMap(({ Volumes = [] }) =>
       Volumes.flatMap(({ VolumeId: id = '', State, Attachments = [], Tags }) =>
-        goesByItself(State, Attachments, isTerminated) ? [] : { id, lab: idOf(Tags), words: `volume ${id} (${State})` },
+        isAutoDeleted(State, Attachments, isTerminated)
+          ? []
+          : { id, lab: idOf(Tags), words: `volume ${id} (${State})` },
       ),
     ),
     ...interfaces.flatMap(({ NetworkInterfaces = [] }) =>
       describe(
         'network interface',
         NetworkInterfaces.flatMap(({ NetworkInterfaceId: id = '', Attachment, TagSet }) =>
-          goesByItself(undefined, Attachment ? [Attachment] : [], isTerminated) ? [] : { id, lab: idOf(TagSet) },
+          isAutoDeleted(undefined, Attachment ? [Attachment] : [], isTerminated) ? [] : { id, lab: idOf(TagSet) },
         ),
       ),
     ),

@@ -2,10 +2,10 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Change } from '../../engine/report/events.ts'
 import { type Answer, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { expiryFrom, isDue } from './expiry.ts'
-import { isKnown, knowByConsole } from './host-key.ts'
+import { isKnown, pinKeyFromConsole } from './host-key.ts'
 import { alive, lookAt } from './instance.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, mustShow, ours } from './lab.ts'
+import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
 import { type HostSpec, whatOf } from './launch.ts'
 import { firstAnswer } from './login.ts'
 import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
@@ -53,7 +53,7 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
       await ensureRunning(lab, spec, id)
       await correctSecuritySettings(lab, spec, id)
       await correctExpiry(lab, spec, id)
-      await knowByConsole(lab, spec, id)
+      await pinKeyFromConsole(lab, spec, id)
       await firstAnswer(lab, spec, id)
     },
   }
@@ -162,7 +162,7 @@ async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string):
     one.metadata.tokens === 'required' &&
     one.metadata.hops === 1
   const isListed = (now: typeof instances) => now.some(one => one.id === id && corrected(one))
-  await mustShow(lab, account.instances, isListed, `security settings of instance ${id}`)
+  await waitUntilListed(lab, account.instances, isListed, `security settings of instance ${id}`)
 }
 
 /** Extends a host's time when it is due; removes the expiry if the inventory has none. */
@@ -170,7 +170,7 @@ async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: 
   const { account } = lab
   const seen = (await account.instances.now()).find(one => one.id === id)
   if (!seen || !isDue(seen.expires, seen.atEnd, expiry, account.clock.now())) return
-  lab.endMoved.add(host)
+  lab.expiryChanged.add(host)
   if (seen.atEnd !== expiry?.atEnd && seen.atEnd !== 'stop') await setShutdownBehavior(lab, id, 'stop')
   const expires = expiry && expiryFrom(account.clock.now(), expiry.hours)
   if (expires !== undefined) {
@@ -180,7 +180,7 @@ async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: 
     const Tags = [{ Key: expiresTag }, { Key: atEndTag }]
     await account.call('deleteTags', api => api.deleteTags({ Resources: [id], Tags }))
   }
-  await mustShow(
+  await waitUntilListed(
     lab,
     account.instances,
     now => now.some(one => one.id === id && one.expires === expires),

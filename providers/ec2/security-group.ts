@@ -7,11 +7,11 @@ import {
   make,
   marks,
   mine,
-  mustShow,
   type Networks,
   type OpenPort,
   ours,
   prefix,
+  waitUntilListed,
 } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { groupTag, type SeenGroup, tagged } from './seen.ts'
@@ -100,7 +100,7 @@ export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, 
       const { account } = lab
       const spec = groupRequest(lab, group, await lab.vpc())
       await make(lab, what, 'createSecurityGroup', api => api.createSecurityGroup(spec), 'InvalidGroup.Duplicate')
-      await mustShow(lab, account.groups, groups => groups.some(seen => seen.group === group), what)
+      await waitUntilListed(lab, account.groups, groups => groups.some(seen => seen.group === group), what)
     },
   }
 }
@@ -111,7 +111,7 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
     kind: 'ec2-security-group',
     id: group,
     probe: onOperator(async () =>
-      readState(mine(lab, await lab.account.groups.now()), group, lab.journal.mayCome(what)),
+      readState(mine(lab, await lab.account.groups.now()), group, lab.journal.mayAppear(what)),
     ),
     diff: is =>
       is.is === 'absent'
@@ -133,9 +133,9 @@ const idsOf = (groups: readonly SeenGroup[], group: string): readonly string[] |
   return ids.length > 0 ? ids : undefined
 }
 
-function readState(groups: readonly SeenGroup[], group: string, mayCome = false): Answer<GroupState> {
+function readState(groups: readonly SeenGroup[], group: string, mayAppear = false): Answer<GroupState> {
   const ids = idsOf(groups, group)
-  if (!ids && !mayCome) return absent
+  if (!ids && !mayAppear) return absent
   return present({ ids: ids ?? [] })
 }
 
@@ -189,7 +189,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
         const now = listRules(seen, group)
         return now.size === desired.size && [...desired.keys()].every(line => now.has(line))
       }
-      await mustShow(lab, account.groups, asDesired, `rules of security group ${group}`)
+      await waitUntilListed(lab, account.groups, asDesired, `rules of security group ${group}`)
     },
   }
 }
@@ -206,7 +206,12 @@ export function noGroupRules(lab: Ec2Lab, group: string): Resource<RulesState, u
       const groups = mine(lab, await lab.account.groups.now())
       for (const { id } of groups.filter(seen => seen.group === group))
         await revoke(lab, id, [...listRules(groups, group).values()])
-      await mustShow(lab, lab.account.groups, seen => listRules(mine(lab, seen), group).size === 0, `rules of ${group}`)
+      await waitUntilListed(
+        lab,
+        lab.account.groups,
+        seen => listRules(mine(lab, seen), group).size === 0,
+        `rules of ${group}`,
+      )
     },
   }
 }

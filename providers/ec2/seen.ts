@@ -68,7 +68,7 @@ interface Attachment {
  * Whether AWS removes a volume or network interface by itself: it is being deleted, or is deleted along with a
  * terminated instance (`ended`).
  */
-export const goesByItself = (
+export const isAutoDeleted = (
   state: string | undefined,
   attachments: readonly Attachment[],
   ended: (instance: string) => boolean,

@@ -58,7 +58,7 @@ async function findOccupiedZones(lab: Ec2Lab, members: readonly string[]): Promi
   const instances = mine(lab, await account.instances.now()).filter(isAlive)
   return new Map(
     members.flatMap(name => {
-      const requested = journal.mayCome(whatOf(name)) ? journal.pending(whatOf(name))?.zone : undefined
+      const requested = journal.mayAppear(whatOf(name)) ? journal.pending(whatOf(name))?.zone : undefined
       const zone = instances.find(({ host }) => host === name)?.zone ?? requested
       return zone === undefined ? [] : [[name, zone] as const]
     }),

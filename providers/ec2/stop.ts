@@ -1,8 +1,8 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import type { ExpirySpec } from './expiry.ts'
-import { lookAt, mineOf } from './instance.ts'
-import { type Ec2Lab, mustShow } from './lab.ts'
+import { lookAt, ownInstancesOf } from './instance.ts'
+import { type Ec2Lab, waitUntilListed } from './lab.ts'
 import { atEndTag, isAlive, isStopped, type SeenInstance, tagList } from './seen.ts'
 
 const stopLimitSeconds = 600
@@ -14,7 +14,7 @@ const stopLimitSeconds = 600
 export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly string[], undefined> {
   const { account } = lab
   const active = (seen: readonly SeenInstance[]) =>
-    mineOf(lab, seen, host).filter(one => isAlive(one) && one.state !== 'stopped')
+    ownInstancesOf(lab, seen, host).filter(one => isAlive(one) && one.state !== 'stopped')
 
   async function waitUntilNone(what: string, states: readonly string[]): Promise<void> {
     const none = (seen: readonly SeenInstance[]) =>
@@ -53,7 +53,7 @@ export async function setShutdownBehavior(lab: Ec2Lab, id: string, Value: Expiry
   )
   await account.call('createTags', api => api.createTags({ Resources: [id], Tags: tagList({ [atEndTag]: Value }) }))
   const isListed = (seen: readonly SeenInstance[]) => seen.some(one => one.id === id && one.atEnd === Value)
-  await mustShow(lab, account.instances, isListed, `shutdown behavior of ${id}`)
+  await waitUntilListed(lab, account.instances, isListed, `shutdown behavior of ${id}`)
 }
 
 /**

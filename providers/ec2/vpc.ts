@@ -113,7 +113,7 @@ export async function zoneOf(lab: Ec2Lab): Promise<string | undefined> {
 }
 
 /** Throws `ec2-type-unknown` if the zone of the lab's first subnet has no allowed type for a host. */
-export async function refuseTypesElsewhere(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
+export async function refuseUnofferedTypes(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
   const { account, network } = lab
   if ((network.own ?? network.subnet) === undefined) return
   const existing = network.own === undefined ? [] : mine(lab, await account.network.subnets.now()).filter(isFirstSubnet)
@@ -147,7 +147,7 @@ const describeOffers = (offers: Offers): string =>
  * Throws `ec2-network-differs` if the inventory now names a different VPC: security groups cannot move, and a network
  * keeps its CIDR block and zone. Also throws if the inventory's VPC does not exist.
  */
-export async function refuseElsewhere(lab: Ec2Lab): Promise<void> {
+export async function refuseNetworkChange(lab: Ec2Lab): Promise<void> {
   const { account, network } = lab
   const groups = mine(lab, await account.groups.now())
   const vpcs = network.own === undefined ? [] : mine(lab, await account.network.vpcs.now())

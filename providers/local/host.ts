@@ -160,12 +160,12 @@ async function untilItAnswers(spec: HostSpec, address: string, lab: LabLayout): 
   const seconds = () => Math.round((performance.now() - began) / 100) / 10
   const wait = { host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds }
   emit({ type: 'wait', ...wait, seconds: 0 })
-  const stillHope = async () => {
+  const throwIfHostFailed = async () => {
     // The host writes its own record within milliseconds. Until then its state is unknown.
     if (seconds() > 2 && !(await hostRuns(layout)))
       throw await didNotBoot(spec, layout.console, 'its process has ended')
   }
-  if (await waitForSsh({ address, port: sshPort, limitSeconds: bootLimitSeconds, stillHope, signal })) return
+  if (await waitForSsh({ address, port: sshPort, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
   throw await didNotBoot(spec, layout.console, `no answer from ${address}:${sshPort} within ${bootLimitSeconds} s`)
 }
 

@@ -141,7 +141,7 @@ export async function releaseSetting(lab: string, { file, ledger }: MachineSetti
  * Explains why local hosts cannot run here: a setting is too low and, as in many containers, cannot be changed. Reads
  * only.
  */
-export async function lackOfSetting(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
+export async function findSettingBlocker(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
   // Other users cannot have local hosts at all. Another check reports that.
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return undefined
   const value = await currentValue(setting)

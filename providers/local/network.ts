@@ -4,7 +4,7 @@ import { type Answer, absent, onOperator, present, type Resource, unknown } from
 import { raw, sh } from '../../engine/shell/sh.ts'
 import {
   addressIn,
-  allot,
+  assignAddresses,
   type Cidr,
   diffSubnet,
   findSubnetConflict,
@@ -67,7 +67,7 @@ export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined>
       withMachineLock(async () => {
         const record = readRecord(spec.record)
         const subnet = await subnetFor(spec)
-        writeRecord(spec.record, { subnet, addresses: allot(subnet, spec.hosts, record?.addresses ?? {}) })
+        writeRecord(spec.record, { subnet, addresses: assignAddresses(subnet, spec.hosts, record?.addresses ?? {}) })
         await raiseSetting(spec.lab, 1, forwarding)
         await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet))
       }, spec),
@@ -110,7 +110,7 @@ async function subnetFor(spec: NetworkSpec): Promise<string> {
  * Returns reasons why the network cannot be created on this machine now. Throws errors in the inventory itself. Reads
  * only.
  */
-export async function lackOfNetwork(spec: NetworkSpec): Promise<Failure | undefined> {
+export async function findNetworkBlocker(spec: NetworkSpec): Promise<Failure | undefined> {
   // Only Linux is supported. Another check reports that.
   if (process.platform !== 'linux') return undefined
   try {

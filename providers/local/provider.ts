@@ -12,14 +12,14 @@ import { hostDisk, noHostDisk } from './disk.ts'
 import { findHost, type HostSpec, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
 import { findNameConflict, isOrphaned, recoverRecords } from './lab-of-another.ts'
 import {
+  findSettingBlocker,
   forwarding,
-  lackOfSetting,
   machineSetting,
   mappings,
   mappingsFor,
   noMachineSetting,
 } from './machine-setting.ts'
-import { labNetwork, lackOfNetwork, noLabNetwork } from './network.ts'
+import { findNetworkBlocker, labNetwork, noLabNetwork } from './network.ts'
 import { cannotBe, lackOfRoom, notHere, preflight, sizeDiffers } from './preflight.ts'
 import { pristineAnswer, type RecordedImage } from './pristine.ts'
 import { readUserData } from './seed.ts'
@@ -91,9 +91,9 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       // Running hosts have their memory already, and unselected ones are not started.
       const coming = hosts.filter(({ name }) => lab.selected.includes(name) && found.get(name)?.is !== 'running')
       const lacks = [
-        await lackOfSetting(1, forwarding),
-        await lackOfSetting(mappingsFor(hosts), mappings),
-        await lackOfNetwork(network),
+        await findSettingBlocker(1, forwarding),
+        await findSettingBlocker(mappingsFor(hosts), mappings),
+        await findNetworkBlocker(network),
         await lackOfRoom(
           coming.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
           stateFolder,
@@ -101,7 +101,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       ]
       return [...(why ? [notHere(why)] : []), ...lacks.filter(lack => lack !== undefined)]
     },
-    async leavesAsIs() {
+    async unappliedDifferences() {
       const there = hosts.filter(({ name }) => lab.selected.includes(name))
       const differs = there.map(host => sizeDiffers({ ...host, ...commands(lab, host.name) }, layout.host(host.name)))
       return (await Promise.all(differs)).flat()

@@ -7,7 +7,7 @@ import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import type { Patience } from '../shared/call-tool.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { MultipassClient } from './client.ts'
-import { describe, drawName, recordedName, recordName, type Status, statusOf } from './instances.ts'
+import { describe, generateInstanceName, recordedName, recordName, type Status, statusOf } from './instances.ts'
 import { noAddress } from './tool.ts'
 
 /** Multipass's own state names: `running`, `suspended` ... */
@@ -53,7 +53,7 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
     },
     async apply(_, is) {
       const layout = lab.host(host)
-      const name = recordedName(layout) ?? drawName(spec.lab, host)
+      const name = recordedName(layout) ?? generateInstanceName(spec.lab, host)
       recordName(layout, name)
       const userData = () =>
         cloudConfig({

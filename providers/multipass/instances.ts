@@ -102,7 +102,7 @@ export function describe(status: Exclude<Status, { is: 'running' }>): string {
  * launched. So the next run knows what a killed run has begun, and other instances for the same host name are never
  * mistaken for ours.
  */
-export const drawName = (lab: string, host: string): string =>
+export const generateInstanceName = (lab: string, host: string): string =>
   `${lab}-${host.slice(0, maxHostLength)}-${randomBytes(4).toString('hex')}`
 
 /** The name becomes a host name, and Linux allows 64 bytes: 20 for the lab, 8 random digits, two hyphens. */

@@ -142,8 +142,8 @@ it('uses the address in the network from the inventory', async () => {
 it('reports how the size of an instance differs', async () => {
   simulate({}, comesUp())
   await convergeHere(provider().create())
-  expect(await provider().leavesAsIs?.()).toEqual([])
-  const [sentence = '', ...more] = (await provider({ cp: { memory: '4G', cpus: 1 } }).leavesAsIs?.()) ?? []
+  expect(await provider().unappliedDifferences?.()).toEqual([])
+  const [sentence = '', ...more] = (await provider({ cp: { memory: '4G', cpus: 1 } }).unappliedDifferences?.()) ?? []
   expect(more).toEqual([])
   expect(sentence).toContain('cp keeps its size (cpus: 2, not 1; memory: 1.9 GiB, not 4G)')
   expect(sentence).toContain(`multipass set local.${ours('cp')}.memory=4G`)

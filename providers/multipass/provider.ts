@@ -7,7 +7,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, formatGiB, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { MultipassClient } from './client.ts'
@@ -47,7 +47,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
         if (host !== undefined) recordName(layout.host(host), instance)
       }
     },
-    async leavesAsIs() {
+    async unappliedDifferences() {
       const up = commandFor(lab, 'up')
       const there = hosts.filter(({ name }) => lab.selected.includes(name))
       return sizeDiffers(
@@ -90,7 +90,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
       shared: [noLoginKey(lab.name, stateFolder)],
     }),
     ...knownImage({
-      record: new ImageRecord(join(cacheFolder, 'multipass', 'releases'), neverOfAnImage),
+      record: new ImageRecord(join(cacheFolder, 'multipass', 'releases'), clockAssertion),
       // Images of a release are updated every few weeks, but these answers stay the same.
       image: host => `${release} ${process.arch} ${diskOf.get(host) ?? defaults.disk}`,
       fresh,

@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { askTool, callTool, findProgram, isOlder, oddAnswer, type Tool, type ToolCall } from './call-tool.ts'
+import { askTool, callTool, findProgram, isOlder, type Tool, type ToolCall, unexpectedOutput } from './call-tool.ts'
 
 const folder = useEmptyFolder()
 beforeEach(() => void vi.stubEnv('PATH', `${folder}${delimiter}${process.env.PATH}`))
@@ -58,7 +58,7 @@ it('ignores a folder with its name, and names the file if it cannot be started',
 })
 
 it('shows unexpected output, with dots for bytes that are not text', () => {
-  const { failure } = oddAnswer(tool, ['list'], 'it is not JSON', 'one\n\u0000\u001b[31m\ufffdtwo\n')
+  const { failure } = unexpectedOutput(tool, ['list'], 'it is not JSON', 'one\n\u0000\u001b[31m\ufffdtwo\n')
   expect(failure.stderr).toEqual(['one', '.[31m.two'])
 })
 

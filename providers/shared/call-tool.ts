@@ -76,7 +76,7 @@ export function toolFailed(
 }
 
 /** Error for output that this program does not understand. Shows the output. */
-export function oddAnswer(tool: Tool, args: readonly string[], why: string, answer: string): AndamioError {
+export function unexpectedOutput(tool: Tool, args: readonly string[], why: string, answer: string): AndamioError {
   return new AndamioError({
     code: 'tool-answer-odd',
     message: `${formatCommand(tool, args)} gave an unexpected answer`,
@@ -93,13 +93,13 @@ export function readAnswer<T>(tool: Tool, args: readonly string[], text: string,
   try {
     value = JSON.parse(text)
   } catch (error) {
-    throw oddAnswer(tool, args, `it is not JSON: ${(error as Error).message}`, text)
+    throw unexpectedOutput(tool, args, `it is not JSON: ${(error as Error).message}`, text)
   }
   const result = shape.safeParse(value)
   if (result.success) return result.data
   const [issue] = result.error.issues
   const path = issue?.path.join('.') || 'the whole'
-  throw oddAnswer(tool, args, `${path}: ${issue?.message ?? 'unexpected shape'}`, text)
+  throw unexpectedOutput(tool, args, `${path}: ${issue?.message ?? 'unexpected shape'}`, text)
 }
 
 /** Replaces unprintable characters by dots. */

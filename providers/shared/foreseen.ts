@@ -24,7 +24,7 @@ export function foreseen(
 }
 
 /** The offset of a machine's clock does not depend on its image. */
-export const neverOfAnImage = /^assertion clock /
+export const clockAssertion = /^assertion clock /
 
 /** Resource kinds whose first-boot state is the same on Debian 12, where it was recorded, and any other image. */
 const sameOnAllImages = ['apt-repository', 'assertion', 'nfs-export']
@@ -47,4 +47,4 @@ export function pristineGuest(host: string, kind: string, id: string): Answer<Js
 
 /** For a custom image: predicts only the clock, which is never recorded and would stay unknown in every plan. */
 export const pristineCustomGuest = (host: string, kind: string, id: string): Answer<Json> | undefined =>
-  neverOfAnImage.test(keyOf(kind, id)) ? pristineAnswer(host, kind, id) : undefined
+  clockAssertion.test(keyOf(kind, id)) ? pristineAnswer(host, kind, id) : undefined

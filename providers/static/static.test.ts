@@ -17,7 +17,7 @@ import { convert } from '../../scripts/ansible/convert.ts'
 import { readAnsible } from '../../scripts/ansible/read.ts'
 import { readSettings } from '../../scripts/ansible/settings.ts'
 import { write } from '../../scripts/ansible/write.ts'
-import { configOf, loginOf, refuseUnplaced, staticProvider } from './static.ts'
+import { configOf, loginOf, staticProvider, validateStaticAddresses } from './static.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
@@ -41,7 +41,10 @@ const here = { cwd: home, env: {} }
 const knownLine = ({ port }: Sshd): string => knownHostLine(`[127.0.0.1]:${port}`, keys.host[0]?.publicKey as Buffer)
 
 const parse = (rest: string) =>
-  parseInventory(join(home, 'lab.yaml'), `lab: own\nprovider: static\n${rest}`, { roleVars: {}, needs: refuseUnplaced })
+  parseInventory(join(home, 'lab.yaml'), `lab: own\nprovider: static\n${rest}`, {
+    roleVars: {},
+    needs: validateStaticAddresses,
+  })
 
 async function find(config: string, rest: string): Promise<Record<string, SshEndpoint & { among: string }>> {
   writeFileSync(join(home, '.ssh', 'config'), config)

@@ -122,7 +122,7 @@ function findKeyProblem(path: string): KeyProblem | undefined {
  * otherwise a forgotten address would cause a lookup of the host's name on the internet. Also refuses two names for one
  * machine, which would get two roles at once.
  */
-export function refuseUnplaced(lab: LabHosts, refuse: RefuseHost): void {
+export function validateStaticAddresses(lab: LabHosts, refuse: RefuseHost): void {
   if (lab.provider !== 'static') return
   const config = configOf(lab)
   const owners = new Map<string, InventoryHost>()

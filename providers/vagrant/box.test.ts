@@ -6,7 +6,7 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { boxOf, checkBox } from './box.ts'
-import { refuseOddMachines } from './needs.ts'
+import { validateVagrantInventory } from './needs.ts'
 
 const folder = useSharedFolder()
 beforeEach(() => void vi.stubEnv('VAGRANT_HOME', folder))
@@ -15,7 +15,7 @@ const checksum = sha256('a box').replace('sha256:', '')
 
 async function check(settings: string): Promise<string> {
   const text = `lab: box\nprovider: vagrant\nvagrant: { ${settings} }\nhosts: { one: { memory: 1G, cpus: 1 } }\n`
-  const lab = parseInventory(join(folder, 'lab.yaml'), text, { roleVars: {}, needs: refuseOddMachines })
+  const lab = parseInventory(join(folder, 'lab.yaml'), text, { roleVars: {}, needs: validateVagrantInventory })
   return checkBox(boxOf(lab), new AbortController().signal)
 }
 

@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net'
 import { keyType } from '../../engine/connection/known-hosts.ts'
-import { type CallTool, callTool, inFlight, oddAnswer, type Tool, toolFailed } from '../shared/call-tool.ts'
+import { type CallTool, callTool, inFlight, type Tool, toolFailed, unexpectedOutput } from '../shared/call-tool.ts'
 import { boxAdvice, checksumAdvice } from './box.ts'
 
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
@@ -220,7 +220,7 @@ export function readSshConfig(text: string): ReadonlyMap<string, Login> {
     const port = one('port') ?? '22'
     if (!host || !hostName || !user || !/^\d{1,5}$/.test(port)) {
       const shown = block.map(words => words.join(' ')).join('\n')
-      throw oddAnswer(vagrant, ['ssh-config'], 'a block lacks its Host, HostName, User or Port', shown)
+      throw unexpectedOutput(vagrant, ['ssh-config'], 'a block lacks its Host, HostName, User or Port', shown)
     }
     logins.set(host, {
       hostName,
@@ -230,7 +230,7 @@ export function readSshConfig(text: string): ReadonlyMap<string, Login> {
       ...(proxyCommand && proxyCommand !== 'none' ? { proxyCommand } : {}),
     })
   }
-  if (logins.size === 0) throw oddAnswer(vagrant, ['ssh-config'], 'it names no host', text)
+  if (logins.size === 0) throw unexpectedOutput(vagrant, ['ssh-config'], 'it names no host', text)
   return logins
 }
 
@@ -271,7 +271,7 @@ export function readStatus(text: string): ReadonlyMap<string, Machine> {
   const stateless = [...machines.values()].find(({ state }) => state === '')
   const none = machines.size === 0 ? 'it names no machine' : undefined
   const why = stateless ? `it has no state for ${stateless.name}` : none
-  if (why !== undefined) throw oddAnswer(vagrant, ['status'], why, text)
+  if (why !== undefined) throw unexpectedOutput(vagrant, ['status'], why, text)
   return new Map([...machines].map(([name, machine]) => [name, { ...machine, state: normalizeState(machine) }]))
 }
 
@@ -415,7 +415,7 @@ export function readGuest(machine: string, text: string): GuestFacts {
     const [type = '', key = ''] = line.split(' ')
     return keyType(Buffer.from(key, 'base64')) === type ? [`${type} ${key}`] : []
   })
-  if (hostKeys.length === 0) throw oddAnswer(vagrant, ['ssh'], `${machine} shows no host key`, text)
+  if (hostKeys.length === 0) throw unexpectedOutput(vagrant, ['ssh'], `${machine} shows no host key`, text)
   const addresses = lines.flatMap(line => {
     const [, card = '', address = ''] = /^\d+: ([^\s@]+)\S*\s+inet ([\d.]+)/.exec(line) ?? []
     return isIPv4(address) ? [{ card, address, real: lines.includes(`/sys/class/net/${card}/device`) }] : []

@@ -21,7 +21,7 @@ export async function findMachines(
   client: VagrantClient,
   specs: readonly FindSpec[],
 ): Promise<ReadonlyMap<string, Found>> {
-  const created = new Set(specs.filter(({ machine }) => machineBegun(client.folder, machine)))
+  const created = new Set(specs.filter(({ machine }) => isMachineCreated(client.folder, machine)))
   try {
     const machines = created.size === 0 ? new Map() : await client.machines()
     const running = [...created].map(({ machine }) => machine).filter(name => machines.get(name)?.state === 'running')
@@ -78,7 +78,7 @@ async function findMachine(client: VagrantClient, spec: FindSpec): Promise<Found
  * Whether Vagrant has made a machine of this name in this folder: then it has stored an id. Reads Vagrant's files,
  * because the program takes seconds to answer.
  */
-export function machineBegun(folder: string, machine: string): boolean {
+export function isMachineCreated(folder: string, machine: string): boolean {
   const machineFolder = join(resolve(folder, process.env.VAGRANT_DOTFILE_PATH || '.vagrant'), 'machines', machine)
   return listFolders(machineFolder).some(provider => existsSync(join(machineFolder, provider, 'id')))
 }

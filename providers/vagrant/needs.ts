@@ -7,7 +7,7 @@ import { addressIn, overlaps } from '../../engine/state/subnet.ts'
 import { besideInventory } from '../static/static.ts'
 
 /** Refuses settings that belong in the operator's own Vagrantfile, and settings that need one. */
-export function refuseOddMachines({ provider, settings, hosts, file }: LabHosts, refuse: RefuseHost): void {
+export function validateVagrantInventory({ provider, settings, hosts, file }: LabHosts, refuse: RefuseHost): void {
   if (provider !== 'vagrant') return
   const { folder, ...ours } = settings as SettingsOf<'vagrant'>
   if (folder !== undefined) {

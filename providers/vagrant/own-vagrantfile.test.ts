@@ -9,7 +9,7 @@ import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
 import { convergeHere } from '../testing/converge-here.ts'
 import { labHere } from '../testing/lab-here.ts'
-import { refuseOddMachines } from './needs.ts'
+import { validateVagrantInventory } from './needs.ts'
 import { vagrantProvider } from './provider.ts'
 import { type Guest, hostKey, nat } from './testing/guest.ts'
 import { type Box, VagrantStandIn } from './testing/stand-in.ts'
@@ -116,7 +116,7 @@ it('names the provider that supports a machine behind a ProxyCommand', async () 
 function messages(text: string): readonly string[] {
   const file = join(folder, 'lab.yaml')
   const problems = catchProblems(() =>
-    parseInventory(file, `lab: own\nprovider: vagrant\n${text}`, { roleVars: {}, needs: refuseOddMachines }),
+    parseInventory(file, `lab: own\nprovider: vagrant\n${text}`, { roleVars: {}, needs: validateVagrantInventory }),
   )
   return problems.map(({ place, path, message }) => `${place.replace(`${file}:`, '')} ${path}: ${message}`)
 }

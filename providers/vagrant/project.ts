@@ -7,7 +7,7 @@ import { operatorFile, operatorFileAbsent } from '../../engine/resources/operato
 import { readJson } from '../../engine/state/atomic.ts'
 import { foldersIn, inBytes, type LabLayout } from '../../engine/state/layout.ts'
 import {
-  allot,
+  assignAddresses,
   type NetworkRecord,
   overlaps,
   readRecord,
@@ -121,7 +121,7 @@ export function vagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, unde
     async apply() {
       const record = readRecord(spec.record)
       const subnet = record?.subnet ?? spec.subnet ?? (await chooseFreeSubnet(spec))
-      writeRecord(spec.record, { subnet, addresses: allot(subnet, spec.hosts, record?.addresses ?? {}) })
+      writeRecord(spec.record, { subnet, addresses: assignAddresses(subnet, spec.hosts, record?.addresses ?? {}) })
     },
   }
 }

@@ -223,9 +223,9 @@ it('reports machines as unknown if Vagrant is missing, and how to install it', a
 
 it('says how a machine gets the new size from its inventory', async () => {
   await convergeHere(provider().create())
-  expect(await provider().leavesAsIs?.()).toEqual([])
+  expect(await provider().unappliedDifferences?.()).toEqual([])
   const grown = provider({ cp: { memory: '4G', cpus: 2 } })
-  expect(await grown.leavesAsIs?.()).toEqual([
+  expect(await grown.unappliedDifferences?.()).toEqual([
     `cp keeps its size until it restarts (memory: 2048 MiB, not 4G; cpus: 1, not 2). To apply the change now, after this run: cd ${project} && vagrant reload cp`,
   ])
 })

@@ -11,13 +11,13 @@ import { quote } from '../../engine/shell/quote.ts'
 import { inBytes, labLayout } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { type CallTool, isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
-import { foreseen, neverOfAnImage, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { noHostKey } from '../shared/keys.ts'
 import { besideInventory } from '../static/static.ts'
 import { boxOf, defaultBox, installedVersion } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
-import { findMachines, machineBegun } from './find.ts'
+import { findMachines, isMachineCreated } from './find.ts'
 import { knownMachine } from './host-key.ts'
 import { haltedVagrantMachine, noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
 import {
@@ -61,7 +61,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
   }
   const box = boxOf(lab)
   const fresh = new Set<string>()
-  const begun = (machine: string) => () => machineBegun(folder, machine)
+  const begun = (machine: string) => () => isMachineCreated(folder, machine)
   const machineSpecOf = (name: string, machine: string) => ({
     host: name,
     machine,
@@ -85,7 +85,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
     ...foreseen(stateFolder, () =>
       troubles(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
     ),
-    async leavesAsIs() {
+    async unappliedDifferences() {
       const there = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
       return sizeDiffers(
         folder,
@@ -144,7 +144,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
       shared: isGenerated ? [noVagrantfile(folder), noVagrantNetwork(network)] : [],
     }),
     ...knownImage({
-      record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), neverOfAnImage),
+      record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), clockAssertion),
       image: () => {
         const version = isGenerated ? installedVersion(box) : undefined
         return version === undefined ? undefined : `${box.name} ${version}`
@@ -164,7 +164,7 @@ export interface SizeSpec {
 /** Describes changed sizes that a machine gets only when it restarts, and how to do that: one sentence each. */
 export const sizeDiffers = (folder: string, specs: readonly SizeSpec[]): readonly string[] =>
   specs.flatMap(({ host, memory, cpus }) => {
-    const written = machineBegun(folder, host) ? writtenSize(folder, host) : undefined
+    const written = isMachineCreated(folder, host) ? writtenSize(folder, host) : undefined
     if (written === undefined) return []
     const differs = [
       ...(written.memory === inBytes(memory) / 2 ** 20 ? [] : [`memory: ${written.memory} MiB, not ${memory}`]),

@@ -19,7 +19,7 @@ import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
-import { hostEnd, noHostEnd } from '../../providers/ec2/expiry.ts'
+import { expiryTimer, noExpiryTimer } from '../../providers/ec2/expiry.ts'
 import { deliveredKey, deliverNewKey, knownKeys, ownHostKey, withoutComment } from '../../providers/ec2/host-key.ts'
 import { userData } from '../../providers/ec2/launch.ts'
 import { realClock } from '../../providers/ec2/retry.ts'
@@ -242,7 +242,7 @@ describe('trust', () => {
     return new Date(Date.now() + hours * 3_600_000).toISOString()
   }
 
-  const endAt = (expires: string): readonly AnyResource[] => hostEnd(new Late('end', () => expires))
+  const endAt = (expires: string): readonly AnyResource[] => expiryTimer(new Late('end', () => expires))
 
   /** Returns when its timer fires next, in seconds since 1970. */
   async function nextEnd(real: RealHost): Promise<number> {
@@ -326,7 +326,7 @@ describe('trust', () => {
     await real.converge(endAt(warned))
     expect((await real.converge(endAt(warned))).changes, 'changes for the same expiry').toEqual([])
     expect(await nextEnd(real), 'time of the warning, half an hour before').toEqual(halfAnHourBefore(warned))
-    await real.converge(noHostEnd())
+    await real.converge(noExpiryTimer())
     expect(await real.sh('systemctl list-unit-files "andamio-ends*" --no-legend || :'), 'units without an expiry').toBe(
       '',
     )

@@ -3,7 +3,7 @@ import type { Event, HostCount, ResourceEnd, RunEnd, RunStart } from '../events.
 import { lossSummary, lossText, lossVerb } from '../losses.ts'
 import { add, type FailedAt, formatCounts, placeIn, Tally, zero } from '../tally.ts'
 import { duration, withThousands } from '../text.ts'
-import { isFelt, type PlaySpan, type Span, Timeline } from '../timeline.ts'
+import { isNoticeable, type PlaySpan, type Span, Timeline } from '../timeline.ts'
 
 /** Everything the page shows, as plain text; the template escapes it. Positions are per cent of the run's length. */
 export interface Page {
@@ -119,7 +119,7 @@ export function pageOf(events: readonly Event[]): Page {
       atEnd: at / length > LAST_TICK,
     })),
     plays: timeline.plays
-      .filter(isFelt)
+      .filter(isNoticeable)
       .sort((a, b) => a.start - b.start)
       .map(span => ({
         name: span.play,
@@ -136,7 +136,7 @@ export function pageOf(events: readonly Event[]): Page {
     })),
     unfinished: timeline.spans.some(({ outcome }) => outcome === 'unfinished'),
     path: path
-      .filter(span => length >= MIN_SECONDS && isFelt(span) && (span.end - span.start) / along >= 0.005)
+      .filter(span => length >= MIN_SECONDS && isNoticeable(span) && (span.end - span.start) / along >= 0.005)
       .map(({ lane, what, start, end, outcome }) => ({
         lane,
         what,

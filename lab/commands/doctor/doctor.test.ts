@@ -19,7 +19,7 @@ import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { doctor } from './doctor.ts'
 import { daysOf, newerPatches, twins } from './hosts.ts'
-import { listening, udpKnock, waysOf } from './network.ts'
+import { listening, requiredLinks, udpKnock } from './network.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
@@ -151,10 +151,12 @@ describe('connections between hosts', () => {
   )
 
   it('are the ports that the lab opens, on hosts that answer', () => {
-    const ways = waysOf({ lab, found }, ['cp', 'w1', 'nfs'], 'udp').map(({ from, to, port }) => `${from} ${to} ${port}`)
+    const ways = requiredLinks({ lab, found }, ['cp', 'w1', 'nfs'], 'udp').map(
+      ({ from, to, port }) => `${from} ${to} ${port}`,
+    )
     expect(ways).toEqual(expect.arrayContaining(['cp w1 8472', 'w1 cp 8472', 'w1 nfs 111']))
     expect(ways).not.toContain('nfs cp 8472')
-    expect(waysOf({ lab, found }, ['cp'], 'udp')).toEqual([])
+    expect(requiredLinks({ lab, found }, ['cp'], 'udp')).toEqual([])
   })
 
   it('distinguish an open port, a closed port and a timeout', async () => {

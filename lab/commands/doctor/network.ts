@@ -18,7 +18,7 @@ interface Link {
 }
 
 /** Connections that the lab needs between hosts that answer, one for each port. */
-export function waysOf(
+export function requiredLinks(
   run: Pick<Run, 'lab' | 'found'>,
   hosts: readonly string[],
   protocol: 'tcp' | 'udp',
@@ -69,7 +69,7 @@ const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: L
   id: protocol,
   title,
   async look(run) {
-    const ways = waysOf(run, answering(run), protocol)
+    const ways = requiredLinks(run, answering(run), protocol)
     if (ways.length === 0) return 'no connections to check'
     const seen = await Promise.all(ways.map(async way => ({ way, is: await lookAt(run, way) })))
     const closed = seen.filter(({ is }) => is === 'closed')

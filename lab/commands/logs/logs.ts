@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { usageError } from '../../../engine/errors.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
-import { redactAsItIs } from '../../../engine/shell/redact.ts'
+import { redactKeepingControls } from '../../../engine/shell/redact.ts'
 import type { KubeObject, Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
@@ -31,7 +31,7 @@ export function logs(name: string, options: LogOptions): Step {
       const unread = new AbortController()
       process.stdout.once('error', () => unread.abort())
       await printLogs(await clusterOf(run), owners, options, {
-        line: text => process.stdout.write(`${redactAsItIs(text)}\n`),
+        line: text => process.stdout.write(`${redactKeepingControls(text)}\n`),
         status: text => process.stderr.write(`${text}\n`),
         signal: AbortSignal.any([run.signal, unread.signal]),
       })

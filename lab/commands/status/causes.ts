@@ -224,7 +224,11 @@ export async function diskCauses(run: Run): Promise<readonly Cause[]> {
 }
 
 /** If the API does not respond and the hosts show no cause, asks each API server why it is not ready. */
-export async function silentServers(run: Run, { hosts }: Evidence, known: readonly Cause[]): Promise<readonly Cause[]> {
+export async function apiServerCauses(
+  run: Run,
+  { hosts }: Evidence,
+  known: readonly Cause[],
+): Promise<readonly Cause[]> {
   const name = 'kube-apiserver'
   const servers = known.length > 0 ? [] : hosts.filter(({ components }) => components.includes(name))
   const causes = servers.map(async ({ host }) => {

@@ -1,7 +1,7 @@
 // What must work is derived from the plays of `up`: each of their resources whose failure stops the lab has a `health`.
 
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { askRoles } from '../../../engine/play/ask-roles.ts'
+import { evaluateRoles } from '../../../engine/play/ask-roles.ts'
 import type { AnyRole } from '../../../engine/play/role.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
@@ -54,7 +54,7 @@ async function probeHealth(
     // A host that does not answer is reported as such.
     const session = target === cluster.name ? undefined : await run.session(target).catch(() => null)
     if (session === null) return []
-    const lists = await Promise.allSettled((await rolesOf(target)).map(role => askRoles(run, target, [role])))
+    const lists = await Promise.allSettled((await rolesOf(target)).map(role => evaluateRoles(run, target, [role])))
     const mistakes = lists.flatMap(list =>
       list.status === 'rejected' ? [notChecked('The inventory', failureOf(list.reason).message)] : [],
     )

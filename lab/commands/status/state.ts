@@ -11,15 +11,17 @@ import { podStanding, readiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { newestBackup } from '../backup/history.ts'
+
 import {
+  apiServerCauses,
   type Cause,
   type ClusterObjects,
   diskCauses,
   hostCauses,
   isEnding,
   objectCauses,
-  silentServers,
 } from './causes.ts'
+
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
 import type { Outages } from './outages.ts'
 import { serviceCauses } from './services.ts'
@@ -69,7 +71,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
           ...objectCauses(run.lab, seen, onHosts),
           ...seen.serviceCauses,
         ]
-      : await silentServers(run, evidence, onHosts)
+      : await apiServerCauses(run, evidence, onHosts)
   return {
     seen,
     findings: controlPlaneFindings(evidence),

@@ -181,7 +181,7 @@ export class Doubles implements World {
     }
     return {
       ...local,
-      leavesAsIs: async () => [],
+      unappliedDifferences: async () => [],
       find: async (also = []) => new Map([...names, ...also].map(host => [host, find(host)])),
       stop: () => new Map(everyHost(this.#layout, names).map(host => [host, [power(host, false)]])),
       create() {
