@@ -32,6 +32,14 @@ declare const sharedFlags: {
     readonly flags: '--only <roles>';
     readonly help: 'play only these roles, e.g. base,web; what they need must exist';
   };
+  readonly skip: {
+    readonly flags: '--skip <roles>';
+    readonly help: 'leave out these roles';
+  };
+  readonly var: {
+    readonly flags: '--var <role.name=value>';
+    readonly help: 'set a variable, whatever the inventory says (repeatable)';
+  };
   readonly source: {
     readonly flags: '--source <mirror|upstream>';
     readonly help: 'source of packages and images; overrides the inventory';
@@ -101,7 +109,7 @@ declare const sharedFlags: {
 declare const exitMeanings: {
   readonly 0: 'done, or nothing to do';
   readonly 2: '--check found changes, or drift a difference';
-  readonly 3: '--check has unknowns, with or without changes';
+  readonly 3: '--check has unknowns, with or without changes; or grade left something out';
   readonly 64: 'usage or inventory error; no host was contacted';
   readonly 65: 'a host key was refused';
   readonly 69: 'a host or the cluster is unreachable';
@@ -120,6 +128,10 @@ interface Options {
   readonly limit?: string;
   /** Role names, separated by commas. */
   readonly only?: string;
+  /** The same, of roles to leave out. */
+  readonly skip?: string;
+  /** Each as `ROLE.NAME=VALUE`. */
+  readonly var?: readonly string[];
   /** Overrides the inventory's source. */
   readonly source?: 'mirror' | 'upstream';
   readonly check: boolean;
@@ -282,8 +294,20 @@ interface RoleEntry {
   /** Groups or hosts. */
   readonly on: readonly string[];
   readonly stage: 'before-cluster' | 'after-cluster';
+  /** Hosts in a batch. */
+  readonly serial?: number | undefined;
+  /** Names of earlier roles that must have finished on all their hosts. */
+  readonly after?: readonly string[] | undefined;
+  /** They replace the variables of hosts and groups. */
+  readonly vars?: Readonly<Record<string, Json>> | undefined;
   /** Its line in the inventory. */
   readonly place: string;
+}
+/** A file that `mirror --export` has written. */
+interface MirrorArchive {
+  /** A URL or a path. */
+  readonly archive: string;
+  readonly sha256: string;
 }
 /** An inventory after parsing, validation and selection. */
 interface LabHosts {
@@ -303,6 +327,8 @@ interface LabHosts {
   readonly settings: Readonly<Record<string, Json>>;
   /** Source of packages and images. */
   readonly source: 'mirror' | 'upstream';
+  /** Imported in place of building the mirror. */
+  readonly mirror?: MirrorArchive;
   /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
   readonly protect?: boolean;
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
@@ -374,8 +400,8 @@ interface HostFacts {
   /** Of the current boot. */
   readonly cloudInit: CloudInit;
   /**
-   * The host's clock minus this machine's when the answer arrived: at most the real difference, and less by one round
-   * trip at most.
+   * The host's clock minus this machine's when the response arrived. It understates the real skew by up to one round
+   * trip.
    */
   readonly clockAheadSeconds: number;
   /** The same for the uptime. The difference of both values does not depend on the round trip. */
@@ -432,7 +458,7 @@ type Answer<S> = Present<S> | Absent | Unknown;
 type HostProbe<S extends Json> = any;
 /** Reads something other than a shell: an API, this machine, a registry. Concurrent on one session. */
 type ApiProbe<S extends Json, R = unknown> = any;
-/** Two probes with one joint answer: a worker is judged by its own files and by the cluster's API. */
+/** Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. */
 type JointProbe<S extends Json> = any;
 type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe<S>;
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
@@ -458,7 +484,7 @@ interface RoleFacts extends Pick<HostFacts, 'hostname' | 'os' | 'kernel' | 'cpus
  * it must be known before anything is applied.
  */
 declare class Late<T> {
-  /** Description for people: `address of nfs`. */
+  /** Description for messages: `address of nfs`. */
   readonly what: string;
   constructor(what: string, read: () => T | undefined);
   get value(): T | undefined;
@@ -486,6 +512,25 @@ declare class Secret {
   toJSON(): string;
   [Symbol.toPrimitive](): string;
   [inspect.custom](): string;
+}
+/** Why a resource does not do its job now. */
+interface Outage {
+  /** `nfs-server on nfs`, `Deployment default/web`. */
+  readonly part: string;
+  /** The rest of a sentence about the part: `is stopped`. */
+  readonly state: string;
+  /** The hosts work in spite of it. */
+  readonly isHarmless?: true;
+  /** The part that contains it. If that has an outage too, this one is its consequence. */
+  readonly within?: string;
+  /** A command and its arguments, if converging the resource would not repair it. */
+  readonly next?: readonly [command: string, ...args: string[]];
+}
+/** Whether a resource works, as opposed to whether it is converged: a cheap probe that ignores drift. */
+interface Health<S extends Json = Json> {
+  readonly probe: Probe<S>;
+  /** Pure. Undefined if it works. */
+  findOutage(is: Present<S> | Absent, target: string): Outage | undefined;
 }
 /** Lets a diff ask whether something earlier in the list is about to change, so that check mode can predict changes. */
 interface WillChange {
@@ -533,6 +578,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    */
   readonly wish?: Json;
   readonly probe: Probe<S>;
+  /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
+  readonly health?: Health<any>;
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(is: Present<S> | Absent, will: WillChange): readonly Change[];
   /**
@@ -547,6 +594,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
   unsure?(is: Present<S> | Absent, will: WillChange): string | undefined;
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined;
+  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
+  readonly joinsAcrossPlays?: true;
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(is: Present<S> | Absent): readonly AnyResource[];
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
@@ -561,8 +610,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    */
   puts?(is: Present<S> | Absent): UploadEntry | undefined;
   /**
-   * The only method that changes anything. Called with the answer in which `diff` found differences. A returned text is
-   * the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
+   * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
+   * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
    */
   apply(on: W, is: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>;
 }
@@ -601,7 +650,8 @@ interface RoleView {
   readonly asked: {
     /** Some hosts or roles take no part in this run. */readonly limited: boolean; /** This host may be removed from its current cluster. */
     readonly takeOver: boolean; /** Pruning may remove resources that hold data. */
-    readonly pruneData: boolean;
+    readonly pruneData: boolean; /** As given by `--inventory`, for the commands in advice. */
+    readonly inventory?: string | undefined;
   };
   readonly lab: {
     readonly name: string; /** Name of the lab's files on this machine; it differs from `name` beside another lab of that name. */
@@ -675,6 +725,8 @@ interface Step {
   readonly place?: string | undefined;
   /** Roles that it may play, so that unknown variables are refused before any connection. */
   readonly roles: readonly Role[];
+  /** The roles that it plays on a host or API in every run, so that their health can be probed without performing it. */
+  readonly rolesOn?: ((run: Run, target: string) => readonly AnyRole[]) | undefined;
   /** Groups that it names, so that unknown ones are refused before any connection. */
   readonly groups: readonly string[];
   /** Hosts that must exist for it, even if `--limit` excludes them. */
@@ -730,34 +782,17 @@ interface RestoreSteps {
   readonly afterControlPlane: Step;
 }
 declare function restore(options: RestoreOptions): RestoreSteps;
-interface PlayOptions {
-  /** A group or host of the inventory, or an API such as the cluster's. */
-  readonly on: string | ApiTarget<unknown, unknown>;
-  readonly roles: readonly AnyRole[];
-  /** Number of hosts in parallel; default `--forks`. */
-  readonly serial?: number;
-}
-/**
- * Plays roles on hosts. Hosts run in parallel and do not wait for each other; the play ends when all have finished. For
- * an API, `--limit` decides by the host that it runs on.
- */
-declare function play(title: string, options: PlayOptions): Step;
-/** A role, and the groups or hosts to play it on. */
-interface Assignment {
+/** An entry whose role has been loaded. */
+interface Assignment extends Omit<RoleEntry, 'role'> {
   readonly role: AnyRole;
-  readonly on: readonly string[];
+  /** Its position in `roles:`. */
+  readonly index: number;
+  /** By `--skip`. */
+  readonly isSkipped?: boolean;
 }
-/** Runs plays in parallel. A host that is in several of them plays them one after the other. */
-declare const parallel: (...steps: readonly Step[]) => Step;
-/** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
-declare const inOrder: (...steps: readonly Step[]) => Step;
-/**
- * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
- * one play after the other. The titles of the plays must differ.
- */
-declare const readingAhead: (...steps: readonly (Step | readonly Step[])[]) => readonly Step[];
 interface OwnRoles {
   readonly hasCluster: boolean;
+  /** One for each entry; none if one of them could not be loaded. */
   readonly roles: readonly Assignment['role'][];
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[];
@@ -816,6 +851,27 @@ declare function secretFile(path: string): Secret;
  * without a terminal.
  */
 declare function askSecret(what: string): Promise<Secret>;
+interface PlayOptions {
+  /** A group or host of the inventory, or an API such as the cluster's. */
+  readonly on: string | ApiTarget<unknown, unknown>;
+  readonly roles: readonly AnyRole[];
+  /** Plays the hosts in batches of this size, and starts no further batch after a failure. */
+  readonly serial?: number;
+}
+/**
+ * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
+ * have finished. For an API, `--limit` decides by the host that it runs on.
+ */
+declare function play(title: string, options: PlayOptions): Step;
+/** Runs plays in parallel. A host that is in several of them plays them one after the other. */
+declare const parallel: (...steps: readonly Step[]) => Step;
+/** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
+declare const inOrder: (...steps: readonly Step[]) => Step;
+/**
+ * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
+ * one play after the other. The titles of the plays must differ.
+ */
+declare const readingAhead: (...steps: readonly (Step | readonly Step[])[]) => readonly Step[];
 /** Trusted shell text that is inserted unquoted. */
 declare class Raw {
   readonly text: string;
@@ -865,7 +921,10 @@ interface UserOptions {
   readonly uid?: number;
   /** Name of the primary group, which must exist; default: the one with the user's name, created if it is missing. */
   readonly group?: string;
-  /** Created with the user, unless it is a system user. Default `/home/NAME`. */
+  /**
+   * Default `/home/NAME`. Created, unless it is a system user. After a change, files stay in the old home, and a home
+   * that is created gets a copy of the authorized keys.
+   */
   readonly home?: string;
   /** Default `/usr/sbin/nologin` for a system user, else `/bin/sh`. */
   readonly shell?: string;
@@ -880,13 +939,16 @@ interface UserOptions {
   /** Use a number from the host's range for services, and create no home. */
   readonly system?: boolean;
 }
-/** A user account; without a password, it can log in only with a key. Settings that are not given stay as they are. */
+/**
+ * A user account; without a password, it can log in only with a key. Settings that are not given stay as they are.
+ * Its uid and home cannot change while it has processes.
+ */
 declare function user$1(options: UserOptions): Resource<UserState>;
 interface UserAbsentOptions {
   /** Removes its home and its mail with it. */
   readonly removeHome?: boolean;
 }
-/** Removes a user. By default its files stay, including its home. */
+/** Removes a user who has no processes. By default its files stay, including its home. */
 declare function userAbsent(name: string): Resource<UserState>;
 declare function userAbsent(name: string, options?: UserAbsentOptions): Resource<UserState>;
 type PackageState = {
@@ -1136,7 +1198,10 @@ type CommandOptions = Common & ({
 type Command = Resource<string | {
   readonly [key: string]: string;
 }>;
-/** A command, with a way to see that it has run. Use it only if no other resource fits. */
+/**
+ * A command, with a way to see that it has run. Use it only if no other resource fits. A process that it leaves behind
+ * keeps running, and its output is discarded.
+ */
 declare function command(options: CommandOptions): Command;
 interface ComposeProjectOptions {
   /** The project's name. */
@@ -1321,6 +1386,11 @@ interface LineEdit {
   readonly line: Eventual<string | Secret>;
   /** The line replaces the last one that matches: `/^#?Port /`. If none does, it is inserted. */
   readonly match?: RegExp;
+  /**
+   * Replaces the first match instead, which is the one that sshd uses. Without this option, there is a warning if that
+   * may be what is meant.
+   */
+  readonly first?: boolean;
   /** Removes all other lines that match. */
   readonly unique?: boolean;
   /** Inserts after the last line that matches. Default, and if none matches: at the end. */
@@ -1435,7 +1505,7 @@ type FirewallState = {
 };
 /**
  * Drops incoming traffic that no rule allows, now and at boot. Replies, loopback, ICMP and DHCP always pass. The rules of
- * all roles in a play are joined, and refused if they would lock out this SSH connection. They are an nftables table of
+ * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection. They are an nftables table of
  * their own, so the host needs the package nftables; other tables stay, and forwarded traffic, such as to the published
  * ports of containers, is not filtered. On a node, allow the other nodes and the pod network.
  */
@@ -1607,7 +1677,10 @@ type PermissionsState = {
     readonly entries: number;
   };
 };
-/** The owner or mode of something whose content is not managed. Symbolic links are never followed. */
+/**
+ * The owner or mode of something whose content is not managed. Symbolic links are never followed. A new owner
+ * clears a file's capabilities, and its setuid and setgid bits.
+ */
 declare const permissions: (options: PermissionsOptions) => Resource<PermissionsState>;
 interface PipOptions {
   /** The virtual environment. It is created if it is missing, for which the host needs the package python3-venv. */
@@ -1643,7 +1716,7 @@ type BootState = {
   readonly required: boolean; /** The container manager, if the host is a container. */
   readonly container: string;
 };
-/** A host that has booted since certain changes. Waits until it is back, and then reads its facts again. */
+/** Reboots a host after certain changes. Waits until it is back, and then reads its facts again. */
 declare function reboot({
   id,
   freshAfter,
@@ -1871,7 +1944,8 @@ declare const registry: Role<{
   readonly folder: "/var/lib/docker-registry";
 }>;
 declare const serviceNetwork: Role<{
-  /** Addresses or networks in the Service range that belong to machines outside the lab. */readonly except: readonly string[];
+  subnet: string;
+  except: readonly string[];
 }>;
 declare const worker: Role<{}>;
 declare namespace roles_d_exports {
@@ -1894,8 +1968,21 @@ declare const thisMachine: {
 declare function credentials(): Step;
 /** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
 declare function noClients(): Step;
+/** Prints an ssh_config, or an Ansible inventory, for the hosts that are running. It logs in to none of them. */
+declare function sshConfig({
+  ansible
+}?: {
+  readonly ansible?: boolean;
+}): Step;
+/** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */
+declare const askToStopNodes: () => Step;
+/** Words for `status`, in which a user's role that cannot be loaded fails by itself, and hides no other role. */
+declare function deferLoadErrors(given: OwnRoles): {
+  readonly ownRoles: OwnRoles;
+  readonly phases: Phases;
+};
 declare namespace internal_d_exports {
-  export { restorePhases };
+  export { askToStopNodes, deferLoadErrors, restorePhases, sshConfig };
 }
 /**
  * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
@@ -1903,23 +1990,19 @@ declare namespace internal_d_exports {
  */
 declare function confirmName(consequence: string): Step;
 /**
- * Asks before creating or starting hosts that cost money, once it is known that this is possible. Only on a terminal:
- * the author of a script has decided already. Throws `not-confirmed`.
+ * Asks before creating or starting hosts that cost money, once nothing blocks it. Asks only on a terminal: the author
+ * of a script has already decided. Throws `not-confirmed`.
  */
 declare function askToSpend(): Step;
 /**
- * Removes the lab's folder: keys, certificates and passwords of removed hosts. Not under `--limit`, and not while the
- * provider still finds a host, unless they are meant to stay. The lock and the record go at the end of the run.
+ * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
+ * provider still finds a host, unless `hostsStay` is set. The lock and the record are removed when the run ends.
  */
 declare function forgetLab({
   hostsStay
 }?: {
   hostsStay?: boolean | undefined;
 }): Step;
-interface Volume {
-  readonly host: string;
-  readonly path: string;
-}
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
   readonly out?: string | undefined;
@@ -1927,11 +2010,8 @@ interface BackupOptions {
   readonly key?: string | undefined;
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean;
-  /**
-   * For a backup before a change of the hosts: the folders of those that have left the inventory. With it, even if it is
-   * empty, hosts that do not exist yet are left out.
-   */
-  readonly also?: readonly Volume[];
+  /** For a backup before a change of the hosts: those that do not exist yet are left out. */
+  readonly skipsAbsentHosts?: boolean;
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string;
 }
@@ -1994,7 +2074,7 @@ declare function kubectl(args: readonly string[]): Step;
 interface LogOptions {
   /** Start of the pods' names. */
   readonly pod: string;
-  /** Earlier lines of the containers that run already. */
+  /** Number of earlier lines to show for running containers. */
   readonly tail: number;
   readonly follow: boolean;
 }
@@ -2002,12 +2082,13 @@ interface LogOptions {
 declare function logs(name: string, options: LogOptions): Step;
 /** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
 declare const deletePods: (name: string) => Step;
+type PlaysOfUp = () => readonly Step[] | Promise<readonly Step[]>;
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
  * that are not ready, other trouble, and its causes. A host or cluster that does not answer is reported as such.
  * Throws `lab-not-ready`, exit 69 if something does not exist or answer, else 70.
  */
-declare function status(): Step;
+declare function status(playsOfUp?: PlaysOfUp): Step;
 /** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
 declare const needLaterVersion: () => Step;
 /**
@@ -2015,7 +2096,7 @@ declare const needLaterVersion: () => Step;
  * upgrade keeps the backup from its start.
  */
 declare const prepareUpgrade: () => Step;
-/** Before any host joins, because that has the new version already. */
+/** Runs before any host joins, because a new host already has the new version. */
 declare const upgradeControlPlanes: () => Step;
 declare const upgradeNodes: () => Step;
 interface Choice {
@@ -2036,14 +2117,14 @@ declare const confirmDisturbing: ({
 }?: Pick<Choice, 'system'>) => Step;
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;
-/** Throws unless all hosts are running. Unlike `needPlatform`, it logs in to none of them then. */
+/** Throws unless all hosts are running. Unlike `needPlatform`, it needs no login to pass. */
 declare const needRunningHosts: () => Step;
 /**
- * Builds new images into the cache if this machine builds them. That needs nothing of the lab, so other steps may run
- * meanwhile, and so does the request for the lease that the push will need.
+ * Builds new images into the cache if this machine builds them. That does not need the lab, so other steps run
+ * meanwhile, as does the lease request for the push.
  */
 declare const buildAhead: () => Step;
-/** Prints where the apps answer and what, with the NodePorts that the cluster has given them. */
+/** Prints the apps' addresses and responses, with the NodePorts that the cluster has assigned. */
 declare const appAddresses: () => Step;
 /** `kubeadm init` needs only its own host. A later change may need the workers' API proxy, or the hosts of etcd. */
 declare const overlapIfNew: (first: Step, ...steps: readonly Step[]) => Step;
@@ -2067,7 +2148,7 @@ declare const removeApiProxy: () => Step;
  * because those reports lag behind a restart. Changes nothing.
  */
 declare const checkControlPlane: () => Step;
-/** `up` is a fair repair, and the only one for a host that is off, so it goes on. */
+/** Only a reminder: `up` is a valid repair, and the only one for a stopped host. */
 declare const remindOfDrill: () => Step;
 /** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
 declare const needExportedData: () => Step;
@@ -2077,8 +2158,8 @@ declare const needExportedData: () => Step;
  */
 declare function imageBuilder(): Step;
 /**
- * Points the kubeconfig in the lab's folder at a control plane that runs, whose public address or published port changes
- * when it is started again, renews its certificate, and copies both to a merged context. Does nothing if none was fetched.
+ * Points the lab's kubeconfig at a running control plane, whose public address or published port changes on restart.
+ * Also renews its certificate, and copies both to a merged context. Does nothing if no kubeconfig was fetched.
  */
 declare const updateKubeconfig: () => Step;
 /**
@@ -2098,7 +2179,7 @@ declare function kubeconfig(file: string | undefined, {
  * of one per check. Throws `no-cluster` or `host-not-running`, exit 69.
  */
 declare function needCluster(): Step;
-/** Builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
+/** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 declare function mirror(): Step;
 /** Stores `protect:` with the lab. An inventory without the key changes nothing: it may be the wrong one. */
 declare const storeProtection: () => Step;
@@ -2141,10 +2222,11 @@ declare function refuseUnknownGroups(playbook: string, steps: readonly Step[], {
   hosts,
   file
 }: Pick<LabHosts, 'groups' | 'hosts' | 'file'>, labGroups: readonly string[]): void;
-/** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
-declare function onlyRoles(only: string | undefined, played: readonly {
+type Named = {
   readonly name: string;
-}[]): string[] | undefined;
+};
+/** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
+declare const onlyRoles: (only: string | undefined, played: readonly Named[]) => readonly string[] | undefined;
 /** Refuses `--take-over` of a host that the lab does not have: the intended host would be left unchanged. */
 declare function refuseUnknownTakeOver(takeOver: readonly string[], {
   hosts,
