@@ -127,7 +127,6 @@ async function joinAcrossPlays(
   return wanted.flatMap((one, index) =>
     index === first ? mergeDuplicates(ofAll.filter(isShared)) : isShared(one) ? [] : [one],
   )
-  changes
 }
 
 function describeUnstarted(run: Run, plays: readonly Play[]): { readonly text: string } | undefined {
