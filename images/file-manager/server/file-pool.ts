@@ -34,10 +34,15 @@ export const filePool: SmallFiles = {
       let size = 0
       for (let at = 0; at < paths.length && size < enough; at += together)
         for (const read of await Promise.all(paths.slice(at, at + together).map(path => readOne(path, largest)))) {
-          files.push(read)
-          if ('code' in read) continue
-          contents.push(read.content)
-          size += read.size
+          if ('code' in read) {
+            files.push(read)
+            continue
+          }
+          // The rest becomes the head of a record, as JSON.
+          const { content, ...file } = read
+          files.push(file)
+          contents.push(content)
+          size += file.size
         }
       return { files, content: Buffer.concat(contents) }
     }),
