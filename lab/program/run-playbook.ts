@@ -2,23 +2,16 @@ import { appendFileSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { Connection } from '../../engine/connection/connection.ts'
-import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
+import { type ExitCode, usageError } from '../../engine/errors.ts'
 import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
-import { commandFor } from '../../engine/inventory/command-for.ts'
-import { loadInventory } from '../../engine/inventory/load.ts'
-import { parseOverride, refuseUnknownRoles } from '../../engine/inventory/overrides.ts'
-import type { VarsOptions } from '../../engine/inventory/variables.ts'
+import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { askPassphrase } from '../../engine/play/operator-secrets.ts'
 import type { Options } from '../../engine/play/options.ts'
 import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
-import { PlaybookError, playbookFailure } from '../../engine/play/playbook-error.ts'
-import type { AnyRole } from '../../engine/play/role.ts'
 import { backupsFact } from '../../engine/play/run.ts'
 import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-parts.ts'
-import type { Step } from '../../engine/play/step.ts'
 import { sudoPassword } from '../../engine/play/sudo-passwords.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Output } from '../../engine/report/failures.ts'
@@ -26,17 +19,13 @@ import { failureReporter, reportersFor, type Surroundings } from '../../engine/r
 import { quote } from '../../engine/shell/quote.ts'
 import { useDigestKey } from '../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
 import { registryFact } from '../../kube/registry/identity.ts'
 import { sourceFact } from '../../kube/source.ts'
-import { type AnySystem, selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
+import { selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
-import { upstreamVars } from '../../kube/upstream.ts'
-import { maskPasswords } from '../../kube/upstream-access.ts'
-import { versions } from '../../kube/versions.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { builderFact } from '../../roles/images/builder.ts'
@@ -46,24 +35,14 @@ import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
 import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
-import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
-import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
-import { loadSystems, systems } from '../inventory/lab-systems.ts'
-import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
-import { providerFor, providers } from '../inventory/providers.ts'
-import { decryptVars } from '../inventory/secret-vars.ts'
+import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
-import { upPhases } from './phases.ts'
+import { type LoadedLab, loadLab } from './load-lab.ts'
 import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
-import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
-import * as vocabulary from './vocabulary.ts'
-import { findApp, type Round } from './watch.ts'
-
-/** Groups that the lab's roles use. */
-const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
+import type { Round } from './watch.ts'
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
 const labFacts = [
@@ -79,13 +58,6 @@ const labFacts = [
   fillsExportFact,
   healthOnlyFact,
 ]
-
-/** Only the version of Kubernetes is a variable. */
-const setElsewhere = {
-  containerd: { version: `it is fixed: ${versions.containerd.version}, in kube/versions.ts` },
-}
-
-const builtinFolder = fileURLToPath(new URL('../../inventory', import.meta.url))
 
 /** How a playbook was called, and where its output goes: usually a process. */
 export interface ProgramSurroundings extends Surroundings {
@@ -106,112 +78,49 @@ export async function runPlaybook(
     ...(about.tells ? { check: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
-  const skipped = splitNames(options.skip)
-  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
-  const words = {
-    ...vocabulary,
-    ownRoles,
-    phases: upPhases(ownRoles),
-    roles: strictWords(name, 'role', vocabulary.roles),
-  }
-  const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
-  const roles = list.flatMap(step => step.roles)
-  const overrides = options.var?.map(parseOverride) ?? []
-  const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
-  const doubts: string[] = []
-  const load = (known: readonly AnySystem[]) => {
-    doubts.length = 0
-    return loadInventory(options.inventory, {
-      warn: text => doubts.push(text),
-      cwd: process.cwd(),
-      builtinFolder,
-      namedBy: given.plan && `--plan ${given.plan}`,
-      ...varsOptions(known),
-      overrides,
-      // The same for groups: `down` has no plays, and reads the same inventories.
-      knownGroups: labGroups,
-      // Not among the known groups, which would hide a host named etcd.
-      playTargets: [...list.flatMap(step => step.groups), etcdGroup],
-      anyGroup: list.every(step => step.groups.length === 0),
-      providers,
-      needs: inventoryNeeds(list, known),
-      ...(options.limit === undefined ? {} : { limit: options.limit }),
-    })
-  }
-  const first = await load(systems)
-  const declared = [...systems, ...(await loadSystems(first))]
-  const apps = await loadApps(first, { name, steps: list }, declared, surroundings.stderr)
-  const known = [...declared, ...apps.map(({ system }) => system)]
-  const app = about.editLoop ? options.values.app : undefined
-  const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
-  if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
-  const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
-  // Again, with the variables of systems that the inventory adds.
-  const loaded = known.length > systems.length ? await load(known) : first
-  const variables = varsOptions(known)
-  refuseUnknownRoles(overrides, variables.roleVars)
-  const only = selectRoles(options, roles, ownRoles.roles)
-  const played = (only ?? roles.map(({ name }) => name)).filter(name => !skipped?.includes(name))
-  const lab = await decryptVars(loaded, variables, played)
-  maskPasswords(lab)
-  refuseUnknownGroups(name, list, lab, labGroups)
-  refuseUnknownTakeOver(options.takeOver, lab)
-  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
-  const { patienceSeconds = 30, actsWith } = about
-  const acts = !about.readOnly || (actsWith !== undefined && options.extra[actsWith] === true)
-  const { source, limit, skip } = options
-  const inventory = options.isDefaultInventory ? undefined : options.inventory
-  const fix = commandFor({ asked: { inventory, source, limit, only: options.only, skip, var: options.var } }, 'up')
-  const drift = about.tells === 'drift' ? { drift: { quiet: options.extra.quiet === true, fix } } : {}
-  const reports = {
-    ...options,
-    ...drift,
-    findings: about.tells === 'findings',
-    ...(options.out ? { planFile: { file: options.out, asked: askedFor(options) } } : {}),
-  }
-  const reporters = about.quiet ? [failureReporter(surroundings)] : await reportersFor(reports, surroundings)
-  const logged = await execLog(options.execLog)
-  const asked = { inventory, source }
+  const { stdout, stderr } = surroundings
+  const loaded = await loadLab({ name, about, options, planFile: given.plan, stderr, round }, steps)
+  const { lab } = loaded
+  const acts = !about.readOnly || (about.actsWith !== undefined && options.extra[about.actsWith] === true)
+  const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
   // A plan that has been started is out of date: to resume, run the playbook that it was a plan of.
   const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
-  const { stdout, stderr } = surroundings
+
+  const reporters = await openReporters(about, options, asked, surroundings)
+  const logged = await execLog(options.execLog)
   const ignored = options.ignoredInventory ? [warnOfIgnored(options.ignoredInventory, options.inventory, lab.name)] : []
   if (about.quiet) for (const text of ignored) stderr.write(`${text}\n`)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !acts || options.check || options.json
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
-  const purpose = purposeOf(name, checked)
-  const build = buildOf({ playbook: name, steps: checked, command, asked, skipsRoles: skipped !== undefined })
+
+  const purpose = purposeOf(name, loaded.steps)
+  const build = buildOf({ playbook: name, steps: loaded.steps, command, asked, skipsRoles: options.skip !== undefined })
   const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
-  const leaseOn = (ownRoles.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
-  const optional = ownRoles.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
+  const leaseOn = (loaded.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
+  const optional = loaded.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
+  const { patienceSeconds = 30 } = about
+  const { onlyRoles } = loaded
   const run = (
     options: Options,
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: checked, exclusive: acts, tells: about.tells, build },
+      { name, steps: loaded.steps, exclusive: acts, tells: about.tells, build },
       {
         // The mirror serves only what a cluster needs.
-        lab: { ...lab, source: ownRoles.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
-        options: { ...options, ...(more.permits && { permits: more.permits }), ...(only && { onlyRoles: only }) },
+        lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
+        options: { ...options, ...(more.permits && { permits: more.permits }), ...(onlyRoles && { onlyRoles }) },
         reporters: more.reporters ?? reporters,
-        warnings: more.warnings ?? [...new Set(doubts), ...supportWarnings(lab)],
+        warnings: more.warnings ?? loaded.warnings,
         locate: search => locateLab(search, { ...purpose, yes: options.yes, ignored, recover }),
         command,
         ...(about.quiet ? {} : { unread }),
         leaseOn,
-        facts: [...labFacts, ...credentialFacts(known)],
-        known: {
-          [backupsFact]: ownRoles.hasCluster ? backupsOf : undefined,
-          [systemsFact]: known,
-          [selectedAppFact]: app,
-          [prunedFact]: isPruned,
-          [writesFact]: !options.check,
-          [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
-        },
+        facts: [...labFacts, ...credentialFacts(loaded.systems)],
+        known: initialFacts(loaded, options),
         outdated: round?.outdated,
-        provider: context => providerFor(context, known),
+        provider: context => providerFor(context, loaded.systems),
         connect: (context, signal) => connector(context, { options, patienceSeconds, optional, logged, signal, round }),
         ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
       },
@@ -224,17 +133,35 @@ export async function runPlaybook(
   return performPlan(given.plan, plan, runs, text => stderr.write(text))
 }
 
-/** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
-function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {
-  const all = [...Object.values(vocabulary.roles), ...known, ...own, ...played]
-  const isBuiltIn = (name: string) => builtInNames.includes(name) || known.some(system => system.name === name)
-  return {
-    roleVars: { upstream: upstreamVars, ...Object.fromEntries(all.map(({ name, vars }) => [name, vars])) },
-    setElsewhere,
-    entryRoles: own.length === 0 ? undefined : own.map(({ name }) => name),
-    secretRoles: [...new Set(all.map(({ name }) => name))].filter(name => !isBuiltIn(name)),
+async function openReporters(
+  about: About,
+  options: Options,
+  asked: Asked,
+  surroundings: Surroundings,
+): Promise<PlaybookContext['reporters']> {
+  if (about.quiet) return [failureReporter(surroundings)]
+  const { limit, only, skip, out } = options
+  const fix = commandFor({ asked: { ...asked, limit, only, skip, var: options.var } }, 'up')
+  const reports = {
+    ...options,
+    ...(about.tells === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
+    findings: about.tells === 'findings',
+    ...(out ? { planFile: { file: out, asked: askedFor(options) } } : {}),
   }
+  return reportersFor(reports, surroundings)
 }
+
+const initialFacts = (
+  { lab, systems, hasCluster, app, isPruned }: LoadedLab,
+  { check }: Options,
+): Readonly<Record<string, unknown>> => ({
+  [backupsFact]: hasCluster ? backupsOf : undefined,
+  [systemsFact]: systems,
+  [selectedAppFact]: app,
+  [prunedFact]: isPruned,
+  [writesFact]: !check,
+  [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
+})
 
 /** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */
 export const recoverOrphans =
@@ -260,24 +187,6 @@ export const recoverOrphans =
     for (const lost of [key, `${name}.${provider.name}`]) await recoverMirror(folder, stateFolder(lost))
     return folder
   }
-
-/** Steps that a playbook performs. A mistake in the playbook is an error (exit 64) that names its line. */
-async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<readonly Step[]> {
-  try {
-    const given = await make()
-    if (given === undefined)
-      throw new PlaybookError(`the playbook ${name} gives no steps`, 'Return a list: [play(...)].')
-    const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
-    const odd = list.findIndex(
-      ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
-    )
-    if (odd >= 0) throw new PlaybookError(`the playbook ${name}: number ${odd + 1} of its steps is not a step`)
-    return list
-  } catch (error) {
-    const mistake = error instanceof AndamioError ? undefined : playbookFailure(error)
-    throw mistake ? usageError(mistake) : error
-  }
-}
 
 /** Printed at once, because the user no longer sees where the run stops. */
 const endsUnread = (command: string): string =>

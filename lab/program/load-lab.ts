@@ -1,0 +1,161 @@
+import { fileURLToPath } from 'node:url'
+import { AndamioError, usageError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { loadInventory } from '../../engine/inventory/load.ts'
+import { parseOverride, refuseUnknownRoles } from '../../engine/inventory/overrides.ts'
+import type { VarsOptions } from '../../engine/inventory/variables.ts'
+import type { Options } from '../../engine/play/options.ts'
+import { PlaybookError, playbookFailure } from '../../engine/play/playbook-error.ts'
+import type { AnyRole } from '../../engine/play/role.ts'
+import type { Step } from '../../engine/play/step.ts'
+import type { Output } from '../../engine/report/failures.ts'
+import { etcdGroup } from '../../kube/control-plane/etcd.ts'
+import type { AnySystem } from '../../kube/systems/system.ts'
+import { upstreamVars } from '../../kube/upstream.ts'
+import { maskPasswords } from '../../kube/upstream-access.ts'
+import { versions } from '../../kube/versions.ts'
+import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
+import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
+import { loadSystems, systems } from '../inventory/lab-systems.ts'
+import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
+import { providers } from '../inventory/providers.ts'
+import { decryptVars } from '../inventory/secret-vars.ts'
+import type { About } from './about.ts'
+import { upPhases } from './phases.ts'
+import type { Steps } from './steps.ts'
+import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
+import * as vocabulary from './vocabulary.ts'
+import { findApp, type Round } from './watch.ts'
+
+/** Groups that the lab's roles use. */
+const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
+
+/** Only the version of Kubernetes is a variable. */
+const setElsewhere = {
+  containerd: { version: `it is fixed: ${versions.containerd.version}, in kube/versions.ts` },
+}
+
+const builtinFolder = fileURLToPath(new URL('../../inventory', import.meta.url))
+
+export interface LoadedLab {
+  readonly lab: LabHosts
+  readonly steps: readonly Step[]
+  /** The shipped ones, the inventory's own, and its apps. */
+  readonly systems: readonly AnySystem[]
+  readonly hasCluster: boolean
+  /** Of `--app`. */
+  readonly app: string | undefined
+  /** Under `--watch`: nothing can have left the app since it was last pruned. */
+  readonly isPruned: boolean | undefined
+  /** Undefined if the lab's own roles are all played. */
+  readonly onlyRoles: readonly string[] | undefined
+  readonly warnings: readonly string[]
+}
+
+interface Call {
+  readonly name: string
+  readonly about: About
+  readonly options: Options
+  /** Of `--plan`, which has named the inventory. */
+  readonly planFile: string | undefined
+  readonly stderr: Output
+  readonly round: Round | undefined
+}
+
+export async function loadLab(
+  { name, about, options, planFile, stderr, round }: Call,
+  steps: Steps,
+): Promise<LoadedLab> {
+  const skipped = splitNames(options.skip)
+  const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
+  const words = {
+    ...vocabulary,
+    ownRoles,
+    phases: upPhases(ownRoles),
+    roles: strictWords(name, 'role', vocabulary.roles),
+  }
+  const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
+  const roles = list.flatMap(step => step.roles)
+  const overrides = options.var?.map(parseOverride) ?? []
+  const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
+  const doubts: string[] = []
+  const load = (known: readonly AnySystem[]) => {
+    doubts.length = 0
+    return loadInventory(options.inventory, {
+      warn: text => doubts.push(text),
+      cwd: process.cwd(),
+      builtinFolder,
+      namedBy: planFile && `--plan ${planFile}`,
+      ...varsOptions(known),
+      overrides,
+      // The same for groups: `down` has no plays, and reads the same inventories.
+      knownGroups: labGroups,
+      // Not among the known groups, which would hide a host named etcd.
+      playTargets: [...list.flatMap(step => step.groups), etcdGroup],
+      anyGroup: list.every(step => step.groups.length === 0),
+      providers,
+      needs: inventoryNeeds(list, known),
+      ...(options.limit === undefined ? {} : { limit: options.limit }),
+    })
+  }
+  const first = await load(systems)
+  const declared = [...systems, ...(await loadSystems(first))]
+  const apps = await loadApps(first, { name, steps: list }, declared, stderr)
+  const known = [...declared, ...apps.map(({ system }) => system)]
+  const app = about.editLoop ? options.values.app : undefined
+  const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
+  if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
+  const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
+  // Again, with the variables of systems that the inventory adds.
+  const loaded = known.length > systems.length ? await load(known) : first
+  const variables = varsOptions(known)
+  refuseUnknownRoles(overrides, variables.roleVars)
+  const only = selectRoles(options, roles, ownRoles.roles)
+  const played = (only ?? roles.map(({ name }) => name)).filter(name => !skipped?.includes(name))
+  const lab = await decryptVars(loaded, variables, played)
+  maskPasswords(lab)
+  refuseUnknownGroups(name, list, lab, labGroups)
+  refuseUnknownTakeOver(options.takeOver, lab)
+  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
+  const warnings = [...new Set(doubts), ...supportWarnings(lab)]
+  return {
+    lab,
+    steps: checked,
+    systems: known,
+    hasCluster: ownRoles.hasCluster,
+    app,
+    isPruned,
+    onlyRoles: only,
+    warnings,
+  }
+}
+
+/** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
+function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {
+  const all = [...Object.values(vocabulary.roles), ...known, ...own, ...played]
+  const isBuiltIn = (name: string) => builtInNames.includes(name) || known.some(system => system.name === name)
+  return {
+    roleVars: { upstream: upstreamVars, ...Object.fromEntries(all.map(({ name, vars }) => [name, vars])) },
+    setElsewhere,
+    entryRoles: own.length === 0 ? undefined : own.map(({ name }) => name),
+    secretRoles: [...new Set(all.map(({ name }) => name))].filter(name => !isBuiltIn(name)),
+  }
+}
+
+/** Steps that a playbook performs. A mistake in the playbook is an error (exit 64) that names its line. */
+async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<readonly Step[]> {
+  try {
+    const given = await make()
+    if (given === undefined)
+      throw new PlaybookError(`the playbook ${name} gives no steps`, 'Return a list: [play(...)].')
+    const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
+    const odd = list.findIndex(
+      ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
+    )
+    if (odd >= 0) throw new PlaybookError(`the playbook ${name}: number ${odd + 1} of its steps is not a step`)
+    return list
+  } catch (error) {
+    const mistake = error instanceof AndamioError ? undefined : playbookFailure(error)
+    throw mistake ? usageError(mistake) : error
+  }
+}
