@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { AnyObject } from '../api/objects.ts'
 import { findProblem } from './health.ts'
+import { statusOf } from './status.ts'
 
 const object = (kind: string, fields: object = {}, metadata: object = {}) =>
   ({
@@ -41,4 +42,9 @@ test('a claim that has lost its volume is an outage', () => {
     object('PersistentVolumeClaim', { spec: { storageClassName: '' }, status: { phase } })
   expect(findProblem(claim(''), claim('Bound'))).toBeUndefined()
   expect(findProblem(claim(''), claim('Lost'))?.state).toContain('Lost')
+})
+
+test('a deleted volume is ready while it is bound, so that up does not wait for its end', () => {
+  const volume = (phase: string) => object('PersistentVolume', { status: { phase } }, { deletionTimestamp: 'now' })
+  expect([statusOf(volume('Bound')).ready, statusOf(volume('Released')).ready]).toEqual([true, false])
 })

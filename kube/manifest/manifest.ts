@@ -28,7 +28,7 @@ import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, set
 import { deleteAll } from './prune.ts'
 import { fieldAt, isMapping } from './read/reading.ts'
 import { managesCrds } from './references.ts'
-import { isAwaited, statusOf } from './status.ts'
+import { isAwaited, isEnding, statusOf } from './status.ts'
 import {
   describeUnchangedClaims,
   findPortHolders,
@@ -277,7 +277,7 @@ const ownsData = (
 /** Why an object that equals its manifest would never become ready. */
 function endingOf(live: AnyObject): string | undefined {
   if (!isAwaited(live)) return undefined
-  if (live.metadata.deletionTimestamp) return 'terminating'
+  if (isEnding(live)) return 'terminating'
   return ['Job', 'Pod'].includes(kindOf(live)) && statusOf(live).failed ? 'failed' : undefined
 }
 

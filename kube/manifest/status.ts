@@ -15,11 +15,16 @@ type Rule = (spec: Mapping, status: Mapping) => Status
 
 export function statusOf(object: AnyObject): Status {
   const [spec, status] = [(object.spec ?? {}) as Mapping, (object.status ?? {}) as Mapping]
-  if (object.metadata.deletionTimestamp !== undefined) return pending('it is being deleted')
+  if (isEnding(object)) return pending('it is being deleted')
   if (!isObserved(object)) return pending('its controller has not seen the change yet')
   const kind = kindOf(object)
   return (exceptions[kind] ?? rules[kind] ?? byConditions)(spec, status)
 }
+
+/** A deleted volume goes on working for as long as its claim exists. */
+export const isEnding = (object: AnyObject): boolean =>
+  object.metadata.deletionTimestamp !== undefined &&
+  !(kindOf(object) === 'PersistentVolume' && fieldAt(object, ['status', 'phase']) === 'Bound')
 
 /** False while the status is that of an earlier spec. */
 export function isObserved(object: AnyObject): boolean {

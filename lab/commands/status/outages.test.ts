@@ -82,10 +82,11 @@ test('a pod that is ending is no fault, until it is overdue', async () => {
 
 test('a claim that is being deleted is named while a backup can save its files', async () => {
   const lab = new FakeLab()
-  const metadata = { namespace: 'shop', name: 'db', deletionTimestamp: new Date().toISOString() }
+  const metadata = { namespace: 'default', name: 'db', deletionTimestamp: new Date().toISOString() }
   lab.objects.set('claim', { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata })
+  lab.edit('Pod', 'web-1', { spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } })
   expect(await exitOf(lab)).toBe(70)
-  expect(lab.text).toMatch(/shop\/db is being deleted.*\nNEXT +Save them first: .*backup/)
+  expect(lab.text).toMatch(/default\/db is being deleted.*\nNEXT +Save them first: .*backup.*\n.*delete pod web-1\n/)
 })
 
 test('an unfinished restore is a fault, and an unfinished up a warning', async () => {

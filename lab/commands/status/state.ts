@@ -176,7 +176,7 @@ async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Un
     services,
     addons: states,
     serviceCauses: await serviceCauses(run, reader, services, pods),
-    claimCauses: findDeletedClaims(run.lab, claims),
+    claimCauses: findDeletedClaims(run.lab, claims, pods),
     outages: (await outages) ?? [],
   }
 }
