@@ -18,7 +18,7 @@ export const whatNow = (): Step =>
       const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
       if (run.options.check || !changed || !hasCluster(run.lab)) return
       if (run.isPartial) {
-        const text = `Next: ${commandFor(run.lab, 'up')} without --limit and --only, for what was left out, such as the NFS export.`
+        const text = `Next: ${commandFor(run.lab, 'up')} without --limit, --only and --skip, for what was left out, such as the NFS export.`
         run.emit({ type: 'notice', level: 'info', text, closing: true })
         return
       }

@@ -57,7 +57,8 @@ export const prepareUpgrade = (): Step =>
       const upgrade = planUpgrade(version, findings)
       if (!upgrade) return
       throwIf(findUpgradeBlocker(upgrade, findings))
-      if (run.isPartial) throwIf(impossible('It concerns every node.', 'Run up once without --limit and --only.'))
+      if (run.isPartial)
+        throwIf(impossible('It concerns every node.', 'Run up once without --limit, --only and --skip.'))
       if (!managesSettings)
         throwIf(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
       const isResumed = [...etcdMembers, ...members].some(
