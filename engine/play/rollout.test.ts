@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
 import { connectLocal } from '../connection/local.ts'
 import type { RunEnd } from '../report/events.ts'
+import type { AnyResource } from '../resource/resource.ts'
 import { resources } from '../resources/catalogue.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
@@ -135,5 +136,23 @@ describe('a role that is used twice', () => {
     const { exit, events } = await run([use({ text: 'one' }), use({ text: 'two' }, more)])
     expect([exit, released()]).toEqual([70, []])
     expect(JSON.stringify(events)).toContain('in two ways')
+  })
+})
+
+describe('a resource that joins across plays, as the firewall does', () => {
+  const listing = (host: string, ports: readonly number[]): AnyResource & { ports: readonly number[] } => ({
+    ...file({ path: join(folder, `ports-${host}`), content: ports.join(' ') }),
+    ports,
+    joinsAcrossPlays: resources.firewall({ allow: [] }).joinsAcrossPlays ?? expect.unreachable(),
+    join: later => listing(host, [...ports, ...(later as ReturnType<typeof listing>).ports]),
+  })
+  const opening = (port: number) =>
+    defineRole({ name: `port-${port}`, summary: '', vars: {}, resources: (_, { host }) => [listing(host, [port])] })
+
+  it.each([{ serial: 1 }, { isSkipped: true }])('keeps the ports of an entry with %j', async second => {
+    const entries = [{ role: opening(22) }, { role: opening(80), ...second }].map(entry => ({ ...entry, on: ['pair'] }))
+    expect((await run(entries)).exit).toBe(0)
+    expect(readFileSync(join(folder, 'ports-web1'), 'utf8')).toBe('22 80')
+    expect((await run(entries)).changed).toEqual([])
   })
 })

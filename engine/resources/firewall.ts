@@ -55,9 +55,10 @@ WantedBy=sysinit.target
 
 /**
  * Drops incoming traffic that no rule allows, now and at boot. Replies, loopback, ICMP and DHCP always pass. The rules of
- * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection. They are an nftables table of
- * their own, so the host needs the package nftables; other tables stay, and forwarded traffic, such as to the published
- * ports of containers, is not filtered. On a node, allow the other nodes and the pod network.
+ * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection.
+ * They are an nftables table of their own, so the host needs the package nftables; other tables stay, and forwarded
+ * traffic, such as to the published ports of containers, is not filtered. On a node, allow the other nodes and the pod
+ * network.
  */
 export function firewall({ allow, deny = [] }: FirewallOptions): Resource<FirewallState> {
   const rules = { allow, deny }

@@ -64,20 +64,6 @@ describe('--skip and --var', () => {
     expect(argvOfPlan(['--plan', file], plan)).toEqual(['--inventory', inventory, ...flags])
   })
 
-  it('leave the ports of a skipped role open', async () => {
-    for (const [name, port] of Object.entries({ ssh: 22, http: 80 }))
-      writeFileSync(
-        join(folder, `${name}.mjs`),
-        `import { defineRole, resources } from ${JSON.stringify(library)}
-export default defineRole({ name: '${name}', resources: () => [resources.aptPackages(['nftables']), resources.firewall({ allow: [{ port: ${port} }] })] })`,
-      )
-    const readRules = async (...flags: string[]) =>
-      /"kind":"firewall".*"changes":(.*)/.exec((await check(['roles: [./ssh.mjs, ./http.mjs]'], flags)).stdout)?.[1]
-    const [whole, partial] = [await readRules(), await readRules('--skip', 'http')]
-    expect(whole).toContain('sha256:')
-    expect(partial).toBe(whole)
-  })
-
   it('work for drift', async () => {
     expect((await check(roles, flags, { playbook: 'drift' })).paths).toEqual(['/web/default-8'])
   })
