@@ -1,4 +1,4 @@
-import dns from 'node:dns'
+import { promises as dns, type LookupAllOptions } from 'node:dns'
 import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
@@ -35,11 +35,10 @@ let lookedUp: string[] = []
 beforeEach(() => {
   lookedUp = []
   const { lookup } = dns
-  vi.spyOn(dns, 'lookup').mockImplementation(((name: string, ...rest: unknown[]) => {
+  vi.spyOn(dns, 'lookup').mockImplementation((async (name: string, options: LookupAllOptions) => {
     lookedUp.push(name)
-    if (name === ownRegistry || name === '127.0.0.1') return Reflect.apply(lookup, dns, ['127.0.0.1', ...rest])
-    const done = rest.at(-1) as (error: Error) => void
-    setImmediate(done, Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' }))
+    if (name === ownRegistry || name === '127.0.0.1') return lookup('127.0.0.1', options)
+    throw Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' })
   }) as typeof dns.lookup)
 })
 
@@ -161,7 +160,7 @@ describe('images', () => {
     expect(fatal).toEqual([expect.stringMatching(/quay.io\/a\/wait, python.*, node:18-alpine cannot be pulled/)])
     expect(fatal[0]).toMatch(/`FROM python:3.13-slim`.*Dockerfile:2\n.*`FROM node:24-slim`.*Dockerfile:3\n.*archive/)
     expect(output.split('PLAY [')[0]).toMatch(/pulls quay.io\/a\/wait from quay.io.*will not work/s)
-    expect(lookedUp.toSorted()).toEqual(['quay.io', 'registry-1.docker.io'])
+    expect(new Set(lookedUp)).toEqual(new Set(['quay.io', 'registry-1.docker.io']))
   })
 
   test.each([

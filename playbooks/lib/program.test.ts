@@ -69,7 +69,7 @@ describe('the program', () => {
     // With an import that makes it load from its sources.
     const fromSources = written(
       'status.mjs',
-      `${readFileSync(status, 'utf8').replace("'./lib/", `'${playbooks}lib/`)}\nasync () => import('./a.ts')\n`,
+      `${readFileSync(status, 'utf8').replaceAll("'./lib/", `'${playbooks}lib/`)}\nasync () => import('./a.ts')\n`,
     )
     expect(isPlain(fromSources)).toBe(false)
     expect(await run(fromSources)).toEqual(first)
