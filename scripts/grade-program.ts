@@ -110,7 +110,9 @@ async function grade(
   const keepsFiles = result.checks.every(({ outcome }) => outcome === 'not-graded')
   const files = await results.writeResultFiles(values, result, { keepsFiles })
   if (files.length > 0) stdout.write(`Result: ${files.join(', ')}\n`)
-  if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
+  const kept = [values.out, values.html, values.junit].filter(file => file !== undefined && !files.includes(file))
+  if (kept.length > 0) stderr.write(`Nothing could be graded, so the earlier result stays in ${kept.join(', ')}.\n`)
+  else if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
   return results.exitOfResult(result)
 }
 

@@ -3,7 +3,7 @@
  * credentials, and the file manager's rubric for each variant and for planted mistakes. Kubelets are simulated.
  */
 import { execFileSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
@@ -32,6 +32,7 @@ function write(name: string, content: string): string {
 async function grade(rubric: string, config = kubeconfig): Promise<Result> {
   const [out, output] = [join(folder, 'result.json'), new Sink()]
   const args = [rubric, '--kubeconfig', config, '--out', out]
+  rmSync(out, { force: true })
   const exit = await gradeProgram(args, { argv: args, env: {}, stdout: output, stderr: output })
   expect([0, 3, 70], output.text).toContain(exit)
   expect(output.text + readFileSync(out, 'utf8')).not.toMatch(/hunter|aHVud/)
@@ -127,7 +128,15 @@ step('certificate files and tokens work; what a token may not read is not graded
   kubectl('create rolebinding read -n shop --clusterrole view --serviceaccount shop:default')
   const reader = withUser({ token: kubectl('create token default -n shop') })
   await expect.poll(() => idsThat('not-graded', shop, reader), patience).toEqual(['secret', 'custom'])
-  expect(await idsThat('not-graded', shop, withUser({ token: 'expired' }))).toEqual(all)
+  const expired = withUser({ token: 'expired' })
+  expect(await idsThat('not-graded', shop, expired)).toEqual(all)
+
+  await grade(shop)
+  const [out, output] = [join(folder, 'result.json'), new Sink()]
+  const [earlier, args] = [readFileSync(out, 'utf8'), [shop, '--kubeconfig', expired, '--out', out]]
+  expect(await gradeProgram(args, { argv: args, env: {}, stdout: output, stderr: output })).not.toBe(0)
+  expect(output.text).toContain(`the earlier result stays in ${out}`)
+  expect(readFileSync(out, 'utf8')).toBe(earlier)
 })
 
 const earned = async (): Promise<number> => (await grade('file-manager')).total.earned
