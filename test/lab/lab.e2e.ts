@@ -105,7 +105,7 @@ step('status names what a student has stopped or deleted, and up repairs it', as
   expect(status.exit, 'exit status').toBe(70)
   expect(causesIn(status).map(({ text }) => text)).toEqual([
     'docker-registry-pull on nfs is stopped',
-    expect.stringMatching(/^The clock of nfs is 6\d\d s behind$/),
+    expect.stringMatching(/^The clock of nfs is (59|60)\d s behind$/),
     'Namespace probe does not exist',
     'Deployment default/server-deployment is scaled to 0',
   ])
