@@ -1,9 +1,11 @@
 /** Lists the end-to-end tests, or gives each selected file to vitest, in the namespaces that its level needs. */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
+import { labLayout } from '../engine/state/layout.ts'
 import { didYouMean } from '../engine/suggest.ts'
 import {
   describeCommit,
@@ -15,6 +17,7 @@ import {
   testFiles,
 } from './support/catalog.ts'
 import { project } from './support/run-playbook.ts'
+import { type Started, takeStarted } from './support/started.ts'
 
 const list = levels.flatMap(level => [
   `\n${level}/`,
@@ -47,6 +50,43 @@ async function prepare({ level, path }: TestFile): Promise<readonly string[]> {
   return (await import('./support/isolate.ts')).prepareIsolation()
 }
 
+/** Returns the exit status. After an interruption, it removes the test's local hosts and exits. */
+async function runInterruptibly(
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+  sharedFolder: string,
+): Promise<number | null> {
+  const child = spawn('env', words, { cwd: project, env, stdio: 'inherit' })
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+  let isInterrupted = false
+  const interrupt = (): void => {
+    isInterrupted = true
+    child.kill('SIGINT')
+  }
+  for (const signal of signals) process.on(signal, interrupt)
+  const [status] = await once(child, 'exit')
+  const started = takeStarted(sharedFolder)
+  if (isInterrupted) {
+    await removeStarted(started)
+    rmSync(sharedFolder, { recursive: true })
+    process.exit(130)
+  }
+  for (const signal of signals) process.off(signal, interrupt)
+  return status
+}
+
+async function removeStarted(started: readonly Started[]): Promise<void> {
+  const { convergePlan } = await import('./support/converge-plan.ts')
+  const { scratchLab } = await import('./support/scratch-lab.ts')
+  // The runs end first, because they could start more hosts. Some have ended by themselves.
+  for (const one of started) if ('processGroup' in one) spawnSync('kill', ['-KILL', '--', `-${one.processGroup}`])
+  for (const lab of started) {
+    if ('processGroup' in lab || !existsSync(labLayout(lab.stateFolder).network)) continue
+    console.error(`Interrupted: removing the lab ${lab.name}`)
+    await convergePlan((await scratchLab({ ...lab, hosts: {} })).provider.destroy(), 'hosts-first')
+  }
+}
+
 async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const report = join(project, 'reports', `${file.name}.xml`)
   rmSync(report, { force: true })
@@ -56,7 +96,7 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const env = { ...process.env, ANDAMIO_E2E_ARGS: JSON.stringify(args), ANDAMIO_E2E_FOLDER: sharedFolder }
   const commit = record ? describeCommit() : ''
   const began = performance.now()
-  const { status } = spawnSync('env', words, { cwd: project, env, stdio: 'inherit' })
+  const status = await runInterruptibly(words, env, sharedFolder)
   const junit = existsSync(report) ? readFileSync(report, 'utf8') : ''
   const count = (name: string) => Number(new RegExp(`<testsuite .* ${name}="(\\d+)"`).exec(junit)?.[1] ?? 0)
   const [failed, skipped] = [count('failures'), count('skipped')]

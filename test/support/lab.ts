@@ -21,6 +21,7 @@ import {
   startPlaybook,
   unknownIds,
 } from './run-playbook.ts'
+import { recordStarted } from './started.ts'
 import { runOn, sshConfigEntry } from './system-ssh.ts'
 
 /** The smallest lab with every part: the probe runs on the only worker. */
@@ -79,6 +80,7 @@ export class TestLab {
     this.inventory = at('lab.yaml')
     this.name = existsSync(this.inventory) ? read(this.inventory).lab : nameOfThisRun(name)
     this.stateFolder = at(`state/andamio/${this.name}`)
+    if (!process.env.KEEP_LAB) recordStarted(this.name, { name: this.name, stateFolder: this.stateFolder })
     this.cacheHome = at('cache')
     // Go's cache is still the user's, so that image programs are not compiled again with all their packages.
     const GOCACHE = process.env.GOCACHE ?? join(dirname(cacheFolder()), 'go-build')

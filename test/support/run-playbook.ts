@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Event, PlayEnd, ResourceEnd, RunEnd } from '../../engine/report/events.ts'
 import { say } from './log.ts'
+import { recordStarted } from './started.ts'
 
 export const project = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -47,6 +48,7 @@ export function startCommand(name: string, command: readonly string[], env: Node
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   })
+  if (child.pid) child.on('exit', recordStarted(child.pid, { processGroup: child.pid }))
   const events: Event[] = []
   const watchers = new Set<{ wanted: (event: Event) => boolean; found: (event: Event | undefined) => void }>()
   let stderr = ''

@@ -13,6 +13,7 @@ import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { type Boots, type HostImage, localProvider } from '../../providers/local/provider.ts'
 import { say } from './log.ts'
+import { recordStarted } from './started.ts'
 
 export interface ScratchLab {
   readonly name: string
@@ -48,6 +49,7 @@ export interface ScratchSize {
 /** Local hosts without an inventory file and without roles, for tests that need blank real hosts. */
 export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
   await mkdir(spec.stateFolder, { recursive: true, mode: 0o700 })
+  recordStarted(spec.name, { name: spec.name, stateFolder: spec.stateFolder })
   const emit: Emit = event => {
     if (event.type === 'progress') say(`${event.task}: ${event.detail ?? event.ended ?? ''}`)
     if (event.type === 'wait') say(`${event.host}: waiting for ${event.what}`)
