@@ -16,7 +16,7 @@ export const resultFormat = 'andamio-result/1'
 /** The file of `--out`. Fields are only ever added. */
 export interface Result {
   readonly format: typeof resultFormat
-  /** Whoever controls the cluster or the file can change any of this. */
+  /** Not verified: the owner of the cluster or of the file can change every field. */
   readonly selfReported: true
   readonly student?: string | undefined
   readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256'>
