@@ -6,10 +6,12 @@
  *
  *   npm run bench                                       all named cells, five rounds each
  *   npm run bench -- --native                           those on hosts of native speed, three rounds each
+ *   npm run bench -- --release FOLDER                   also a release, in a checkout after `npm ci`
  *   npm run bench -- converged-20-5 blank-20-5          only these
  *   npm run bench -- --resources 100 --delay 80         another one, which is not saved
  *   npm run bench -- --hosts 5 --rounds 1 native-20     a variation, which is not saved
  */
+import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { say } from '../test/support/log.ts'
 import {
@@ -33,6 +35,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     native: { type: 'boolean' },
+    release: text,
     rounds: text,
     hosts: text,
     only: text,
@@ -62,7 +65,7 @@ if (
   [isOnDemand, values.native, positionals.length > 0].filter(Boolean).length > 1
 ) {
   process.stderr.write(
-    'usage: npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] [--native | CELL...]\n' +
+    'usage: npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] [--release FOLDER] [--native | CELL...]\n' +
       '       npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] --resources 20|100 --delay MILLISECONDS --from START\n' +
       `cells: ${cellNames.join(' ')}\ncontenders: ${Object.keys(contenders).join(' ')}\nstarts: ${starts.join(', ')}\n`,
   )
@@ -84,7 +87,7 @@ const chosen: readonly (readonly [string, Cell | OwnCell])[] = isOnDemand
 // Incomplete results must not appear in the table.
 const isKept = only === undefined && hosts === undefined && !isOnDemand
 
-const peers = await peersEnvironment()
+const peers = { ...(await peersEnvironment()), release: values.release && resolve(values.release) }
 // The hosts would outlive this process, so it removes them first. The current run is cancelled; complete rounds are
 // saved.
 const interrupt = new AbortController()
@@ -121,7 +124,8 @@ async function measureCell(name: string, cell: Cell | OwnCell): Promise<Measured
 }
 
 function taking(cell: Cell): Cell {
-  const taking = cell.contenders.filter(contender => only?.includes(contender) ?? true)
+  const release = peers.release && cell.contenders.includes('andamio-node') ? (['release'] as const) : []
+  const taking = [...cell.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
   if (taking.length === 0) throw new Error(`${cell.title} has none of ${only}, only ${cell.contenders.join(' ')}`)
   return { ...cell, contenders: taking, hosts: hosts ?? cell.hosts }
 }

@@ -69,6 +69,7 @@ function timeOf(runs: readonly Sample[], ours: readonly Sample[] | undefined): s
 
 const columns: Readonly<Record<string, readonly ContenderName[]>> = {
   andamio: ['andamio-installed', 'andamio-node'],
+  'last release': ['release'],
   'by `npx zx`': ['andamio'],
   'bare `ssh`': ['limit', 'limit-blank'],
   pyinfra: ['pyinfra'],
@@ -77,11 +78,14 @@ const columns: Readonly<Record<string, readonly ContenderName[]>> = {
 }
 
 function comparison(rows: readonly Row[]): string {
+  const measured = Object.entries(columns).filter(([, names]) =>
+    rows.some(row => names.some(name => row.samples[name])),
+  )
   const lines = rows.map(({ title, samples }) => {
-    const runs = Object.values(columns).map(names => names.map(name => samples[name]).find(Boolean))
+    const runs = measured.map(([, names]) => names.map(name => samples[name]).find(Boolean))
     return [title, ...runs.map(each => (each ? timeOf(each, runs.find(Boolean)) : ''))]
   })
-  return `${table(['', ...Object.keys(columns)], lines)}\n\n${conditionsOf(rows)}`
+  return `${table(['', ...measured.map(([heading]) => heading)], lines)}\n\n${conditionsOf(rows)}`
 }
 
 function conditionsOf(rows: readonly Row[]): string {

@@ -62,13 +62,15 @@ function refuseLook({ output, exit }: TimedRun, { hosts }: Stage): void {
 const names = (hosts: Stage['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
 const invalid = (output: string, why: string): Error => new Error(`${why}:\n${output.slice(-3000)}`)
 
-const ours = (program: string, ...before: readonly string[]): Contender['command'] => {
+const ours = (playbook: string, program: string, ...before: readonly string[]): Contender['command'] => {
   return (stage, peers) => ({
     program,
     args: [
       ...before,
-      join(stage.folder, 'andamio/work.mjs'),
-      ...['--inventory', join(stage.folder, 'andamio/lab.yaml'), '--forks', String(stage.hosts.length)],
+      join(stage.folder, 'andamio', playbook),
+      '--inventory',
+      join(stage.folder, 'andamio/lab.yaml'),
+      `--forks=${stage.hosts.length}`,
     ],
     cwd: project,
     env: environment(stage, peers),
@@ -110,13 +112,19 @@ export const contenders = {
   andamio: {
     label: 'andamio, by `npx zx`',
     settings: 'the same playbook, after the start of npx and zx',
-    command: ours('npx', 'zx'),
+    command: ours('work.mjs', 'npx', 'zx'),
     refuse: refuseRecap,
   },
   'andamio-node': {
     label: 'andamio, otherwise',
     settings: 'a playbook run by `node`, on all hosts at once',
-    command: ours('node'),
+    command: ours('work.mjs', 'node'),
+    refuse: refuseRecap,
+  },
+  release: {
+    label: 'the last release',
+    settings: 'the same playbook, run by `node` with the checkout that `--release` names',
+    command: ours('release.mjs', 'node'),
     refuse: refuseRecap,
   },
   ansible: {

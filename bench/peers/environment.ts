@@ -12,6 +12,8 @@ export interface PeersEnvironment {
   readonly collections: string
   /** Strategy plug-ins of Mitogen. */
   readonly mitogen: string
+  /** Checkout of a release of andamio, which then takes part. */
+  readonly release?: string | undefined
   /** Names and versions for the page. */
   readonly versions: Readonly<Record<string, string>>
 }

@@ -12,7 +12,7 @@ import { undoScript } from './blank.ts'
 import type { PeersEnvironment } from './environment.ts'
 import { fingerprintScript } from './fingerprint.ts'
 import { bootNative, bootUserModeLinux, type Machines } from './machines.ts'
-import { renderAndamio } from './render/andamio.ts'
+import { renderAndamio, renderPlaybook } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
 import { renderLimit } from './render/limit.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
@@ -79,6 +79,7 @@ export class Stage {
     const files = {
       'home/.ssh/known_hosts': known.join(''),
       ...renderAndamio(work, hosts, key),
+      ...(peers.release && { 'andamio/release.mjs': renderPlaybook(peers.release) }),
       ...renderAnsible(work, hosts, { key, folder, mitogen: peers.mitogen, collections: peers.collections }),
       ...renderPyinfra(work, hosts, { key, folder }),
       ...renderLimit(work, hosts, { key, folder }),

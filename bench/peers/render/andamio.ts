@@ -1,10 +1,21 @@
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
 import type { BenchHost } from '../bench-host.ts'
 import { mountOptions, type Work } from '../work.ts'
 import { type Files, show } from './files.ts'
 
-const ours = (path: string): string => JSON.stringify(fileURLToPath(new URL(`../../../${path}`, import.meta.url)))
+const project = fileURLToPath(new URL('../../..', import.meta.url))
+
+/** Returns the playbook that runs the role of `renderAndamio` with the andamio in a folder. */
+export const renderPlaybook = (checkout: string): string =>
+  `import { playbook } from ${JSON.stringify(join(checkout, 'playbooks/lib/playbook.mjs'))}
+import { work } from './role.mjs'
+
+await playbook('work', { summary: 'Does the work.' }, words => [
+  words.play('Do the work', { on: 'all', roles: [work(words)] }),
+])
+`
 
 /**
  * Returns a playbook with one role, as a user would write it with the catalogue's resources, and a static inventory.
@@ -34,13 +45,7 @@ export function renderAndamio(work: Work, hosts: readonly BenchHost[], key: stri
   })
 }
 `,
-    'andamio/work.mjs': `import { playbook } from ${ours('playbooks/lib/playbook.mjs')}
-import { work } from './role.mjs'
-
-await playbook('work', { summary: 'Does the work.' }, words => [
-  words.play('Do the work', { on: 'all', roles: [work(words)] }),
-])
-`,
+    'andamio/work.mjs': renderPlaybook(project),
     'andamio/lab.yaml': stringify({
       lab: 'bench-peers',
       provider: 'static',
