@@ -1,4 +1,5 @@
 import type { Failure } from '../report/events.ts'
+import type { Health } from '../resource/health.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import { type Absent, type Present, present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
@@ -77,15 +78,7 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     kind: 'nfs-export',
     id: path,
     probe: exportProbe(path, file.path),
-    health: {
-      probe: exportProbe(path, file.path),
-      findOutage(is: Found, host) {
-        const refused = (known(to) ?? []).filter(client => !found(is).exported[client])
-        if (refused.length === 0) return undefined
-        const state = `is not exported to ${refused.join(', ')}`
-        return { part: `${path} on ${host}`, state, within: `nfs-server on ${host}` }
-      },
-    },
+    health: exportHealth(path, to),
     diff: is => {
       const { exported, file } = found(is)
       const clients = known(wished(is))
@@ -168,3 +161,28 @@ const exportProbe = (path: string, file: string) => ({
     })
   },
 })
+
+/** A NULL call to port 2049, in the notation of RPC. A server that hangs, or has no threads, is still an active unit. */
+const pingScript = 'timeout 5 rpcinfo -a 127.0.0.1.8.1 -T tcp 100003 >/dev/null 2>&1; echo $?'
+
+function exportHealth(path: string, to: NfsExportOptions['to']): Health<ExportState & { readonly answers: boolean }> {
+  const probe = exportProbe(path, exportsFile(path))
+  return {
+    probe: {
+      ...probe,
+      merge: 'nfs-export-health',
+      script: paths => [heading('ping'), pingScript, probe.script(paths)].join('\n'),
+      // 127: the host has no rpcinfo.
+      parse: output =>
+        present({ ...probe.parse(output).state, answers: ['0', '127'].includes(section(output, 'ping').trim()) }),
+    },
+    findOutage(is, host) {
+      const about = { part: `${path} on ${host}`, within: `nfs-server on ${host}` }
+      const refused = (known(to) ?? []).filter(client => !found(is).exported[client])
+      if (refused.length > 0) return { ...about, state: `is not exported to ${refused.join(', ')}` }
+      if (is.is === 'absent' || is.state.answers) return undefined
+      const next = ['exec', host, '--', 'systemctl', 'restart', 'nfs-server'] as const
+      return { ...about, state: 'is exported, but the NFS server does not answer', next }
+    },
+  }
+}
