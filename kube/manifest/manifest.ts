@@ -14,7 +14,7 @@ import {
   reasonToWait,
 } from '../api/errors.ts'
 import { builtInKind, kindOf } from '../api/kinds.ts'
-import { type AnyObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
+import { type AnyObject, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
@@ -22,6 +22,7 @@ import type { Catalog, Declared } from './catalog.ts'
 import { claimKind, dataOf, deletesClaims, listPossibleDependents } from './dependents.ts'
 import { type Desired, readDesired } from './desired.ts'
 import { type Difference, differences, textOf } from './differences.ts'
+import { explainHeldClaim } from './held-claim.ts'
 import { endsPods, findTerminatingClaimLosses, findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
 import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, setPath } from './ownership.ts'
@@ -91,6 +92,8 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     if (isOutdated && reads < mostReads) return read(reader, reads + 1)
     const comparison = await compare(reader, catalog, live, desired.object, next, file)
     const ending = !wasWritten && !comparison.refusal && !comparison.replace && endingOf(live)
+    const refusal = ending && (await findHeldClaim(reader, catalog, live))
+    if (refusal) return present({ differs: replacing(comparison, ending).differs, refusal })
     const update = ending ? replacing(comparison, ending) : comparison
     // An apply keeps the fields of other managers, such as a volume that was added by hand.
     const result = update.replace || next instanceof Error ? desired.object : next
@@ -279,6 +282,14 @@ function endingOf(live: AnyObject): string | undefined {
   if (!isAwaited(live)) return undefined
   if (isEnding(live)) return 'terminating'
   return ['Job', 'Pod'].includes(kindOf(live)) && statusOf(live).failed ? 'failed' : undefined
+}
+
+/** A deleted claim stays while pods use it, so waiting for its end is of no use. */
+async function findHeldClaim(reader: ClusterReader, catalog: Catalog, live: AnyObject): Promise<Comparison['refusal']> {
+  if (kindOf(live) !== 'PersistentVolumeClaim') return undefined
+  const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: live.metadata.namespace })
+  const held = explainHeldClaim({ asked: { inventory: catalog.inventory } }, live, pods)
+  return held && { code: 'claim-terminating', ...held }
 }
 
 const replacing = (comparison: Comparison, before: string): Comparison => ({

@@ -271,6 +271,21 @@ test('a rollout and a restart name a claim that only its pod still keeps', async
   expect(await perform(restart, { check: true })).toEqual(named)
 })
 
+test('up does not wait for a deleted claim that its pods keep, and creates it again after them', async () => {
+  const lab = { vars: { 'file-manager': { variant: 'advanced2' } } }
+  const ref = { ...refOf(claim('nfs-pvc')), namespace: 'default' }
+  await cluster.up(lab)
+  await api.delete(ref)
+  const pods = await podsOfWorkload(api, (await api.get(refOf(deployment('server-deployment')))) as AnyObject)
+  await expect(cluster.up(lab)).rejects.toMatchObject({
+    failure: { code: 'claim-terminating', next: expect.stringContaining(pods[0]?.metadata.name ?? '?') },
+  })
+  for (const pod of pods) await api.delete(refOf(pod))
+  await expect.poll(() => api.find(ref), { timeout: 60_000 }).toBeUndefined()
+  await cluster.up(lab)
+  expect(await api.get(ref)).toMatchObject({ status: { phase: 'Bound' } })
+})
+
 test('stopping a node names its bare pods and marked emptyDirs, and is not refused', async () => {
   const pod = { nodeName: 'worker1', volumes: [{ name: 'uploads', emptyDir: {} }] }
   const marked = withMetadata(deployment('web', { pod }), { annotations: { 'andamio.dev/data-volumes': 'uploads' } })
