@@ -1,24 +1,30 @@
 /**
  * A day with the default lab: the file manager's client and two PostgreSQL databases write all the time, while backups are
- * made, things are deleted, and the laptop sleeps and loses power. Arguments: `--backups N`, `--faults N`, `--seed N`.
+ * made, things are deleted, and the laptop sleeps, loses power, and reboots with a full disk.
+ * Arguments: `--backups N`, `--faults N`, `--seed N`.
  */
+
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { afterAll, expect } from 'vitest'
 import { labLayout } from '../../engine/state/layout.ts'
+import { runTool } from '../../kube/images/tool.ts'
 import { recordedProcess } from '../../providers/local/host-process.ts'
 import { DatabaseUser, onNfs, onNode, readIdsInBackup, writeDatabases } from '../support/day/database.ts'
+import { useLaptop } from '../support/day/laptop.ts'
 import { addressOf, causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
-import { say } from '../support/log.ts'
+import { figure, say } from '../support/log.ts'
 import { randomFrom } from '../support/random.ts'
+import { project } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
 const number = (fallback: number) => ({ type: 'string', default: String(fallback) }) as const
 const { values } = parseArgs({ options: { backups: number(3), faults: number(4), seed: number(1) } })
 const lab = useNewLab({ name: 'day', from: 'local' })
+const laptop = await useLaptop(lab)
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const places = [onNode, onNfs]
 const files = new FileUser(lab)
@@ -76,9 +82,18 @@ step(
   firstUp,
 )
 
+const andamio = (...args: readonly string[]) =>
+  runTool(process.execPath, [join(project, 'playbooks/lib/cli.mjs'), ...args], { env: lab.env, timeoutSeconds: 120 })
+
 step('the everyday commands work while they write', async () => {
   expect(causesIn(await lab.succeed('status')), 'causes in a healthy lab').toEqual([])
   await lab.succeed('up', '--check')
+  expect(await andamio('list')).toContain(lab.name)
+  expect(await andamio('kubectl', '--inventory', lab.inventory, 'get', 'pods', '-A')).toContain('server-deployment')
+  const forward = lab.start('forward')
+  expect(await forward.until(event => event.type === 'notice' && !!event.data?.forwards), 'forwards').toBeDefined()
+  forward.kill('SIGINT')
+  await forward.done
   await lab.succeed('verify')
   expect(await lab.on('nfs', 'ls /mnt/nfs-share'), 'the export after verify').not.toContain('verify-')
   await expectWorkingLab()
@@ -183,9 +198,30 @@ step('after the laptop has slept, status names the clocks and up sets them', asy
   await expectWorkingLab()
 })
 
-step('a power cut loses nothing that was acknowledged', async () => {
+step('status names an NFS server that hangs, and its advice repairs it', async () => {
+  // Takes the place of the server's threads: it accepts connections, and never reads from them.
+  await lab.on('nfs', 'rpc.nfsd 0; systemd-run --unit hang systemd-socket-activate --listen 2049 sleep infinity')
+  const status = await lab.run('status')
+  await lab.on('nfs', 'systemctl stop hang')
+  expect(causesIn(status)[0]?.text).toBe('/mnt/nfs-share on nfs is exported, but the NFS server does not answer')
+  expect(status.exit, 'exit status of status').toBe(70)
+  figure('status while NFS hangs', status.seconds, { atMost: 20 }, 's')
+  await followNext(lab, status)
+  await expectWorkingLab()
+})
+
+step('a power cut, and a reboot with little free disk, lose nothing that was acknowledged', async () => {
   await Promise.all(hosts.map(host => lab.killHost(host)))
+  await laptop.reboot()
+  await laptop.fillDisk(2e9)
   expect((await lab.run('status')).exit, 'exit status of status').toBe(69)
+  await lab.succeed('up')
+  await expectWorkingLab()
+  await laptop.freeDisk()
+})
+
+step('stop and up lose nothing', async () => {
+  await lab.succeed('stop')
   await lab.succeed('up')
   await expectWorkingLab()
 })
