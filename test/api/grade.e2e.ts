@@ -2,6 +2,7 @@
  * `grade --kubeconfig` against a real API server with its controllers: every way to read objects, every kind of
  * credentials, and the file manager's rubric for each variant and for planted mistakes. Kubelets are simulated.
  */
+
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import { parse, stringify } from 'yaml'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import type { Result } from '../../lab/commands/grade/result.ts'
 import { gradeProgram } from '../../scripts/grade-program.ts'
+import { fileManagerMistakes } from '../support/file-manager-lab/mistakes.ts'
 import { Cluster } from '../support/manifests/cluster.ts'
 import { step } from '../support/step.ts'
 
@@ -151,22 +153,12 @@ step("the file manager's variants earn rising points", async () => {
 })
 
 step('each of its checks of objects fails for a planted mistake', async () => {
-  const pod = '/spec/template/spec'
-  const mistakes = [
-    ['broker', 'deployment/broker-deployment', '/spec/replicas', 2],
-    ['broker-port', 'service/broker-service', '/spec/ports/0/nodePort', 32012],
-    ['server-port', 'service/server-service', '/spec/ports/0/nodePort', 32011],
-    ['nfs-volume', 'pv/nfs-pv', '/spec/capacity/storage', '1Gi'],
-    ['nodes', 'node/worker3 --subresource status', '/status/conditions', [{ type: 'Ready', status: 'False' }]],
-    ['balanced', 'service/server-service', '/spec/selector/tier', 'none'],
-    ['replicas', 'deployment/server-deployment', '/spec/replicas', 2],
-    ['server', 'deployment/server-deployment', '/spec/replicas', 0],
-    ['shared-folder', 'deployment/server-deployment', `${pod}/containers/0/volumeMounts/1/mountPath`, '/data'],
-    ['nfs-claim', 'deployment/server-deployment', `${pod}/volumes/1/persistentVolumeClaim/claimName`, 'local-pvc'],
-  ] as const
-  for (const [id, object, path, value] of mistakes) {
+  const status = { conditions: [{ type: 'Ready', status: 'False' }] }
+  kubectl(`patch node/worker3 --subresource status --type merge -p ${JSON.stringify({ status })}`)
+  expect(await idsThat('failed', 'file-manager')).toEqual(['nodes'])
+  for (const { id, object, patch } of fileManagerMistakes) {
     expect(await idsThat('passed', 'file-manager')).toContain(id)
-    kubectl(`patch ${object} --type json -p ${JSON.stringify([{ op: 'add', path, value }])}`)
+    kubectl(`patch ${object} --type json -p ${patch}`)
     await expect.poll(() => idsThat('failed', 'file-manager'), patience).toContain(id)
   }
   expect(await idsThat('failed', 'file-manager')).toContain('spread')
