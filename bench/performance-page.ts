@@ -69,7 +69,7 @@ function timeOf(runs: readonly Sample[], ours: readonly Sample[] | undefined): s
 
 const columns: Readonly<Record<string, readonly ContenderName[]>> = {
   andamio: ['andamio-installed', 'andamio-node'],
-  'last release': ['release'],
+  'last release': ['release-installed', 'release'],
   'by `npx zx`': ['andamio'],
   'bare `ssh`': ['limit', 'limit-blank'],
   pyinfra: ['pyinfra'],

@@ -77,6 +77,15 @@ const ours = (playbook: string, program: string, ...before: readonly string[]): 
   })
 }
 
+const installedIn = (folder: string): Contender['command'] => {
+  return (stage, peers) => ({
+    program: 'node_modules/.bin/andamio',
+    args: ['up', '--inventory', 'lab.yaml'],
+    cwd: join(stage.folder, folder),
+    env: environment(stage, peers),
+  })
+}
+
 const ansible = (config: string): Contender['command'] => {
   return (stage, peers) => ({
     program: 'ansible-playbook',
@@ -101,12 +110,13 @@ export const contenders = {
     label: 'andamio, with the five roles',
     settings:
       '`andamio up` of the installed package, without npx, and without `NODE_EXTRA_CA_CERTS`, with which Node 20 parses all its root certificates at every start',
-    command: (stage, peers) => ({
-      program: 'node_modules/.bin/andamio',
-      args: ['up', '--inventory', 'lab.yaml'],
-      cwd: join(stage.folder, 'project'),
-      env: environment(stage, peers),
-    }),
+    command: installedIn('project'),
+    refuse: refuseRecap,
+  },
+  'release-installed': {
+    label: 'the last release, with the five roles',
+    settings: 'the same, installed from the checkout that `--release` names',
+    command: installedIn('release'),
     refuse: refuseRecap,
   },
   andamio: {
@@ -122,7 +132,7 @@ export const contenders = {
     refuse: refuseRecap,
   },
   release: {
-    label: 'the last release',
+    label: 'the last release, otherwise',
     settings: 'the same playbook, run by `node` with the checkout that `--release` names',
     command: ours('release.mjs', 'node'),
     refuse: refuseRecap,

@@ -1,7 +1,7 @@
 import { say } from '../../test/support/log.ts'
 import { machineSeconds } from '../processor.ts'
 import type { Measured, Sample } from '../results.ts'
-import { installRoles, servicesWork } from '../roles/install.ts'
+import { installRelease, installRoles, servicesWork } from '../roles/install.ts'
 import type { Cell } from './cells.ts'
 import { type Contender, type ContenderName, contenders } from './contenders.ts'
 import type { PeersEnvironment } from './environment.ts'
@@ -25,6 +25,7 @@ export async function measure(
   try {
     signal.throwIfAborted()
     if (cell.roles && stage.machines.native) await installRoles(stage.folder, stage.machines.native)
+    if (cell.roles && peers.release) await installRelease(stage.folder, peers.release)
     if (cell.from !== 'blank') await converge(cell, stage, peers, signal)
     const whole: ReadonlyMap<ContenderName, Sample>[] = []
     for (let round = 1; round <= rounds && !signal.aborted; round++) {
@@ -65,8 +66,10 @@ async function takeRound(
  * because it replaces whole files. The five roles need no such turns.
  */
 async function converge(cell: Cell, stage: Stage, peers: PeersEnvironment, signal: AbortSignal): Promise<void> {
-  const turns = (['ansible', 'pyinfra', 'andamio'] as const).filter(each => cell.contenders.includes(each))
-  for (const name of cell.roles ? (['andamio-installed'] as const) : turns) {
+  const turns = cell.roles
+    ? (['release-installed', 'andamio-installed'] as const)
+    : (['ansible', 'pyinfra', 'release', 'andamio'] as const)
+  for (const name of turns.filter(each => cell.contenders.includes(each))) {
     say(`${name} applies the work`)
     const contender: Contender = contenders[name]
     contender.refuse(await timedRun(contender.command(stage, peers), stage.folder, signal), stage, 'any')

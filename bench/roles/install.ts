@@ -17,12 +17,7 @@ export async function installRoles(folder: string, { hosts, sshConfig }: NativeH
   for (const name of ['project', 'ansible', 'pyinfra'])
     await cp(new URL(name, import.meta.url), join(folder, name), { recursive: true })
   const project = join(folder, 'project')
-  const install = sh`cd ${project}; echo '{ "private": true }' >package.json
-npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack --silent ${checkout})"`
-  const [, release] = await Promise.all([
-    runHere('npm install', install, { timeoutSeconds: 600 }),
-    ...hosts.map(serveRelease),
-  ])
+  const [, release] = await Promise.all([installPackage(project, checkout), ...hosts.map(serveRelease)])
   const key = makeKey(project, 'admin').publicLine
   const inventory = {
     lab: 'server',
@@ -35,6 +30,19 @@ npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack 
   await writeFile(join(project, 'lab.yaml'), stringify(inventory))
   await writeFile(join(project, 'inputs.json'), JSON.stringify({ ...release, key }))
   return project
+}
+
+/** Copies `project/` to `release/`, with the andamio of another checkout. */
+export async function installRelease(folder: string, release: string): Promise<void> {
+  const filter = (path: string): boolean => !/\/(node_modules|package-lock\.json)$/.test(path)
+  await cp(join(folder, 'project'), join(folder, 'release'), { recursive: true, filter })
+  await installPackage(join(folder, 'release'), release)
+}
+
+function installPackage(project: string, from: string): Promise<string> {
+  const install = sh`cd ${project}; echo '{ "private": true }' >package.json
+npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack --silent ${from})"`
+  return runHere('npm install', install, { timeoutSeconds: 600 })
 }
 
 /** The hosts have no internet, so each serves Debian's build of the exporter as a release archive, the same on all. */
