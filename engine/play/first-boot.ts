@@ -1,7 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection } from '../connection/connection.ts'
 import { lastLines } from '../connection/failures.ts'
 import { AndamioError } from '../errors.ts'
+import { again, poll } from '../process/poll.ts'
 import { factsScript, readFacts } from '../resource/facts.ts'
 import type { HostFacts } from '../resource/host.ts'
 import { askHost } from '../resource/questions.ts'
@@ -25,14 +25,14 @@ export interface FirstBoot {
  *
  * Throws `cloud-init-failed`, or `cloud-init-unfinished` after the limit. Complaints of cloud-init become warnings.
  */
-export async function factsAfterFirstBoot(
+export function factsAfterFirstBoot(
   connection: Connection,
   { options, emit, signal }: Pick<RunParts, 'options' | 'emit' | 'signal'>,
   { limitSeconds, everySeconds }: Patience = { limitSeconds: 900, everySeconds: 3 },
 ): Promise<FirstBoot> {
   const { host } = connection
   const began = performance.now()
-  for (;;) {
+  return poll({ limitSeconds, everySeconds, signal }, async isLate => {
     const since = performance.now()
     const facts = await gatherFacts(connection)
     const { cloudInit } = facts
@@ -42,10 +42,10 @@ export async function factsAfterFirstBoot(
         emit({ type: 'notice', level: 'warning', text: `cloud-init on ${host}: ${warning}` })
     if (cloudInit.is !== 'running' || options.check) return { facts, since }
     const seconds = (performance.now() - began) / 1000
-    if (seconds > limitSeconds) throw unfinished(host, limitSeconds, cloudInit.stage)
+    if (isLate()) throw unfinished(host, limitSeconds, cloudInit.stage)
     emit({ type: 'wait', host, what: 'cloud-init to end', detail: `it is ${cloudInit.stage}`, limitSeconds, seconds })
-    await sleep(everySeconds * 1000, undefined, { signal })
-  }
+    return again
+  })
 }
 
 const failed = (host: string, errors: readonly string[]): AndamioError =>

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
 import { within } from '../../engine/connection/failures.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
@@ -47,17 +47,16 @@ export interface Outcome {
 const timeoutSeconds = 3
 
 /** Sends a GET. A failure is tried again for `patienceSeconds`, because proxies learn of new pods a moment late. */
-export async function tryRoute(
+export function tryRoute(
   connect: () => Promise<Duplex>,
   route: Route,
   patienceSeconds: number,
+  signal?: AbortSignal,
 ): Promise<Outcome> {
-  const deadline = Date.now() + patienceSeconds * 1000
-  for (;;) {
+  return poll({ limitSeconds: patienceSeconds, everySeconds: 0.25, signal }, async isLate => {
     const outcome = await get(connect, route)
-    if (!outcome.isFailure || Date.now() >= deadline) return outcome
-    await sleep(250)
-  }
+    return outcome.isFailure && !isLate() ? again : outcome
+  })
 }
 
 async function get(connect: () => Promise<Duplex>, { scheme, host = 'localhost', path }: Route): Promise<Outcome> {

@@ -107,7 +107,12 @@ interface Address {
 /** Returns the address's line, and warns if it fails. */
 async function tryAddress(run: Run, app: string, { url, remark, via, route }: Address): Promise<string> {
   const hasChanged = [...run.counts.values()].some(({ changed }) => changed > 0)
-  const { text, isFailure } = await tryRoute(() => run.ports.connect(via.target, via.port), route, hasChanged ? 5 : 0)
+  const { text, isFailure } = await tryRoute(
+    () => run.ports.connect(via.target, via.port),
+    route,
+    hasChanged ? 5 : 0,
+    run.signal,
+  )
   if (isFailure) {
     const next = `Compare the paths and ports of its Ingress and Service with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
     run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })

@@ -1,8 +1,8 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import { hasVanished, retiredHosts, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
@@ -121,15 +121,14 @@ export async function refuseForeignEtcd(run: Run): Promise<void> {
 const quorumLimitSeconds = 240
 
 /** Hosts that have just been started need a while to elect a leader. */
-async function askEtcd(run: Run, hosts: readonly string[], waits: boolean): Promise<Answer<readonly EtcdMember[]>> {
-  const end = performance.now() + quorumLimitSeconds * 1000
-  for (;;) {
+function askEtcd(run: Run, hosts: readonly string[], waits: boolean): Promise<Answer<readonly EtcdMember[]>> {
+  return poll({ limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: run.signal }, async isLate => {
     const etcd = await readMembers(readerOf(run.reach()), hosts)
-    if (!waits || (etcd.is === 'present' && hasQuorum(etcd.state)) || performance.now() > end) return etcd
+    if (!waits || (etcd.is === 'present' && hasQuorum(etcd.state)) || isLate()) return etcd
     const detail = etcd.is === 'present' ? describeHealth(etcd.state) : 'it does not answer'
     run.reach().waiting(hosts[0] ?? '', 'a quorum of etcd', quorumLimitSeconds, detail)
-    await sleep(2000, undefined, { signal: run.signal })
-  }
+    return again
+  })
 }
 
 const needsAllHosts: Failure = {

@@ -61,10 +61,10 @@ function account({ groupsIn, own, cidr, zone = 'eu-west-1a', disk, lab = id, typ
   return Object.fromEntries(calls) as Ec2Api
 }
 
-const provider = (there: There, settings: object = {}, size: object = {}, told: string[] = []): Provider => {
+const provider = (there: There, settings: object = {}, size: object = {}, notices: string[] = []): Provider => {
   const hosts = { cp: { type: 't3.medium', ...size } }
   const context = labHere('ec2', hosts, { region: 'eu-west-1', ...settings }, state)
-  const emit: Emit = event => void (event.type === 'notice' && told.push(event.text))
+  const emit: Emit = event => void (event.type === 'notice' && notices.push(event.text))
   return ec2Provider({ ...context, emit }, { table: [], open: () => account(there) })
 }
 
@@ -138,13 +138,13 @@ test('things that only have the name of the lab are neither found nor removed', 
 })
 
 test('a host keeps its type, and a message says so; any of the allowed types is fine', async () => {
-  const told = async (size: object, there: There = {}) =>
+  const noticesOf = async (size: object, there: There = {}) =>
     (await provider(there, {}, size).unappliedDifferences?.()) ?? ['no answer']
-  expect(await told({})).toEqual([])
-  expect(await told({ type: 't3a.medium', otherTypes: ['t3.medium'] })).toEqual([])
-  expect(await told({ type: 't3.large' }, { lab: 'another' })).toEqual([])
-  expect(await told({ type: 't3.large' }, { type: null })).toEqual([])
-  const [sentence = '', ...more] = await told({ type: 't3.large', otherTypes: ['t3a.large'] })
+  expect(await noticesOf({})).toEqual([])
+  expect(await noticesOf({ type: 't3a.medium', otherTypes: ['t3.medium'] })).toEqual([])
+  expect(await noticesOf({ type: 't3.large' }, { lab: 'another' })).toEqual([])
+  expect(await noticesOf({ type: 't3.large' }, { type: null })).toEqual([])
+  const [sentence = '', ...more] = await noticesOf({ type: 't3.large', otherTypes: ['t3a.large'] })
   expect(more).toEqual([])
   expect(sentence).toMatch(/^cp stays t3\.medium; the inventory says t3\.large\./)
   expect(sentence).toContain('npx zx playbooks/up.mjs --inventory test.yaml')
@@ -152,12 +152,12 @@ test('a host keeps its type, and a message says so; any of the allowed types is 
 })
 
 test('a different disk size or zone is reported too', async () => {
-  const told = async (there: There, settings: object, size: object) =>
+  const noticesOf = async (there: There, settings: object, size: object) =>
     (await provider({ cidr: 'none', ...there }, settings, size).unappliedDifferences?.()) ?? ['no answer']
-  expect(await told({ disk: '20' }, { zones: ['eu-west-1b', 'eu-west-1a'] }, {})).toEqual([])
+  expect(await noticesOf({ disk: '20' }, { zones: ['eu-west-1b', 'eu-west-1a'] }, {})).toEqual([])
   // Made by an earlier version, without the tag.
-  expect(await told({}, {}, { disk: '50G' })).toEqual([])
-  expect(await told({ disk: '20' }, {}, { disk: '50G' })).toEqual([
+  expect(await noticesOf({}, {}, { disk: '50G' })).toEqual([])
+  expect(await noticesOf({ disk: '20' }, {}, { disk: '50G' })).toEqual([
     expect.stringMatching(/^cp has the disk of 20 GiB .*the inventory says 50\. .*--size 50 .*andamio:disk,Value=50/),
   ])
   expect(await told({ disk: '20' }, {}, { disk: '10G' })).toEqual([expect.stringContaining('cannot shrink')])
