@@ -160,17 +160,17 @@ test('a different disk size or zone is reported too', async () => {
   expect(await noticesOf({ disk: '20' }, {}, { disk: '50G' })).toEqual([
     expect.stringMatching(/^cp has the disk of 20 GiB .*the inventory says 50\. .*--size 50 .*andamio:disk,Value=50/),
   ])
-  expect(await told({ disk: '20' }, {}, { disk: '10G' })).toEqual([expect.stringContaining('cannot shrink')])
-  expect(await told({}, { zones: ['eu-west-1b'] }, {})).toEqual([
+  expect(await noticesOf({ disk: '20' }, {}, { disk: '10G' })).toEqual([expect.stringContaining('cannot shrink')])
+  expect(await noticesOf({}, { zones: ['eu-west-1b'] }, {})).toEqual([
     expect.stringMatching(/^cp stays in eu-west-1a; the inventory says eu-west-1b\. .*all data on it lost/),
   ])
 })
 
 test('a private network as source of traffic from the internet gives a warning', async () => {
   const warned = async (settings: object) => {
-    const told: string[] = []
-    await provider({ groupsIn: 'vpc-mine' }, { subnet: 'subnet-mine', ...settings }, {}, told).findBlockers?.()
-    return told.map(text => text.split(' ')[0])
+    const notices: string[] = []
+    await provider({ groupsIn: 'vpc-mine' }, { subnet: 'subnet-mine', ...settings }, {}, notices).findBlockers?.()
+    return notices.map(text => text.split(' ')[0])
   }
   expect(await warned({ operators: '10.0.0.0/8', clients: '192.168.1.0/24' })).toEqual(['`operators`', '`clients`'])
   expect(await warned({ operators: '203.0.113.7/32' })).toEqual([])
@@ -190,12 +190,12 @@ test('a check shows disk and place of a missing host, and the addresses of a mis
 })
 
 test('unknown entries of a missing host are explained once, and only if there are any', () => {
-  const told: string[] = []
-  const { pristine, estimate } = provider({}, {}, {}, told)
+  const notices: string[] = []
+  const { pristine, estimate } = provider({}, {}, {}, notices)
   expect(pristine('cp', 'own-host-key', 'cp')).toEqual(absent)
-  expect(told).toEqual([])
+  expect(notices).toEqual([])
   for (const host of ['cp', 'nfs']) expect(pristine(host, 'kernel-modules', 'kubernetes')).toBeUndefined()
-  expect(told).toEqual([
+  expect(notices).toEqual([
     expect.stringMatching(/^No host with this image was set up yet, .* The first up finds them out/),
   ])
   expect(estimate?.()).toMatch(/^The lab of test\.yaml costs about 0\.0\d USD an hour, .* until it is removed\.$/)
