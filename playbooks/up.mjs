@@ -1,15 +1,17 @@
 #!/usr/bin/env zx
 // Builds the lab, or brings it back to what the inventory says.   npx zx playbooks/up.mjs [--check] [--inventory static]
-// roles.nfsServer is roles/nfs-server/role.ts, and so on. The steps between the plays are in lab/program/phases.ts.
+// roles.nfsServer is roles/nfs-server/role.ts, and so on; etcdSnapshotStore is beside etcdSnapshots. The phases are in
+// lab/program/phases.ts. `on: 'cluster'` is a group of hosts; `on: cluster`, without quotes, is the Kubernetes API.
 import { playbook } from './lib/playbook.mjs'
 import { upSteps } from './lib/up-variants.mjs'
 
 /** @type {import('../lab/program/steps.ts').NestedSteps} status, drift, doctor and restore use these plays too. */
 export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster, registry, thisMachine, phases }) => [
-  phases.preflight(),
-  phases.createHosts(),
+  phases.preflight(), // checks this machine and the inventory; compiles mirror/, if the lab needs it
+  phases.createHosts(), // see providers/
   play('Prepare every host', { on: 'all', roles: [roles.base] }),
-  phases.surveyLab(),
+  phases.surveyLab(), // whether a cluster exists, and whether its data is intact
+  // Reads the state for all these plays at once, which saves round trips.
   readingAhead(
     parallel(
       inOrder(
@@ -37,7 +39,7 @@ export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster
         join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
       }),
     ),
-    phases.retireHosts(),
+    phases.retireHosts(), // those that the inventory no longer has
     play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
   ),
   play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
