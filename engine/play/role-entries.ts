@@ -8,6 +8,7 @@ import { playList } from './play-roles.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
 import { defineStep, type Step } from './step.ts'
+import { failureOf } from './stop.ts'
 
 /** An entry whose role has been loaded. */
 export interface Assignment extends Omit<RoleEntry, 'role'> {
@@ -32,10 +33,11 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     // A check changes nothing, so nothing has to wait. In one list, a resource knows what earlier ones would create.
     const plays = run.options.check ? [{ title, entries: selected }] : splitIntoPlays(title, selected)
     const remaining = [...plays]
+    const otherStage = all.filter(entry => isSelected(run, entry) && !assignments.includes(entry))
     run.unlessDone.push(() => describeUnstarted(run, remaining))
     for (const play of plays) {
       remaining.shift()
-      await performPlay(run, play, remaining, all)
+      await performPlay(run, play, { later: remaining.flatMap(({ entries }) => entries), otherStage, all })
     }
   },
 })
@@ -89,18 +91,19 @@ const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assign
 const namesOf = (entries: readonly Assignment[]): string =>
   [...new Set(entries.map(({ role }) => role.name))].join(', ')
 
-async function performPlay(
-  run: Run,
-  { title, entries }: Play,
-  later: readonly Play[],
-  all: readonly Assignment[],
-): Promise<void> {
+/** The entries around a play. */
+interface Neighbours {
+  /** Those of the later plays of its stage. */
+  readonly later: readonly Assignment[]
+  readonly otherStage: readonly Assignment[]
+  /** Also its own, and those that are left out. */
+  readonly all: readonly Assignment[]
+}
+
+async function performPlay(run: Run, { title, entries }: Play, { later, otherStage, all }: Neighbours): Promise<void> {
   const rolesOf = rolesByHost(run, entries)
   if (rolesOf.size === 0) return
-  const laterRolesOf = rolesByHost(
-    run,
-    later.flatMap(play => play.entries),
-  )
+  const [laterRolesOf, otherRolesOf] = [rolesByHost(run, later), rolesByHost(run, otherStage)]
   const batches = { serial: entries[0]?.serial, forks: run.options.forks }
   await playInBatches(run, title, [...rolesOf.keys()], batches, host =>
     playList(run, title, host, true, async () => {
@@ -108,9 +111,32 @@ async function performPlay(
       // Two plays that disagree about a resource would undo each other in every run.
       if (laterRolesOf.has(host))
         mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
+      if (otherRolesOf.has(host)) {
+        // A role of the later stage may need the cluster. Then that stage compares the two.
+        const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
+        const conflict = compareStages(wanted, others)
+        if (conflict && entries[0]?.stage === 'after-cluster')
+          run.emit({ type: 'notice', level: 'warning', text: `${host}: ${conflict}, so every run changes it twice` })
+      }
       return joinAcrossPlays(run, host, wanted, all)
     }),
   )
+}
+
+/**
+ * Throws if two uses of one role disagree about a resource. Returns the first disagreement of two different roles:
+ * these may mean it, as when one stops a unit before the cluster is built and the other starts it afterwards.
+ */
+function compareStages(wanted: readonly Wanted[], others: readonly Wanted[]): string | undefined {
+  mergeDuplicates(wanted)
+  const both = [...others, ...wanted]
+  for (const name of new Set(wanted.map(({ role }) => role))) mergeDuplicates(both.filter(({ role }) => role === name))
+  try {
+    mergeDuplicates(both)
+    return undefined
+  } catch (error) {
+    return failureOf(error).message
+  }
 }
 
 /** A firewall with the rules of one play alone would close the ports of the others, also of those that are skipped. */

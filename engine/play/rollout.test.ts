@@ -49,7 +49,9 @@ async function run(given: Step | readonly Entry[], { lost, ...options }: World =
   const entries = ('perform' in given ? [] : given).map(
     (entry, index): Assignment => ({ on: ['all'], stage: 'after-cluster', place: '', index, ...entry }),
   )
-  const { exit, events } = await performSteps(['perform' in given ? given : playAssigned('Apply', entries)], {
+  const stages = ['before-cluster', 'after-cluster'].map(stage => entries.filter(entry => entry.stage === stage))
+  const steps = 'perform' in given ? [given] : stages.map(stage => playAssigned('Apply', stage, entries))
+  const { exit, events } = await performSteps(steps, {
     lab: { ...labOf(names, { pair: ['web1', 'web2'] }), roles: entries.map(entry => ({ ...entry, role: '' })) },
     options,
     provider: async () => strictProvider(Object.fromEntries(names.map(name => [name, runningHere]))),
@@ -132,10 +134,36 @@ describe('a role that is used twice', () => {
     expect(['a', 'b'].map(name => readFileSync(join(folder, `${name}-web1`), 'utf8'))).toEqual(['one', 'new'])
   })
 
-  it.each([{}, { serial: 1 }])('must not declare a file in two ways, also with %j', async more => {
-    const { exit, events } = await run([use({ text: 'one' }), use({ text: 'two' }, more)])
-    expect([exit, released()]).toEqual([70, []])
-    expect(JSON.stringify(events)).toContain('in two ways')
+  const before = { stage: 'before-cluster' } as const
+
+  it.each([
+    {},
+    { serial: 1 },
+    { after: ['release'] },
+    before,
+  ])('must not declare a file in two ways, also with %j', async more => {
+    for (const check of [true, false]) {
+      const { exit, events } = await run([use({ text: 'one' }), use({ text: 'two' }, more)], { check })
+      expect([exit, released()]).toEqual([70, []])
+      expect(JSON.stringify(events)).toContain('in two ways')
+    }
+  })
+
+  it('may declare it in the same way in both stages', async () => {
+    const entries = [use({ text: 'one' }, before), use({ text: 'one' })]
+    expect(await run(entries)).toMatchObject({ exit: 0, changed: ['web1'], notices: [] })
+  })
+
+  it('differs from two roles in two stages, which get a warning', async () => {
+    const other = { role: db, on: ['web1'], vars: { to: 'release', text: 'two' } }
+    const notices = [expect.stringMatching(/^web1: The roles release and db want .* every run changes it twice$/)]
+    expect(await run([use({ text: 'one' }, before), other])).toMatchObject({ exit: 0, notices })
+  })
+
+  it('is played before the cluster though a role of the later stage cannot be evaluated yet', async () => {
+    const resources = () => (released().length > 0 ? [] : expect.unreachable())
+    const role = defineRole({ name: 'late', summary: '', vars: {}, resources })
+    expect(await run([use({}, before), { role, on: ['web1'] }])).toMatchObject({ exit: 0, changed: ['web1'] })
   })
 })
 
