@@ -75,6 +75,12 @@ test.each([
   expect([await readSecret('db'), await readSecret('api'), drafts()]).toEqual(['one', 'hunter2', []])
 })
 
+test('a repeated name is refused at its line', async () => {
+  await edit(add('db: one'))
+  expect([await edit(add('db: two')), await readSecret('db')]).toEqual([70, 'one'])
+  expect(output).toMatch(/line \d+ repeats a name/)
+})
+
 test('an editor that empties the file loses nothing', async () => {
   await edit(add('db: one'))
   expect([await edit(': >"$1"'), await readSecret('db'), drafts()]).toEqual([70, 'one', []])

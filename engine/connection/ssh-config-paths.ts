@@ -26,7 +26,7 @@ export interface ConfigLine {
 /** Parses an ssh_config file. Unknown keywords are kept: ssh has more of them, and new versions add others. */
 function parseLines(text: string, file: string): readonly ConfigLine[] {
   return text.split('\n').flatMap((raw, index): ConfigLine[] => {
-    const line = raw.replace(/[\s\f]+$/, '').replace(/^\s+/, '')
+    const line = raw.trim()
     if (line === '' || line.startsWith('#')) return []
     const place = `${file}:${index + 1}`
     const [, keyword = '', rest = ''] = line.match(/^"?([^\s="]+)"?(?:\s*=\s*|\s+|$)(.*)$/s) ?? []

@@ -123,3 +123,16 @@ it('refuses a file that others may write to, as ssh does, unless the user has na
   expect(() => askSsh(file, 'web')).toThrow('Bad owner or permissions')
   expect(new SshConfig(more).valuesFor('web', { fallback: 'root' }).size).toBe(1)
 })
+
+it('takes 100 key files for a host, as ssh does, and no more', () => {
+  const keys = (count: number) => write(Array.from({ length: count }, (_, i) => `IdentityFile /key${i}\n`).join(''))
+  const ours = (file: string) => new SshConfig(file).valuesFor('a', { fallback: 'ann' }).get('identityfile')
+  expect([askSsh(keys(100), 'a').get('identityfile')?.length, ours(keys(100))?.length]).toEqual([100, 100])
+  expect(() => askSsh(keys(101), 'a')).toThrow('Too many identity files')
+  expect(() => ours(keys(101))).toThrow('more than 100 key files')
+})
+
+it('reads a line with a million spaces', () => {
+  const file = write(`Host b${' '.repeat(1e6)}a\nPort 2\n`)
+  expect(new SshConfig(file).valuesFor('a', { fallback: 'ann' }).get('port')?.[0]?.words).toEqual(['2'])
+})

@@ -56,8 +56,9 @@ export interface ConfigValue {
 
 export type ConfigValues = ReadonlyMap<Keyword, readonly ConfigValue[]>
 
-/** ssh's own limit. */
+/** ssh's own limits. */
 const maxIncludeDepth = 16
+const maxIdentityFiles = 100
 
 /**
  * The settings that ssh would use for hosts: from the user's own file, then the system's; or from one file instead, as
@@ -215,6 +216,8 @@ function take({ keyword, words, place }: ConfigLine, active: Matched, reading: R
   const before = reading.values.get(known)
   if (known === 'identityfile') {
     if (before?.some(value => value.words[0] === words[0])) return
+    if (before?.length === maxIdentityFiles)
+      throw sshConfigError(place, `${reading.host} has more than ${maxIdentityFiles} key files`)
   } else if (before !== undefined || hasRival(known, reading)) return
   if (active === 'maybe') {
     throw sshConfigError(

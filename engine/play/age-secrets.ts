@@ -80,13 +80,18 @@ export async function decrypt(content: Uint8Array, identities: readonly string[]
  */
 export function parseSecrets(text: string): ReadonlyMap<string, string> | string {
   const lineCounter = new LineCounter()
-  const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe', lineCounter })
+  // The parser's own search for repeated keys takes quadratic time.
+  const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe', lineCounter, uniqueKeys: false })
   const line = (offset = 0) => `line ${lineCounter.linePos(offset).line}`
   const [mistake] = [...errors, ...warnings]
-  if (mistake)
-    return `${line(mistake.pos[0])} ${mistake.code === 'DUPLICATE_KEY' ? 'repeats a name' : 'is not valid YAML'}`
+  if (mistake) return `${line(mistake.pos[0])} is not valid YAML`
   if (!isMap(contents)) return 'it has no line name: value'
-  const odd = contents.items.find(({ value }) => !isScalar(value))
-  if (odd) return `the value in ${line((odd.key as Node | null)?.range?.[0])} is not text`
-  return new Map(contents.items.map(({ key, value }) => [String(key), String(value)]))
+  const values = new Map<string, string>()
+  for (const { key, value } of contents.items) {
+    const place = line((key as Node | null)?.range?.[0])
+    if (values.has(String(key))) return `${place} repeats a name`
+    if (!isScalar(value)) return `the value in ${place} is not text`
+    values.set(String(key), String(value))
+  }
+  return values
 }
