@@ -23,7 +23,13 @@ export async function loadRole(
 ): Promise<{ readonly role: AnyRole; readonly file: string }> {
   const invalid = (cause: string, next: string, at = place) =>
     usageError({ code: 'role-invalid', message: `The role ${name} cannot be loaded`, place: at, cause, next })
-  const file = findFile(resolve(folder, name.replace(/^~(?=\/)/, homedir()))) ?? findPackage(name, folder)
+  const path = resolve(folder, name.replace(/^~(?=\/)/, homedir()))
+  const file = findFile(path) ?? findPackage(name, folder)
+  if (file === undefined && isAnsibleRole(path))
+    throw invalid(
+      'it is a role of Ansible',
+      'Rewrite it (docs/guides/roles.md#from-ansible), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
+    )
   if (file === undefined)
     throw invalid(
       `from ${folder}, it is no file, no folder with ${mainFiles.join(' or ')}, and no installed package`,
@@ -54,6 +60,9 @@ function findFile(path: string): string | undefined {
   if (!existsSync(path)) return undefined
   return statSync(path).isDirectory() ? mainFiles.map(name => join(path, name)).find(file => existsSync(file)) : path
 }
+
+const isAnsibleRole = (path: string): boolean =>
+  ['main.yml', 'main.yaml'].some(name => existsSync(join(path, 'tasks', name)))
 
 function findPackage(name: string, folder: string): string | undefined {
   if (/^[./~]/.test(name)) return undefined

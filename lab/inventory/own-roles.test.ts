@@ -6,6 +6,7 @@ import { play } from '../../engine/play/play.ts'
 import { defineRole } from '../../engine/play/role.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { file } from '../../engine/resources/file.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { inProcess } from '../testing/in-process.ts'
 
@@ -24,7 +25,7 @@ for (const [name, content] of Object.entries(contents))
     `import { defineRole, resources } from ${JSON.stringify(library)}
 export default defineRole({ name: '${name}', vars: { text: '' }, resources: (vars, { facts }) => [resources.file({ path: '/${name}', content: ${content} })] })`,
   )
-writeFileSync(join(folder, 'plain.mjs'), 'export default {}')
+writeFiles(folder, { 'plain.mjs': 'export default {}', 'theirs/tasks/main.yml': '- ping:' })
 
 const cluster = `hosts:
   a: { groups: [control-plane, storage, registry], memory: 3G, cpus: 2 }
@@ -63,6 +64,7 @@ it('builds nothing of Kubernetes without a control plane', async () => {
 
 it.each([
   ['roles: [./none]', 'The role ./none cannot be loaded'],
+  ['roles: [./theirs]', 'it is a role of Ansible'],
   ['roles: [./plain.mjs]', 'its default export is not a role'],
   ['roles: [./base.mjs]', 'The name base is taken'],
 ])('refuses %s at its line, but can still remove the lab', async (roles, message) => {
