@@ -29,21 +29,36 @@ export function commandTimeout(
   })
 }
 
+const sudoRefusal = /^sudo(-rs)?: |is not in the sudoers file|not allowed to execute|sudo: (command )?not found/
+
+/**
+ * Warnings after which sudo runs the command anyway: on a host that cannot resolve its own name, and in a container
+ * (sudo 1.8.29 to 1.8.31).
+ */
+const sudoWarning = /^sudo: (unable to resolve host |setrlimit\()/
+
+/** Returns the line in which sudo refuses, without our script. The login may have printed others before it. */
+export const findSudoRefusal = (stderr: string): string | undefined =>
+  stderr
+    .split('\n')
+    .find(line => sudoRefusal.test(line) && !sudoWarning.test(line))
+    ?.replace(/(?<=not allowed to execute )'.*/, 'a shell as root')
+
 /** Advice if sudo has refused because of `requiretty`: our sessions have no terminal. */
 export const adviseOnTerminal = (stderr: string, host: string, user: string): string | undefined =>
   stderr.includes('must have a tty')
     ? `Log in as root, or add the line "Defaults:${user} !requiretty" to /etc/sudoers.d on ${host}.`
     : undefined
 
-export function noSudo(host: string, user: string, stderr: string): AndamioError {
+export function noSudo(host: string, user: string, cause: string): AndamioError {
   return new AndamioError(
     {
       code: 'no-sudo',
       message: `${user} may not become root on ${host} without a password`,
       place: host,
-      cause: stderr.trim().split('\n').at(0) ?? 'sudo refused',
+      cause,
       next:
-        adviseOnTerminal(stderr, host, user) ??
+        adviseOnTerminal(cause, host, user) ??
         `Set sudoPassword in the inventory (docs/guides/static.md), log in as root, or give ${user} the rule "${user} ALL=(ALL) NOPASSWD: ALL" in /etc/sudoers.d on ${host}.`,
     },
     exitCode.unreachable,

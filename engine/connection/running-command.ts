@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { quote } from '../shell/quote.ts'
 import type { ExecOptions, ExecResult } from './connection.ts'
-import { commandTimeout, noSudo } from './failures.ts'
+import { commandTimeout, findSudoRefusal, noSudo } from './failures.ts'
 
 /** A started command, local or remote. */
 export interface Running {
@@ -113,20 +113,11 @@ export const statusOfTimeout = 124
  */
 export const asRoot = (simpleCommand: string): string => `sudo -n -H -- ${simpleCommand}`
 
-/** sudo's own refusal, which comes with status 1; a login shell without sudo exits with 127. */
-const refusal = /^sudo(-rs)?: |is not in the sudoers file|not allowed to execute|sudo: (command )?not found/m
-
-/**
- * Warnings after which sudo runs the command anyway: on a host that cannot resolve its own name, and in a container
- * (sudo 1.8.29 to 1.8.31).
- */
-const warning = /^sudo: (unable to resolve host |setrlimit\().*$/gm
-
-/** Throws `no-sudo` if a result is sudo's own refusal and not the command's answer. */
+/** Throws `no-sudo` if a result is sudo's own refusal, with status 1, or that of a login shell without sudo, with 127. */
 export function refuseWithoutSudo(result: ExecResult, host: string, user: string): void {
   if (result.code !== 1 && result.code !== 127) return
-  if (result.stdout.length > 0 || !refusal.test(result.stderr.replace(warning, ''))) return
-  throw noSudo(host, user, result.stderr)
+  const refusal = result.stdout.length === 0 && findSudoRefusal(result.stderr)
+  if (refusal) throw noSudo(host, user, refusal)
 }
 
 const defaultLimit = 16 * 1024 * 1024

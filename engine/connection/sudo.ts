@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
-import { adviseOnTerminal, lastLines, unlessAborted } from './failures.ts'
+import { adviseOnTerminal, findSudoRefusal, lastLines, unlessAborted } from './failures.ts'
 import type { Running } from './running-command.ts'
 
 const answerSeconds = 30
@@ -57,8 +57,10 @@ export class PasswordSudo {
     return new Promise((resolve, reject) => {
       let text = ''
       let hasAnswered = false
-      const onEnd = (): void =>
-        reject(this.#refuse(lastLines(text.replaceAll(prompt, ''), 1)[0] ?? 'it ended without a message'))
+      const onEnd = (): void => {
+        const said = text.replaceAll(prompt, '')
+        reject(this.#refuse(findSudoRefusal(said) ?? lastLines(said, 1)[0] ?? 'it ended without a message'))
+      }
       const onData = (chunk: Buffer): void => {
         text += chunk.toString('latin1')
         const prompts = text.split(prompt).length - 1

@@ -1,10 +1,10 @@
 import type { UploadEntry } from '../connection/connection.ts'
-import { lastLines } from '../connection/failures.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import type { Asked } from './ask.ts'
 import { runBatch } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
+import { notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
 import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
 import { type Explain, readTexts } from './show-texts.ts'
@@ -109,38 +109,6 @@ function refusal(
 
 const labelled = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
   by && changes.length > 0 ? { by: `${by.kind} ${by.id}` } : {}
-
-/** Carries its resource, because it may be thrown after the last one of a list. */
-export class NotConverged extends AndamioError {
-  readonly resource: AnyResource
-
-  constructor(resource: AnyResource, failure: Failure) {
-    super(failure)
-    this.resource = resource
-  }
-}
-
-function notConverged(resource: AnyResource, left: readonly Change[], output?: string): AndamioError {
-  const differs = left.map(
-    ({ attribute, before, after }) => `${attribute} is ${JSON.stringify(before)}, not ${JSON.stringify(after)}`,
-  )
-  return new NotConverged(resource, {
-    code: 'not-converged',
-    message: `${resource.kind} ${resource.id} still differs after it was applied`,
-    cause: differs.join('; '),
-    ...(output && { stderr: lastLines(output) }),
-    next: 'Another program may be changing it, or this is a bug in the resource: check it on the host, then run again.',
-  })
-}
-
-function stateUnknown(resource: AnyResource, why: string): AndamioError {
-  return new AndamioError({
-    code: 'state-unknown',
-    message: `The state of ${resource.kind} ${resource.id} is not known, so it was not changed`,
-    cause: why,
-    next: "Run again, with --verbose to see the host's answer.",
-  })
-}
 
 interface ListTarget {
   readonly check: boolean

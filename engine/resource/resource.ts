@@ -71,6 +71,8 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * an impossible change. Called only if `diff` found something.
    */
   refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined
+  /** Pure. The next step if these changes are left after it or a later resource was applied. */
+  adviseOn?(left: readonly Change[]): string | undefined
   /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
   warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[]
   /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */

@@ -10,9 +10,12 @@ const limitSeconds = 600
 /** Keeps changed configuration files, asks no questions, and restarts no services by itself. */
 const environment = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 APT_LISTCHANGES_FRONTEND=none`
 const keepConfiguration = ['--force-confdef', '--force-confold']
+/** Otherwise apt takes an unknown name with `.` or `+` as a regular expression, and acts on all that match. */
+export const exactNames: readonly string[] = ['-o', 'APT::Cmd::Pattern-Only=true']
 const settings = [
   '-q',
   '-y',
+  ...exactNames,
   // apt names the holder of its lock only on a terminal. So it fails at once here and is tried again.
   ...['-o', 'DPkg::Lock::Timeout=0'],
   ...keepConfiguration.flatMap(option => ['-o', `Dpkg::Options::=${option}`]),
@@ -101,9 +104,10 @@ export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
 export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
   failIfBad(on, await fetchLists(on, only), 'apt-get update')
 
-/** Runs `dpkg --purge`, which refuses to remove any package that was not named. */
+/** Runs `dpkg --purge`, which refuses to remove any package that was not named. A plain name means all architectures. */
 export async function purge(on: HostShell, names: readonly string[]): Promise<void> {
-  const result = await withRetries(on, sh`dpkg --purge -- ${names}`, `remove ${names.join(' ')}`)
+  const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names}); [ $# = 0 ] || dpkg --purge -- "$@"`
+  const result = await withRetries(on, script, `remove ${names.join(' ')}`)
   failIfBad(on, result, `dpkg --purge ${names.join(' ')}`)
 }
 
@@ -117,10 +121,16 @@ export function failIfBad(on: HostShell, { code, output }: AptResult, command: s
     place: on.host,
     cause: errors[0] ?? `it ended with status ${code}`,
     stderr: lines.slice(-15),
-    next: noConnection.test(output)
-      ? `${on.host} does not reach its package servers. Connect it, or set a proxy (docs/guides/network.md), then run again.`
-      : 'Fix its first error, then run again.',
+    next: adviseOn(output, on.host),
   })
+}
+
+function adviseOn(output: string, host: string): string {
+  if (noConnection.test(output))
+    return `${host} does not reach its package servers. Connect it, or set a proxy (docs/guides/network.md), then run again.`
+  if (/^E: Repository .* changed its /m.test(output))
+    return `If you expect this change, accept it on ${host} with \`apt-get update --allow-releaseinfo-change\`, then run again.`
+  return 'Fix its first error, then run again.'
 }
 
 /** Messages about locks of apt, `apt-get update` and dpkg itself. */

@@ -4,7 +4,7 @@ import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { type AptResult, aptGet, failIfBad, fetchLists, purge, repairDpkg } from './apt-get.ts'
+import { type AptResult, aptGet, exactNames, failIfBad, fetchLists, purge, repairDpkg } from './apt-get.ts'
 import { compare } from './content.ts'
 import {
   checkPackage,
@@ -15,12 +15,14 @@ import {
   remainsProbe,
   replacingProbe,
   wantedProbe,
+  withoutArchitecture,
 } from './dpkg-probe.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
 import { checkName } from './names.ts'
 import { unitRef } from './unit.ts'
 
 export interface AptPackage {
+  /** `libc6:i386` names an architecture. Without one, an installed package of any architecture counts. */
   readonly name: string
   /** The complete version, `1.36.3-1.1`, or a prefix and `*`. By default any version. */
   readonly version?: Eventual<string>
@@ -205,10 +207,10 @@ async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): 
   const desired = version instanceof Late ? checkVersion(version.now()) : version
   if (desired === undefined) return name
   if (!deb) return `${name}=${desired}`
-  const path = `${debFolder}/${name}.deb`
+  const path = `${debFolder}/${name.replace(':', '_')}.deb`
   const keep = sh`dpkg-deb --show "$file"; install -D -m 0644 "$file" ${path}`
   const [foundName, foundVersion = ''] = (await fetchAndRun(on, deb, debFolder, keep)).split('\t')
-  if (foundName === name && fits(foundVersion, desired)) return path
+  if (foundName === withoutArchitecture(name) && fits(foundVersion, desired)) return path
   throw new AndamioError({
     code: 'package-mismatch',
     message: `The .deb of ${name} ${desired} contains ${foundName} ${foundVersion}`,
@@ -281,7 +283,7 @@ function hold(names: readonly string[], held: boolean): Resource<PackagesState> 
     },
     apply: async on => {
       const verb = held ? 'hold' : 'unhold'
-      await on.run(sh`apt-mark ${verb} -- ${names}`, { what: `${verb} ${names.join(' ')}` })
+      await on.run(sh`apt-mark ${exactNames} ${verb} -- ${names}`, { what: `${verb} ${names.join(' ')}` })
     },
   }
 }

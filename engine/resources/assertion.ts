@@ -36,6 +36,7 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
       }
     },
     apply: neverApplied,
+    adviseOn: () => next,
   }
 }
 

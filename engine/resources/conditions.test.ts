@@ -6,6 +6,7 @@ import { command } from './command.ts'
 import { file, fileAbsent } from './file.ts'
 import { answerOf, obeysLaws } from './testing/laws.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
+import { failureOf } from './testing/run-list.ts'
 import { waitFor } from './wait-for.ts'
 
 const root = usePrivateRoot()
@@ -107,4 +108,13 @@ test('waiting has a limit, and an error is not a "not yet"', async () => {
     failure: { code: 'wait-timed-out', cause: 'still not', next: 'Look.' },
   })
   await expect(answerOf(root(), wish('exit 7'))).rejects.toThrow('status 2')
+})
+
+test.each([
+  assertion({ id: 'health', script: 'cat /srv/health', expect: 'up', next: 'Roll back.' }),
+  waitFor({ id: 'health', script: 'grep -qx up /srv/health', limitSeconds: 1, next: 'Roll back.' }),
+])('a $kind that holds at first and is broken by a file gives its own advice', async health => {
+  await root().sh('echo up >/srv/health')
+  const list = [health, file({ path: '/srv/health', content: 'down' })]
+  expect(await failureOf(root(), list)).toMatchObject({ next: 'Roll back.' })
 })

@@ -18,7 +18,10 @@ export type PackageState = {
 /** By name; without packages that are not installed or have only configuration left. */
 export type PackagesState = { readonly [name: string]: PackageState }
 
-export const checkPackage = (name: string): string => checkName('package name', name, /^[a-z0-9][a-z0-9+.-]+$/)
+export const checkPackage = (name: string): string =>
+  checkName('package name', name, /^[a-z0-9][a-z0-9+.-]+(:[a-z0-9-]+)?$/)
+
+export const withoutArchitecture = (name: string): string => name.replace(/:.*/, '')
 
 const statuses: Readonly<Record<string, string>> = {
   i: 'installed',
@@ -48,19 +51,30 @@ export const wantedProbe = (names: readonly string[], mayBeVirtual: readonly str
   parse: output => {
     const lines = output.split('\n')
     const provided = mayBeVirtual.filter(name => lines.includes(`Provided: ${name}`))
-    const isAutomatic = (name: string) =>
-      lines.some((line, at) => line === `Package: ${name}` && lines[at + 2] === 'Auto-Installed: 1')
     return answerOf(
       Object.fromEntries([
         ...provided.map(name => [name, { version: 'provided', held: false, status: 'installed' }]),
         ...Object.entries(readStates(output, names)).map(([name, state]) => [
           name,
-          { ...state, ...(isAutomatic(name) && { automatic: true }) },
+          { ...state, ...(isAutomatic(lines, name) && { automatic: true }) },
         ]),
       ]),
     )
   },
 })
+
+/** apt has a mark for each architecture. A plain name is safe from autoremove if one of them is manual. */
+function isAutomatic(lines: readonly string[], name: string): boolean {
+  const [plain, architecture] = name.split(':')
+  const marks = lines.filter(
+    (line, at) =>
+      line === `Package: ${plain}` &&
+      (architecture === undefined || lines[at + 1] === `Architecture: ${architecture}`) &&
+      lines[at + 2] === 'Auto-Installed: 1',
+  )
+  const installed = lines.map(line => line.split(/ +/)).filter(([one, flags = '']) => one === name && flags[1] === 'i')
+  return marks.length >= Math.max(1, installed.length)
+}
 
 /** For packages that must be purged. Also finds those that have only their configuration left. */
 export const remainsProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
@@ -74,7 +88,7 @@ export const uncached: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o',
 /** apt-cache is slow, so it runs only for a provided name, to check that no real package has that name. */
 function statesScript(keys: readonly string[]): string {
   const names = keys.filter(key => !key.includes(' '))
-  const query = sh`dpkg-query -W -f='\${Package} \${db:Status-Abbrev} \${Version}\n' -- ${names} 2>/dev/null; [ $? -le 1 ]`
+  const query = queryScript(names)
   const wanted = names.filter(name => keys.includes(`wanted ${name}`))
   if (wanted.length === 0) return query
   return sh`states=$(${raw(query)}) || exit
@@ -85,7 +99,16 @@ for name in ${wanted}; do
       [ -z "$(apt-cache ${uncached} show "$name" 2>/dev/null)" ]; then echo "Provided: $name"; fi ;;
   esac
 done
-grep -sxF -A 2 ${wanted.flatMap(name => ['-e', `Package: ${name}`])} /var/lib/apt/extended_states || :`
+grep -sxF -A 2 ${wanted.flatMap(name => ['-e', `Package: ${withoutArchitecture(name)}`])} /var/lib/apt/extended_states || :`
+}
+
+/** Prints a line for each architecture of a plain name, and one for each name with an architecture. */
+function queryScript(names: readonly string[]): string {
+  const query = (label: string, asked: readonly string[]) =>
+    sh`dpkg-query -W -f='${raw(label)} \${db:Status-Abbrev} \${Version}\n' -- ${asked} 2>/dev/null; [ $? -le 1 ]`
+  const plain = query(sh`\${Package}`, [...new Set(names.map(withoutArchitecture))])
+  const qualified = names.filter(name => name.includes(':'))
+  return qualified.length === 0 ? plain : `${plain} && { ${query(sh`\${Package}:\${Architecture}`, qualified)}; }`
 }
 
 function readStates(output: string, names: readonly string[], counted = statuses): PackagesState {

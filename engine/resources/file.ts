@@ -113,6 +113,9 @@ export function file(declared: FileOptions): Resource<PathState> {
   })
 }
 
+const sudoWarnings = (path: string): readonly string[] =>
+  /^\/etc\/sudoers\.d\/[^/.]+\.[^/]*$/.test(path) ? [`sudo ignores ${path}: its name must have no dot.`] : []
+
 /** `file` for a part whose attributes have been checked. `options.mode` is undefined if the part has a default mode. */
 export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<PathState> {
   const { validate, once = false, backup = false, inPlace = false, follow, after } = options
@@ -126,9 +129,10 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
     refuse: (is, will) =>
       findFileBlocker(path, is, will, inPlace) ?? (follow ? findDanglingLink(path, is, will) : undefined),
     warnings(is, changes) {
-      if (changes.length === 0) return cronWarnings(part)
+      const ignored = [...cronWarnings(part), ...sudoWarnings(path)]
+      if (changes.length === 0) return ignored
       return [
-        ...cronWarnings(part),
+        ...ignored,
         // The lab's own roles mean their default modes.
         ...(this.site ? defaultWarnings({ ...options, path }, is, part.mode) : []),
         ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),

@@ -41,8 +41,9 @@ export function mayBring(earlier: Ref, thing: Ref): boolean {
     case 'directory':
       return thing.kind === 'directory' && isWithin(earlier.id, thing.id)
     case 'file':
-      // A link may lead to a folder, and systemd reads units from files.
-      return isPath ? isWithin(thing.id, earlier.id) : earlier.id.includes(`/${thing.id}`)
+      // A link may lead to a folder, and systemd reads a unit from its file or from its template.
+      if (isPath) return isWithin(thing.id, earlier.id)
+      return [thing.id, thing.id.replace(/@.*\./, '@.')].some(name => earlier.id.includes(`/${name}`))
     case 'archive':
     case 'git':
     case 'pip':

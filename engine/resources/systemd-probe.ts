@@ -13,7 +13,7 @@ export type UnitState = {
   readonly load: string
   /** `active`, `reloading`, `inactive`, `failed`, `activating`, `deactivating`. */
   readonly active: string
-  /** `enabled`, `disabled`, `static`, `masked` ...; empty if systemd knows no file. */
+  /** `enabled`, `disabled`, `static`, `masked` ..., or `partly-enabled`; empty if systemd knows no file. */
   readonly enabled: string
   /** Its inputs that have changed since it read them. */
   readonly stale: readonly string[]
@@ -101,6 +101,7 @@ function unitScript(keys: readonly string[]): string {
 done`,
     heading('boot'),
     bootScript(units),
+    missingLinksScript(units),
     heading('files'),
     pathScript(of('file', keys)),
     heading('markers'),
@@ -134,10 +135,27 @@ for unit in ${units}; do
   done
 done`
 
+/**
+ * systemd calls a unit enabled if it has any link, even one from an older version of its file. Prints `unlinked UNIT`
+ * for each target in the section Install of a file in /etc that has no link to the unit.
+ */
+export const missingLinksScript = (units: readonly string[]): string => sh`for unit in ${units}; do
+  file=/etc/systemd/system/$unit section=
+  [ -f "$file" ] && [ ! -L "$file" ] || continue
+  while IFS== read -r key targets || [ -n "$key" ]; do
+    case $key in ('['*) section=$key ;; esac
+    case $section$key in ('[Install]WantedBy') links=wants ;; ('[Install]RequiredBy') links=requires ;; (*) continue ;; esac
+    for target in $targets; do
+      case $target in (*[!A-Za-z0-9@_.:-]*) continue ;; esac
+      [ -L "/etc/systemd/system/$target.$links/$unit" ] || echo "unlinked $unit"
+    done
+  done <"$file"
+done`
+
 /** One enabled unit of `Also=` is enough, because the others may be static. */
 function readEnabled(output: string, unit: string, state: string): string {
-  if (state !== 'generated' && state !== 'indirect') return state
   const lines = section(output, 'boot').split('\n')
+  if (state === 'enabled' && lines.includes(`unlinked ${unit}`)) return 'partly-enabled'
   return ['enabled', 'disabled'].find(result => lines.includes(`${state} ${unit} ${result}`)) ?? state
 }
 

@@ -75,7 +75,7 @@ const answer = (parts: {
     [
       '%% units\nId=a.service\nNames=a.service b.service\nLoadState=loaded\nActiveState=active\nUnitFileState=enabled',
       `InvocationID=${parts.invocation ?? 'abc1'}\nNeedDaemonReload=no\nDropInPaths=${parts.read ?? ''}`,
-      `%% drop-ins\n${parts.beside ?? ''}\n%% files\n%% markers`,
+      `%% drop-ins\n${parts.beside ?? ''}\n%% boot\n%% files\n%% markers`,
       ...(parts.marker ?? '')
         .split('\n')
         .filter(Boolean)
@@ -122,7 +122,7 @@ test('drop-in settings that systemd has not read make the unit stale, whatever s
 
 test('a unit is found by any of its names, and no output about it is an error', () => {
   const output =
-    '%% units\nId=b.service\nNames=b.service alias.service\nLoadState=loaded\n%% drop-ins\n%% files\n%% markers\n%% times\n%% sums\n%% mounts'
+    '%% units\nId=b.service\nNames=b.service alias.service\nLoadState=loaded\n%% drop-ins\n%% boot\n%% files\n%% markers\n%% times\n%% sums\n%% mounts'
   const parse = (unit: string) => () => (unitProbe({ unit, inputs: [] }) as HostProbe<UnitState>).parse(output)
   expect(parse('alias.service')().is).toBe('present')
   expect(parse('c.service')).toThrow('reported nothing about c.service')

@@ -17,7 +17,15 @@ import {
 } from './file-part.ts'
 import { checkName } from './names.ts'
 import { prerequisiteMissing } from './prerequisites.ts'
-import { markerOf, sumInputs, type UnitState, unitFiles, unitProbe, writeMarker } from './systemd-probe.ts'
+import {
+  markerOf,
+  missingLinksScript,
+  sumInputs,
+  type UnitState,
+  unitFiles,
+  unitProbe,
+  writeMarker,
+} from './systemd-probe.ts'
 
 export interface UnitSpec {
   /** With its suffix. */
@@ -44,7 +52,7 @@ const isEnough = (enabled: string, file: FilePart | undefined): boolean =>
 const ofAnotherFile = new Set(['generated', 'alias', 'transient'])
 const goesWithItsFile = (enabled: string, { content }: FilePart): boolean =>
   ofAnotherFile.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
-const enabledAtAll = new Set(['enabled', 'enabled-runtime', 'linked'])
+const enabledAtAll = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
 
 export function unitChanges(wish: UnitSpec, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
   const state = is.is === 'present' ? is.state : undefined
@@ -90,6 +98,8 @@ export async function applyUnit(
   // A permanent mask and one until the next boot are independent, and both may exist.
   if (state?.load === 'masked' && (wish.enabled || wish.running))
     steps.push(sh`systemctl unmask --no-reload -- ${unit}; systemctl unmask --runtime -- ${unit}`)
+  if (wish.enabled && enabledAtAll.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
+    steps.push(sh`[ -z "$(${raw(missingLinksScript([unit]))})" ] || systemctl reenable --no-reload -- ${unit}`)
   const unread = wish.running === true && isUnread(state)
   if (differs('enabled') && !wish.enabled) steps.push(sh`systemctl disable --runtime --no-reload -- ${unit}`)
   if (differs('enabled'))
@@ -164,7 +174,7 @@ function start(
 }
 
 export interface SystemdUnitOptions {
-  /** `nfs-server` or `nfs-server.service`. */
+  /** `nfs-server` or `nfs-server.service`; an instance of a template, such as `getty@tty2`. */
   readonly name: string
   /** Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. */
   readonly enabled?: boolean
@@ -185,8 +195,17 @@ export interface SystemdUnitOptions {
 
 /** Like systemd, adds `.service` to a name without a suffix. */
 function unitName(name: string): string {
-  const suffixed = /\.(service|socket|target|timer|mount|swap|path|slice)$/.test(name) ? name : `${name}.service`
+  const suffixed = /\.(service|socket|target|timer|mount|automount|swap|path|slice|scope|device)$/.test(name)
+    ? name
+    : `${name}.service`
   return checkName('unit name', suffixed, /^[A-Za-z0-9@_:\\-][A-Za-z0-9@_.:\\-]{1,254}$/)
+}
+
+/** systemctl reports nothing about a template, and then nothing about the other units of the play either. */
+function instanceName(name: string): string {
+  const unit = unitName(name)
+  if (!/@\.\w+$/.test(unit)) return unit
+  throw new TypeError(`${unit} is a template: declare it as the file ${ownFile(unit)}, and each instance as a unit`)
 }
 
 /** Refers to a unit, for `alters` of the resource that starts it. */
@@ -199,7 +218,7 @@ const ownFile = (unit: string): string => `/etc/systemd/system/${unit}`
  * restart follows from that state, not from an event.
  */
 export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
-  const unit = unitName(options.name)
+  const unit = instanceName(options.name)
   const watches = flatRefs(options.freshAfter)
   const inputs = inputsOf(watches)
   const file: FilePart | undefined =
@@ -217,7 +236,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
   return {
     kind: 'systemd-unit',
     id: unit,
-    after: watches,
+    after: [...watches, { kind: 'file', id: ownFile(unit) }],
     watches,
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
     ...(running && { health: unitHealth(unit) }),
@@ -232,8 +251,13 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(file && { warnings: partWarnings(file) }),
     texts: is => (file ? [partText('file', file, is.is === 'present' ? is.state.file : null)] : []),
     apply: (on, is, unseen) => applyUnit(on, wish, is, unseen),
+    adviseOn: left => (running && left.some(({ attribute }) => attribute === 'running') ? afterEnd(unit) : undefined),
   }
 }
+
+/** `systemctl start` succeeds for a simple service before its program has run. */
+const afterEnd = (unit: string): string =>
+  `It has ended: \`journalctl -u ${unit}\` on the host says why. A service of Type=oneshot counts as running only with RemainAfterExit=yes.`
 
 function unitHealth(unit: string): Health<UnitState> {
   return {
@@ -249,7 +273,7 @@ function unitHealth(unit: string): Health<UnitState> {
 
 /** Removes a unit file in /etc/systemd/system and stops the unit. A unit of a package is not changed. */
 export function systemdUnitAbsent(name: string): Resource<UnitState> {
-  const unit = unitName(name)
+  const unit = instanceName(name)
   const path = ownFile(unit)
   return {
     kind: 'systemd-unit',

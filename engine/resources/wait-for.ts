@@ -34,6 +34,7 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
     ...(after && { after }),
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(read(output)) },
     diff: is => compare({ met: true }, { met: is.is === 'present' && is.state.met }),
+    adviseOn: () => options.next,
     apply: on =>
       poll({ limitSeconds, everySeconds, signal: on.signal }, async isLate => {
         const { met, detail } = read(await on.run(`set +e\n${script}`, { what: `look for ${id}`, timeoutSeconds: 60 }))

@@ -1,4 +1,4 @@
-import type { Connection } from '../../engine/connection/connection.ts'
+import type { Connection, SshEndpoint } from '../../engine/connection/connection.ts'
 import { reconnecting } from '../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import type { Found } from '../../engine/provider/provider.ts'
@@ -15,7 +15,7 @@ import { startNativeHosts } from './native-host.ts'
 export async function startRealHost(
   name: string,
   packages: string,
-): Promise<{ host: RealHost; folder: string; remove(): Promise<void> }> {
+): Promise<{ host: RealHost; endpoint: SshEndpoint; folder: string; remove(): Promise<void> }> {
   const {
     hosts: [native],
     folder,
@@ -25,7 +25,7 @@ export async function startRealHost(
 install() { apt-get -qq install --no-install-recommends ${packages}; }
 install || { apt-get -qq update; install; }`)
   const host = await RealHost.reach(name, { is: 'running', address: native.address, endpoint: native.endpoint })
-  return { host, folder, remove: () => host.connection.close().finally(remove) }
+  return { host, endpoint: native.endpoint, folder, remove: () => host.connection.close().finally(remove) }
 }
 
 /** A running host for tests of resources, with the same SSH connection and writer as in a run. */

@@ -1,0 +1,39 @@
+/** The two ways in which `converge` fails by itself. */
+import { lastLines } from '../connection/failures.ts'
+import { AndamioError } from '../errors.ts'
+import type { Change, Failure } from '../report/events.ts'
+import type { AnyResource } from './resource.ts'
+
+/** Carries its resource, because it may be thrown after the last one of a list. */
+export class NotConverged extends AndamioError {
+  readonly resource: AnyResource
+
+  constructor(resource: AnyResource, failure: Failure) {
+    super(failure)
+    this.resource = resource
+  }
+}
+
+export function notConverged(resource: AnyResource, left: readonly Change[], output?: string): AndamioError {
+  const differs = left.map(
+    ({ attribute, before, after }) => `${attribute} is ${JSON.stringify(before)}, not ${JSON.stringify(after)}`,
+  )
+  return new NotConverged(resource, {
+    code: 'not-converged',
+    message: `${resource.kind} ${resource.id} still differs after it was applied`,
+    cause: differs.join('; '),
+    ...(output && { stderr: lastLines(output) }),
+    next:
+      resource.adviseOn?.(left) ??
+      'Another program may be changing it, or this is a bug in the resource: check it on the host, then run again.',
+  })
+}
+
+export function stateUnknown(resource: AnyResource, why: string): AndamioError {
+  return new AndamioError({
+    code: 'state-unknown',
+    message: `The state of ${resource.kind} ${resource.id} is not known, so it was not changed`,
+    cause: why,
+    next: "Run again, with --verbose to see the host's answer.",
+  })
+}
