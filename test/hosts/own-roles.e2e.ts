@@ -116,6 +116,32 @@ async function secrets(): Promise<void> {
   await run(`ANDAMIO_AGE_KEY_FILE=other.key ${up}`, 64, 'secret-unreadable')
 }
 
+/** Adds to the file that `age` has written. */
+async function secretVariable(): Promise<void> {
+  await run(`EDITOR="sed -i '\\$a api: 9876543210'" andamio secrets edit secrets.age`, 0, 'api')
+  await write(
+    'token.mjs',
+    `import { defineRole, resources } from 'andamio'
+const token = ({ name, value }) => [resources.file({ path: '/etc/token-' + name, mode: '0600', content: value })]
+export default defineRole({ name: 'token', vars: { name: '', value: '' }, resources: token })`,
+  )
+  const entry = (name: string) =>
+    `{ role: ./token.mjs, vars: { name: ${name}, value: { secret: secrets.age#${name} } } }`
+  await useRoles(`${entry('db')}, ${entry('api')}`)
+  expect(await run(`${up} --diff --verbose`)).not.toContain('9876543210')
+  expect(await web1.sh('cat /etc/token-db /etc/token-api'), 'the secrets on the host').toBe('01234567899876543210')
+}
+
+async function daemon(): Promise<void> {
+  await useRole(`return [
+    command({ id: 'daemon', run: 'nohup sleep 1d & echo $! >/run/daemon', creates: '/run/daemon' }),
+    file({ path: '/etc/after-daemon', content: '' }),
+  ]`)
+  await run(`${exec} web1 -- 'sleep 1d & echo $! >/run/other-daemon'`)
+  await run(up)
+  await web1.sh('test -e /etc/after-daemon; kill $(cat /run/daemon /run/other-daemon)')
+}
+
 async function mistakes(): Promise<void> {
   await web1.sh('echo previous >/etc/kept')
   for (const [content, exit, message] of [
@@ -233,6 +259,8 @@ step("the guide's role serves, by a saved plan", guideRole)
 step('roles may be TypeScript or packages', otherSources)
 step('exec folds equal outputs', execute)
 step('secrets from an age file reach the host and no log', secrets)
+step('variables name secrets that `secrets edit` has saved, for two uses of a role', secretVariable)
+step('daemons that a role and exec leave behind survive, and block nothing', daemon)
 step('mistakes name their line and change nothing', mistakes)
 step('bad input names its line, and the host keeps what it had', badInput)
 step('sudo takes a password, and tries a wrong one once', sudo)
@@ -244,7 +272,7 @@ describe('andamio test, on a local host', () => {
   step('a new role passes', async () => {
     const began = performance.now()
     await run('andamio new role greeter')
-    await run(`${test} greeter --var greting=Hola`, 64, 'greeting')
+    await run(`${test} greeter --var greeter.greting=Hola`, 64, 'did you mean greeting')
     await run(`${test} greeter --var greeting=Hola`, 0, 'greeter passed: 2 changes')
     figure(
       'from npm install to a tested role, scripted',

@@ -10,24 +10,21 @@ import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../../engine/errors.ts'
-import { pythonEnvironment } from '../../engine/play/testing/python.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { readAnsible } from '../../scripts/ansible/read.ts'
 import { inventories, inventoryFolders } from '../../scripts/ansible/testing/inventories.ts'
 import { listOf } from '../../scripts/ansible/testing/list.ts'
 import { loginsOfAnsible, loginsOfImport, randomLogins } from '../support/ansible/logins.ts'
-import { oracle } from '../support/ansible/oracle.ts'
+import { installAnsible, oracle } from '../support/ansible/oracle.ts'
 import { figure, say } from '../support/log.ts'
 import { step } from '../support/step.ts'
 
-const version = '2.19.15'
 const [count = 300, seed = Date.now() % 100_000] = process.argv.slice(2).map(Number)
 
 const folder = useSharedFolder()
 
-const environment = await pythonEnvironment({ name: 'ansible-core', packages: [`ansible-core==${version}`] })
-const program = join(environment, 'bin', 'python')
+const program = join(await installAnsible(), 'python')
 for (const [kind, ending] of [
   ['INI', ''],
   ['YAML', '.yaml'],

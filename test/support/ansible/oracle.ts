@@ -1,6 +1,12 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { pythonEnvironment } from '../../../engine/play/testing/python.ts'
+
+/** Returns the folder with the programs of ansible-core, and its `python`. */
+export const installAnsible = async (): Promise<string> =>
+  join(await pythonEnvironment({ name: 'ansible-core', packages: ['ansible-core==2.19.15'] }), 'bin')
 
 type Result = { readonly groups: unknown; readonly hostvars: unknown } | { readonly error: string }
 
