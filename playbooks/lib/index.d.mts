@@ -588,6 +588,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
    * an impossible change. Called only if `diff` found something.
    */
   refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined;
+  /** Pure. The next step if these changes are left after it or a later resource was applied. */
+  adviseOn?(left: readonly Change[]): string | undefined;
   /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
   warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[];
   /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
@@ -972,6 +974,7 @@ interface Download {
   readonly sha256: string;
 }
 interface AptPackage {
+  /** `libc6:i386` names an architecture. Without one, an installed package of any architecture counts. */
   readonly name: string;
   /** The complete version, `1.36.3-1.1`, or a prefix and `*`. By default any version. */
   readonly version?: Eventual<string>;
@@ -1591,7 +1594,7 @@ type Mounted = {
 type UnitState = {
   /** Its own name, if the declared one is an alias. */readonly id?: string; /** `loaded`, `not-found`, `masked`, `bad-setting` ... */
   readonly load: string; /** `active`, `reloading`, `inactive`, `failed`, `activating`, `deactivating`. */
-  readonly active: string; /** `enabled`, `disabled`, `static`, `masked` ...; empty if systemd knows no file. */
+  readonly active: string; /** `enabled`, `disabled`, `static`, `masked` ..., or `partly-enabled`; empty if systemd knows no file. */
   readonly enabled: string; /** Its inputs that have changed since it read them. */
   readonly stale: readonly string[]; /** The unit's own file, if the resource writes it. */
   readonly file: PathState | null; /** Topmost mount at the path of a mount unit. */
@@ -1765,7 +1768,7 @@ declare const render: (source: string, data: TemplateData, name?: string) => Con
  */
 declare function text(strings: TemplateStringsArray, ...parts: readonly Eventual<string | number | boolean | Secret>[]): Eventual<string | Secret>;
 interface SystemdUnitOptions {
-  /** `nfs-server` or `nfs-server.service`. */
+  /** `nfs-server` or `nfs-server.service`; an instance of a template, such as `getty@tty2`. */
   readonly name: string;
   /** Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. */
   readonly enabled?: boolean;
