@@ -1,4 +1,5 @@
 /** The hosts of the inventory that `init` writes. */
+import { isDeepStrictEqual } from 'node:util'
 import { type Document, isMap, isScalar, stringify } from 'yaml'
 import type { InventoryHost } from '../engine/inventory/lab.ts'
 import { parseInventory } from '../engine/inventory/parse.ts'
@@ -19,18 +20,32 @@ export function sizeWorkers(inventory: Document, objects: readonly AnyObject[]):
   return fields.map(field => field.join(': ')).join(', ')
 }
 
-/** Whether these are the hosts of a compact lab: `cp` does everything, and the others are workers. */
-export const isCompact = (hosts: readonly string[]): boolean =>
-  hosts.includes('cp') && hosts.every(host => /^(cp|worker\d+)$/.test(host))
+/**
+ * The compact labs of each shipped inventory, the smallest first; `cp` is a worker, too. Docker cannot always end a
+ * container that has both the NFS server and a client of it, and two workers beside `nfs` are the hosts of small.yaml.
+ */
+const compactLabs: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  local: [['cp'], ['cp', 'worker1'], ['cp', 'worker1', 'worker2']],
+  docker: [
+    ['cp', 'nfs'],
+    ['cp', 'nfs', 'worker1'],
+  ],
+}
 
-/** Turns local.yaml into a compact lab with these hosts. Its `cp` is that of single.yaml. */
+/** Whether a lab with these hosts began as a compact one. */
+export const isCompact = (from: string, hosts: readonly string[]): boolean =>
+  from === 'local'
+    ? hosts.includes('cp') && hosts.every(host => /^(cp|worker\d+)$/.test(host))
+    : (compactLabs[from] ?? []).some(names => isDeepStrictEqual(names, hosts))
+
+/** Turns local.yaml or docker.yaml into a compact lab with these hosts. Its `cp` has the size of that in single.yaml. */
 export function makeCompact(inventory: Document, names: readonly string[]): void {
-  const { worker1: worker } = inventory.toJS().hosts
-  const groups = ['control-plane', 'workers', 'storage', 'registry']
+  const { cp, nfs, worker1: worker } = inventory.toJS().hosts
+  const groups = ['control-plane', 'workers', ...(names.includes('nfs') ? [] : nfs.groups)]
   const hosts = inventory.get('hosts')
   if (!isMap(hosts) || !isMap(inventory.contents)) throw new Error('the shipped inventory has no hosts')
   hosts.items = names.map(name => {
-    const host = name === 'cp' ? { groups, memory: '4G', cpus: 2 } : worker
+    const host = { cp: { groups, memory: '4G', ...(cp.cpus && { cpus: 2 }) }, nfs }[name] ?? worker
     return inventory.createPair(name, inventory.createNode(host, { flow: true }))
   })
   const next = Math.max(0, ...names.map(name => Number(name.replace(/\D/g, '')))) + 1
@@ -39,13 +54,11 @@ export function makeCompact(inventory: Document, names: readonly string[]): void
   for (const { key } of inventory.contents.items) if (isScalar(key) && key.value === 'hosts') key.commentBefore = null
 }
 
-const compactLabs = [['cp'], ['cp', 'worker1'], ['cp', 'worker1', 'worker2']]
-
 /** The hosts of the smallest compact lab that holds these objects. Undefined if none does, or no pod is known. */
 export function findCompactLab(inventory: Document, objects: readonly AnyObject[]): readonly string[] | undefined {
   const demands = estimateDemands(objects)
   if (demands.length === 0 || demands.some(({ workload }) => needsOwnNodes(workload))) return undefined
-  return compactLabs.find(names => {
+  return compactLabs[String(inventory.get('provider'))]?.find(names => {
     const trial = inventory.clone()
     makeCompact(trial, names)
     return holds(parse(trial).hosts, demands)

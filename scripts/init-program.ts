@@ -46,7 +46,7 @@ export function initProgram(args: readonly string[]): Promise<number> {
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
         .choices(shipped)
-        .default(usual, 'as root on x86-64 Linux, as few local hosts as the app needs; else docker'),
+        .default(usual, 'as few hosts as the app needs: local ones as root on x86-64 Linux, else in Docker'),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
@@ -68,8 +68,7 @@ export function initProgram(args: readonly string[]): Promise<number> {
     const inventory = readShipped(from, dirname(resolve(out)))
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
     const kept = earlier.find(({ provider }) => provider === inventory.get('provider'))
-    // Docker cannot always end a container that has both the NFS server and a client of it.
-    const mayShrink = !kept && from === 'local' && program.getOptionValueSource('from') === 'default'
+    const mayShrink = !kept && program.getOptionValueSource('from') === 'default'
     const compact = mayShrink ? findCompactLab(inventory, objects) : findCompactHosts(kept, from)
     if (compact) makeCompact(inventory, compact)
     const size = compact ? '' : sizeWorkers(inventory, objects)
@@ -121,11 +120,13 @@ function readShipped(name: string, folder: string): Document {
   return document
 }
 
-/** The hosts of a compact lab that exists. With those of `--from local`, its storage and registry would move. */
+/** The hosts of a compact lab that exists. With the shipped ones, its pods, storage and registry would move. */
 function findCompactHosts(lab: StoredLab | undefined, from: string): readonly string[] | undefined {
-  if (!lab || from !== 'local') return undefined
-  const hosts = listHostFolders(stateFolder(lab.key)).map(folder => basename(folder))
-  return isCompact(hosts) ? hosts.toSorted() : undefined
+  if (!lab) return undefined
+  const hosts = listHostFolders(stateFolder(lab.key))
+    .map(folder => basename(folder))
+    .sort()
+  return isCompact(from, hosts) ? hosts : undefined
 }
 
 /** A name that no lab of this user has, and that `init` has given to no other inventory, whose lab may not exist yet. */

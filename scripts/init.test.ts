@@ -187,6 +187,27 @@ describe('without --from', () => {
     rmSync(file)
     expect(Object.keys((await init(folder, '')).inventory.hosts)).toEqual(hosts)
   })
+
+  it('without root, a Docker lab has its storage apart, and keeps these hosts', async () => {
+    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(1000)
+    const { file, folder, inventory } = await init({ 'a.yaml': deployment({}, 2) }, '')
+    expect(inventory.provider).toBe('docker')
+    expect(inventory.hosts).toEqual({
+      cp: { groups: ['control-plane', 'workers'], memory: '4G' },
+      nfs: { groups: ['storage', 'registry'], memory: '1G' },
+    })
+    for (const host of ['nfs', 'cp']) mkdirSync(join(labLayout(stateFolder('shop')).hosts, host), { recursive: true })
+    writeLabRecord(stateFolder('shop'), { provider: 'docker', inventory: file })
+    rmSync(file)
+    expect((await init(folder, '')).inventory.hosts).toEqual(inventory.hosts)
+  })
+})
+
+it('names a folder that is left out with the only Service of a pod', async () => {
+  const service = manifest('Service', 'web', { spec: { selector: { app: 'web' }, ports: [{ port: 80 }] } })
+  const files = { 'deployments/a.yaml': deployment({}), 'services/a.yaml': service }
+  expect((await init({ ...files, 'deployments/b.yaml': service })).warnings).toBe('')
+  expect((await init(files)).warnings).toContain('./services is left out')
 })
 
 it('does not turn to a pull when a jar is missing', async () => {

@@ -171,6 +171,9 @@ export class Catalog {
     const [one, other] = [first, second].map(({ bundle }) => bundle.system ?? bundle.name)
     if (one === other) {
       if (isEqual) return first
+      // Projects repeat their namespace at the top of files.
+      const { labels = {}, annotations } = content(first).metadata
+      if (kindOf(first.ref) === 'Namespace' && Object.keys(labels).length === 0 && !annotations) return second
       const message = `${second.id} differs from its copy at ${first.place}; the last one counts, as with kubectl`
       this.notes.push({ place: second.place, message })
       return second

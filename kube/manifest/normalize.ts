@@ -92,15 +92,16 @@ const adjustments: Readonly<Record<string, (object: Editable) => void>> = {
 }
 
 /** Lists in which `kubectl apply` accepts a repeated key, and server-side apply does not. */
-const listKeys: Readonly<Record<string, (item: Json) => string>> = {
-  env: item => `variable ${fieldAt(item, ['name'])}`,
-  ports: item => `port ${fieldAt(item, ['containerPort'])}/${fieldAt(item, ['protocol']) ?? 'TCP'}`,
+const listKeys: Readonly<Record<string, readonly [field: string, keyOf: (item: Json) => string]>> = {
+  env: ['name', item => `variable ${fieldAt(item, ['name'])}`],
+  ports: ['containerPort', item => `port ${fieldAt(item, ['containerPort'])}/${fieldAt(item, ['protocol']) ?? 'TCP'}`],
 }
 
 function removeRepeats(container: Editable, warn: (message: string) => void): void {
-  for (const [list, keyOf] of Object.entries(listKeys)) {
+  for (const [list, [field, keyOf]] of Object.entries(listKeys)) {
     const items = container[list]
-    if (!Array.isArray(items)) continue
+    // An item without its key is invalid, and reported as that.
+    if (!Array.isArray(items) || items.some(item => fieldAt(item, [field]) === undefined)) continue
     const keys = items.map(keyOf)
     const isLast = (index: number): boolean => keys.lastIndexOf(keys[index] ?? '') === index
     for (const key of new Set(keys.filter((_, index) => !isLast(index))))

@@ -142,7 +142,7 @@ describe('images', () => {
   })
 
   test('all mistakes are found at once', async () => {
-    const { mistakes, warnings } = await read({
+    const { mistakes, unbuilt } = await read({
       'pod.yaml': pod('mail', 'pay', 'java', 'IMAGE_NAME', 'lost'),
       'v1/mail/Dockerfile': emptyImage,
       'v2/mail/Dockerfile': emptyImage,
@@ -155,7 +155,7 @@ describe('images', () => {
       'image-folder',
       'app-invalid',
     ])
-    expect(warnings.join()).toContain('nothing builds lost')
+    expect(unbuilt.get('lost')).toContain('nothing builds lost')
   })
 
   test('only files that reach the cluster are watched', async () => {

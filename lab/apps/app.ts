@@ -80,7 +80,13 @@ async function readApp(
   progress?: Progress,
 ) {
   const base = resolve(dirname(inventory))
-  const findings: Findings = { place: `${inventory}: apps.${name}`, mistakes: [], warnings: [], notes: [] }
+  const findings: Findings = {
+    place: `${inventory}: apps.${name}`,
+    mistakes: [],
+    warnings: [],
+    unbuilt: new Map(),
+    notes: [],
+  }
   let entry = resolvePaths(written, base)
   try {
     const { folder, manifests, chart } = entry

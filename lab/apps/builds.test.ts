@@ -13,7 +13,8 @@ async function read(project: Files | string, entry: AppEntry = {}) {
   const root = typeof project === 'string' ? project : writeProject(project)
   const lab = { apps: { shop: { folder: '.', ...entry } }, file: join(root, 'lab.yaml'), groups: new Map() }
   const [app] = (await readApps(lab)) as [App]
-  return { ...app, use: app.system.use({}, {} as SystemView) ?? {} }
+  const warnings = [...app.warnings, ...app.unbuilt.values()]
+  return { ...app, warnings, use: app.system.use({}, {} as SystemView) ?? {} }
 }
 
 const stages = 'FROM scratch AS migrate\nFROM scratch AS web\nARG API=none'
@@ -29,6 +30,7 @@ test.each([
     { 'a.yaml': pod('ana/shop', 'ana/shop-migrate'), Dockerfile: stages },
     '{ context: ., target: migrate }',
   ],
+  ['ana/all:two', { 'a.yaml': pod('ana/all:api', 'ana/all:two'), ...threeParts }, 'images: { "ana/all:two": '],
   ['redis', { 'a.yaml': pod('redis'), Dockerfile: emptyImage }, 'nothing is built'],
 ])('%s is pulled with a warning, which `pull` ends: %#', async (image, files, warning) => {
   const { warnings, use } = await read(files)

@@ -250,7 +250,7 @@ function checkPulled(
   uses: readonly (Container & { readonly place: string })[],
   built: readonly string[],
   proposals: Proposals,
-  { mistakes, warnings }: Findings,
+  { mistakes, unbuilt }: Findings,
 ): boolean {
   const pulled = uses.filter(({ image }) => !keyFor(image, built))
   const reported = new Set<string>()
@@ -258,8 +258,10 @@ function checkPulled(
     const { image } = use
     if (keyFor(image, pull) || reported.has(image)) continue
     const [proposal] = proposals.get(image) ?? []
-    const key = JSON.stringify(repositoryOf(image))
-    const fix = `images: { ${proposal ? writeImage(repositoryOf(image), proposal, base) : `${key}: FOLDER`} }`
+    const hasOtherTags = uses.some(other => other.image !== image && repositoryOf(other.image) === repositoryOf(image))
+    const name = hasOtherTags ? image : repositoryOf(image)
+    const key = JSON.stringify(name)
+    const fix = `images: { ${proposal ? writeImage(name, proposal, base) : `${key}: FOLDER`} }`
     const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
     if (completeName(image) === undefined)
       mistakes.push({
@@ -268,7 +270,8 @@ function checkPulled(
         place,
         next: `Correct the name, or say where it is built: ${fix}`,
       })
-    else if (sign) warnings.push(`${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`)
+    else if (sign)
+      unbuilt.set(image, `${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`)
     else continue
     reported.add(image)
   }

@@ -15,6 +15,8 @@ export interface Findings {
   readonly place: string
   readonly mistakes: Failure[]
   readonly warnings: string[]
+  /** Warnings of pulled images that look like the project's own, by the image. */
+  readonly unbuilt: Map<string, string>
   /** What was found, chosen or changed for the user. */
   readonly notes: string[]
 }

@@ -107,12 +107,17 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
   const selected = apps.filter(({ system }) => !files.app || system.name === files.app)
   const warnings = listWarnings(selected, catalog?.notes ?? [])
-  if (all.length > 0) refuseFiles(all, findings, warnings)
+  const unbuilt = new Map(
+    selected.flatMap(({ system, unbuilt }) =>
+      [...unbuilt].map(([image, text]) => [image, toAdvice(`${system.name}: ${text}`)] as const),
+    ),
+  )
+  if (all.length > 0) refuseFiles(all, findings, [...unbuilt.values(), ...warnings])
   const declared = catalog?.objects ?? []
   const ofApps = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
   const images = listImageUses(ofApps, buildsOf(apps), lab)
   const objects = declared.map(({ object }) => object)
-  const { first, beforeApply } = reportFindings(findings, objects, images)
+  const { first, beforeApply } = reportFindings(findings, objects, images, unbuilt)
   const applying = steps.findIndex(step => appliesManifests([step]))
   return [describeApps(selected, images, warnings), first, ...steps.toSpliced(applying, 0, beforeApply)]
 }
@@ -161,7 +166,9 @@ const listWarnings = (apps: readonly App[], doubts: readonly Note[]): readonly U
   [
     ...apps.flatMap(({ system, warnings }) => [...new Set(warnings)].map(text => `${system.name}: ${text}`)),
     ...doubts.map(({ place, message }) => `${place}: ${message}`),
-  ].map(text => ({ type: 'notice', level: 'warning', finding: 'advice', text }))
+  ].map(toAdvice)
+
+const toAdvice = (text: string): UnsentNotice => ({ type: 'notice', level: 'warning', finding: 'advice', text })
 
 const describeApps = (apps: readonly App[], images: readonly AppImageUse[], warnings: readonly UnsentNotice[]): Step =>
   defineStep({

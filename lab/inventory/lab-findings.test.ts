@@ -15,11 +15,14 @@ import { Catalog } from '../../kube/manifest/catalog.ts'
 import {
   deployment,
   documentsOf,
+  namespace,
   objectOf,
   podSpec,
+  secret,
   service,
   textOf,
   type Workload,
+  withMetadata,
 } from '../../kube/manifest/testing/objects.ts'
 import type { Steps } from '../program/steps.ts'
 import { inProcess } from '../testing/in-process.ts'
@@ -118,6 +121,23 @@ describe('the verdict', () => {
     expect([exit, fatal, advice]).toEqual([64, containing('Move B above A'), containing('Secret default/db')])
     expect(output).toMatch(/default\/db.*WILL NOT WORK.*FAILED.*shop\.jar/s)
   })
+
+  test('what a file with a mistake may declare is not called missing', async () => {
+    const { exit, advice } = await up({
+      'a.yaml': textOf([{ ...deployment('api'), apiVersion: 'extensions/v1beta1' }, secret('a b', { db: 'db' })]),
+      'b.yaml': textOf([service('api'), service('old')]) + needsSecret,
+      Dockerfile,
+    })
+    expect([exit, advice]).toEqual([64, containing('Service default/old')])
+  })
+
+  test('neither a bare copy of a namespace nor ports without a number are called repeats', async () => {
+    const labelled = withMetadata(namespace('a'), { labels: { team: 'a' } })
+    const ports = [{ name: 'a' }, { name: 'b' }]
+    const files = { Dockerfile, 'a.yaml': textOf([namespace('a'), labelled]) + shop({ container: { ports } }) }
+    const { output, advice } = await up(files)
+    expect([advice, output.match(/containerPort is missing/g)?.length]).toEqual([[], 2])
+  })
 })
 
 describe('Dockerfiles', () => {
@@ -201,9 +221,9 @@ describe('images', () => {
   })
 
   /** Plans a pod with an image of a registry on loopback. */
-  async function pullFrom(respond: RequestListener, pod = {}) {
+  async function pullFrom(respond: RequestListener, pod = {}, container = {}) {
     const registry = `${ownRegistry}:${new URL(await serve(respond, pair)).port}`
-    const files = running(`${registry}/ana/web:1`, pod)
+    const files = { 'all.yaml': shop({ pod, container: { image: `${registry}/ana/web:1`, ...container } }) }
     return up(files, { upstream: caFile => ({ registries: { [registry]: { caFile } } }) })
   }
   // Statuses and the index as in the OCI distribution and image specifications.
@@ -225,6 +245,12 @@ describe('images', () => {
       fatal: containing(...fatal),
       advice: containing(...advice),
     })
+  })
+
+  test('an image that looks local is one finding, of the class that its registry decides', async () => {
+    const never = { imagePullPolicy: 'Never' }
+    expect(await pullFrom(answer(200), {}, never)).toMatchObject({ fatal: [], advice: containing('nothing builds') })
+    expect(await pullFrom(answer(404), {}, never)).toMatchObject({ fatal: containing('has no image'), advice: [] })
   })
 
   test('a pod with a pull secret may get what the plan does not see', async () => {

@@ -8,6 +8,7 @@ import { counted } from '../../engine/report/text.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { type Finding, mergeRepeats, placeOf } from '../../kube/manifest/lint/finding.ts'
+import { readText } from '../../kube/manifest/read/files.ts'
 import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
 import type { AppImageUse } from './lab-images.ts'
 import { findUnavailableImages, selectOutside } from './lab-registries.ts'
@@ -52,13 +53,33 @@ export function refuseFiles(
   try {
     refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
   } catch (error) {
-    if (error instanceof AndamioError)
-      error.warnings = [...warnings, ...toNotices(listValid(findings).map(unconfirmed))]
+    const unread = readFlawedFiles(mistakes)
+    const mayBeUnread = ({ missing }: Finding) => unread.some(words => missing?.every(word => words.has(word)))
+    const known = listValid(findings).filter(finding => !mayBeUnread(finding))
+    if (error instanceof AndamioError) error.warnings = [...warnings, ...toNotices(known.map(unconfirmed))]
     throw error
   }
 }
 
-function report(run: Run, findings: readonly Finding[]): void {
+/** The words of each manifest file with a mistake: it may have an object that seems to be missing. */
+function readFlawedFiles(mistakes: readonly Failure[]): readonly ReadonlySet<string>[] {
+  const files = mistakes.flatMap(({ code, place = '' }) => (code.startsWith('manifest-') ? place.split(/:\d/, 1) : []))
+  return [...new Set(files)].flatMap(file => {
+    try {
+      return new Set(readText(file).split(/[^\w./-]+/))
+    } catch {
+      return []
+    }
+  })
+}
+
+/** Advice on an image that nothing builds, by the image. */
+type Unbuilt = ReadonlyMap<string, UnsentNotice>
+
+/** If a registry lacks an unbuilt image, that finding takes the place of the advice. */
+function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new Map()): void {
+  for (const [image, advice] of unbuilt)
+    if (!findings.some(({ unknownImage }) => unknownImage === image)) run.emit(advice)
   for (const notice of toNotices(findings)) run.emit(notice)
 }
 
@@ -85,6 +106,7 @@ export function reportFindings(
   findings: readonly Finding[],
   objects: readonly AnyObject[],
   images: readonly AppImageUse[] = [],
+  unbuilt: Unbuilt = new Map(),
 ) {
   let isNew = false
 
@@ -96,16 +118,16 @@ export function reportFindings(
     const known = isNew
       ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
       : findings.filter(({ isResolved }) => !isResolved)
-    report(run, known)
+    report(run, known, isNew ? unbuilt : undefined)
     if (isNew) refuseMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
     refuseFatal(run, known)
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {
     const open = findings.filter(({ isResolved }) => isResolved)
-    if (isNew || open.length + selectOutside(run, images).length === 0) return
-    const known = await confirm(run, open, images)
-    report(run, known)
+    if (isNew) return
+    const known = open.length + selectOutside(run, images).length > 0 ? await confirm(run, open, images) : []
+    report(run, known, unbuilt)
     refuseFatal(run, known)
   })
 

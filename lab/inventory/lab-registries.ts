@@ -243,6 +243,7 @@ function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse
       const isPrivate = answer.is === 'private'
       return {
         ...finding,
+        unknownImage: written,
         message: `${registryOf(reference)} has no ${isPrivate ? 'public ' : ''}image ${written}`,
         next: `Correct its name or tag${isPrivate ? ', add `imagePullSecrets`' : ''}${first.dockerfile ? '.' : build}`,
       }

@@ -51,6 +51,7 @@ const files = {
     annotated(ingress('rewrite', { path: '/api(/|$)(.*)' }), { 'use-regex': 'true', 'rewrite-target': '/$2' }),
     annotated(ingress('implied', { path: '/api/(.*)' }), { 'rewrite-target': '/$1' }),
     annotated(ingress('root'), { 'rewrite-target': '/' }),
+    annotated(ingress('prefix', { path: '/api' }), { 'rewrite-target': '/' }),
     annotated(ingress('snippet'), { 'configuration-snippet': 'gzip on;' }),
     ingress('secure', { spec: { tls: [{ hosts: ['secure.test'], secretName: 'absent' }] } }),
   ],
@@ -114,6 +115,7 @@ test.each([
   ['rewrite.test/api', '200 /'],
   ['implied.test/api/notes', '200 /notes'],
   ['root.test/style.css', '200 /style.css'],
+  ['prefix.test/api/notes', '200 //notes'],
   ['snippet.test/', '200 /'],
   ['secure.test/a', '308 https://secure.test/a'],
   ['old.test/a', '301 https://old.test/a'],
@@ -133,7 +135,7 @@ test('the addresses that `up` prints answer, except a pattern without `ingress: 
     },
   } as unknown as Run)
   expect(printed.info).toContain('http://rewrite.test/api, with `10.55.0.12 rewrite.test` in /etc/hosts (200 OK)')
-  expect(printed.info.match(/\(200 OK\)/g), printed.info).toHaveLength(8)
+  expect(printed.info.match(/\(200 OK\)/g), printed.info).toHaveLength(9)
   expect(printed.warning).toMatch(/^old: GET https:\/\/lost.test failed: 404 Not Found\n.*\n$/)
 })
 

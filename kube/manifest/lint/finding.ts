@@ -18,6 +18,10 @@ export interface Finding {
   readonly isFatal?: boolean
   /** The API server is certain to refuse the object. */
   readonly isInvalid?: boolean
+  /** Of a finding about an absent object: words that its manifest would have. */
+  readonly missing?: readonly string[]
+  /** The image that its registry does not offer. */
+  readonly unknownImage?: string
   /** Whether an existing cluster has what the files lack. */
   isResolved?(reader: ClusterReader): Promise<boolean>
 }
@@ -30,8 +34,8 @@ const mostNamed = 5
 
 /** One finding for those that say the same about several objects. */
 export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
-  const groups = indexBy(findings, ({ isFatal, message, next }) => [
-    JSON.stringify([Boolean(isFatal), message.replace(subject, ''), next]),
+  const groups = indexBy(findings, ({ isFatal, message, missing, next }) => [
+    JSON.stringify([Boolean(isFatal), missing ?? message.replace(subject, ''), next]),
   ])
   return [...groups.values()].map(group => {
     const [first, ...rest] = group as readonly [Finding, ...Finding[]]

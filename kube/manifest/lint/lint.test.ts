@@ -57,6 +57,7 @@ describe('validation', () => {
 const web = deployment('web')
 const readsKey = (more = {}) =>
   withContainer({ env: [{ name: 'A', valueFrom: { secretKeyRef: { name: 'db', key: 'password', ...more } } }] })
+const readsSecret = (name: string) => withContainer({ envFrom: [{ secretRef: { name } }] })
 const calls = (value: string, name = 'URL') => withContainer({ env: [{ name, value }] })
 const rbac = (kind: string, fields: object) => objectOf('rbac.authorization.k8s.io/v1', kind, 'init', fields)
 const binding = rbac('RoleBinding', {
@@ -86,6 +87,7 @@ const mounts = (path: string, pod = {}) =>
     pod: { volumes: [{ name: 'a', hostPath: { path } }], ...pod },
     container: { volumeMounts: [{ name: 'a', mountPath: '/a' }] },
   })
+const listening = (containerPort: number) => ({ container: { ports: [{ containerPort }] } })
 const hostPort = { ports: [{ containerPort: 80, hostPort: 80 }] }
 const database = (replicas: number) =>
   workload('StatefulSet', 'db', { spec: { replicas, volumeClaimTemplates: [claim('data')] } })
@@ -124,6 +126,11 @@ const redis = (script: string) =>
   deployment('db', {
     pod: { volumes: [{ name: 'a', emptyDir: {} }] },
     container: { image: 'redis', command: ['sh', '-c', script], volumeMounts: [{ name: 'a', mountPath: '/data' }] },
+  })
+
+const rewriting = (path: string, target: string, spec = {}) =>
+  withMetadata(ingress(`a${path.length}`, { path, spec }), {
+    annotations: { 'nginx.ingress.kubernetes.io/rewrite-target': target },
   })
 
 type Objects = readonly AnyObject[]
@@ -174,6 +181,27 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [web, service('web'), ingress('a', { port: 8080 })],
     [web, service('web'), ingress('a')],
   ],
+  [
+    'a request for /api/a arrives as //a',
+    [web, service('web'), rewriting('/api', '/')],
+    [
+      web,
+      service('web'),
+      rewriting('/', '/'),
+      rewriting('/api/(.*)', '/$1'),
+      rewriting('/api', '/', { ingressClassName: 'traefik' }),
+      objectOf('networking.k8s.io/v1', 'IngressClass', 'traefik'),
+    ],
+  ],
+  [
+    'write the host db.other.svc',
+    [
+      calls('db', 'DB_HOST'),
+      ...[deployment('db'), service('db')].map(each => withMetadata(each, { namespace: 'other' })),
+    ],
+    [],
+  ],
+  ['which no file declares Supply it', [readsSecret('ssl-secret'), secret('db-secret', {})], []],
   ['select `{ app: web }`', [web, service('web-svc')], [web, service('web')]],
   [
     'leads to the port http',
@@ -184,6 +212,24 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     '`targetPort: 3000`',
     [withContainer({ ports: [{ containerPort: 3000 }] }), service('web')],
     [withContainer(hostPort), service('web')],
+  ],
+  [
+    'ports 80, 443, which Deployment default/api does not declare For the pods of Deployment default/web, select',
+    [
+      deployment('api', listening(3000)),
+      deployment('web', listening(80)),
+      serviceWith({ selector: { app: 'api' }, ports: [80, 443].map(port => ({ name: `p${port}`, port })) }),
+    ],
+    [],
+  ],
+  [
+    'Deployment default/web does not declare Write `targetPort: 4000`',
+    [
+      deployment('api', { labels: { tier: 'a' }, ...listening(3000) }),
+      deployment('web', { labels: { tier: 'a' }, ...listening(4000) }),
+      serviceWith({ selector: { tier: 'a' } }),
+    ],
+    [],
   ],
   ['Service default/mongo,', [calls('mongodb://a:b@mongo:27017/x')], [calls('mongodb://db.example.org/x')]],
   ['Service other/db,', [calls('db.other.svc', 'DB_HOST')], [calls('localhost', 'DB_HOST')]],
@@ -319,6 +365,11 @@ test('the same finding about several objects is one', () => {
     expect.stringContaining('minikube'),
     expect.stringMatching(/^Deployment default\/a runs mongo .* The same holds for Deployment default\/b \(k8s/),
   ])
+})
+
+test('a Secret that several namespaces lack is one finding, as one line supplies it', () => {
+  const readers = ['a', 'b'].map(namespace => withMetadata(readsKey(), { namespace }))
+  expect(mergeRepeats(lintApp(readers)).map(show)).toEqual([expect.stringContaining('holds for Deployment b/web')])
 })
 
 test('no finding quotes the login in an address', () => {

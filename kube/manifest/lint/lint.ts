@@ -10,7 +10,7 @@ import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
-import { findUnmatchedSelectors } from './services.ts'
+import { findLostPaths, findUnmatchedSelectors } from './services.ts'
 import { findUnknownKinds, findUnresolved } from './unresolved.ts'
 import { findInvalidFields } from './validate.ts'
 import { findVariableProblems } from './variables.ts'
@@ -64,6 +64,7 @@ export function lint(
     ...findUnschedulable(catalog, objects, nodes),
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),
+    ...findLostPaths(objects),
     ...findMissingPrograms(objects, buildOf),
     ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks }),
   ]

@@ -1,4 +1,4 @@
-/** The way of a request: from a host name to a Service, from its selector to pods, and on to their ports. */
+/** The way of a request: from a host name or an Ingress to a Service, from its selector to pods, and on to their ports. */
 import { kindOf } from '../../api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
@@ -122,7 +122,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
     const lists = indexKeys(declared, mappingAt(selector, 'matchLabels')).map(key => index.get(key) ?? [])
     const [candidates = []] = lists.sort((one, other) => one.length - other.length)
     const selected = candidates.filter(workload => matches(selector, podLabelsOf(workload.object)))
-    if (selected.length > 0) return findClosedPorts(declared, selected)
+    if (selected.length > 0) return findClosedPorts(declared, selected, workloads)
     if (hasOtherPods.has(ref.namespace) || controllerLabel.test(shown)) return []
     return {
       declared,
@@ -130,6 +130,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
       message: `${id} selects ${shown}, which matches no pod in its namespace`,
       next: adviseOnSelector(declared, selector, workloads),
       isFatal: ref.kind === 'Service' && isNeeded(declared, catalog, workloads),
+      missing: ['containers', ...(shown.match(/[\w./-]+/g) ?? [])],
       async isResolved(reader) {
         const pods = await reader.list({ apiVersion: 'v1', kind: 'Pod' }, { namespace: ref.namespace })
         // The pods of a declared workload are about to get its new labels.
@@ -144,6 +145,8 @@ export const selects = (service: Declared, workload: Declared): boolean =>
   service.ref.namespace === workload.ref.namespace &&
   valuesAt(service.object, 'spec.selector').some(matchLabels => matches({ matchLabels }, podLabelsOf(workload.object)))
 
+const stem = (name: string): string => name.replace(/-(service|svc|deployment|deploy)$/, '')
+
 /** A Service may be a leftover, unless an Ingress or a database address leads to it, or its workload has no other. */
 function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Declared[]): boolean {
   const references = [
@@ -152,7 +155,6 @@ function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Decla
       .flatMap(({ object }) => listHostReferences(object, catalog))
       .filter(({ address }) => address.isDataStore),
   ]
-  const stem = (name: string): string => name.replace(/-(service|svc|deployment|deploy)$/, '')
   const isUnserved = (workload: Declared) => !catalog.ofKind('Service').some(service => selects(service, workload))
   return (
     references.some(reference => keyOf(reference.ref) === keyOf(ref)) ||
@@ -166,9 +168,12 @@ function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, wo
   if (elsewhere) return `For the pods of ${elsewhere.id}, write \`namespace: ${elsewhere.ref.namespace}\`.`
   const meant =
     own.find(workload => ref.name.startsWith(workload.ref.name)) ?? own.find(workload => workload.file === file)
-  if (!meant) return 'Select the labels of a pod template, or add the workload.'
-  const labels = Object.entries(podLabelsOf(meant.object)).map(pair => pair.join(': '))
-  return `For the pods of ${meant.id}, select \`{ ${labels.join(', ')} }\`.`
+  return meant ? adviseToSelect(meant) : 'Select the labels of a pod template, or add the workload.'
+}
+
+function adviseToSelect({ id, object }: Declared): string {
+  const labels = Object.entries(podLabelsOf(object)).map(pair => pair.join(': '))
+  return `For the pods of ${id}, select \`{ ${labels.join(', ')} }\`.`
 }
 
 const portFields = [
@@ -176,27 +181,65 @@ const portFields = [
   ...['readiness', 'liveness'].flatMap(probe => [`${probe}Probe.httpGet.port`, `${probe}Probe.tcpSocket.port`]),
 ]
 
+const listOpenPorts = (workloads: readonly Declared[]): readonly unknown[] =>
+  [...portFields, 'ports.name']
+    .flatMap(at => workloads.flatMap(({ object }) => fieldsAt(containerFields(object), at)))
+    .map(({ value }) => value)
+
 /** A container may listen on ports that it does not declare, so numbers count only if no port of the Service fits. */
-function findClosedPorts(declared: Declared, workloads: readonly Declared[]): readonly Finding[] {
-  const containers = workloads.flatMap(({ object }) => containerFields(object))
-  const open = [...portFields, 'ports.name'].flatMap(at => fieldsAt(containers, at)).map(({ value }) => value)
-  const targets = fieldsAt([rootOf(declared.object)], 'spec.ports').map(({ value, path }) => ({
+function findClosedPorts(
+  declared: Declared,
+  selected: readonly Declared[],
+  all: readonly Declared[],
+): readonly Finding[] {
+  const { object, ref, id } = declared
+  const open = listOpenPorts(selected)
+  const targets = fieldsAt([rootOf(object)], 'spec.ports').map(({ value, path }) => ({
     port: fieldAt(value, ['targetPort']) || fieldAt(value, ['port']) || 0,
     path: [...path, 'targetPort'],
   }))
   const closed = targets.filter(({ port }) => !open.includes(port))
-  const declaresPorts = containers.every(
-    ({ value, path }) => path.includes('initContainers') || valuesAt(value, 'ports').length > 0,
-  )
-  const countsNumbers =
-    declaresPorts && closed.length === targets.length && fieldAt(declared.object, ['spec', 'clusterIP']) !== 'None'
-  return closed
-    .filter(({ port }) => typeof port === 'string' || countsNumbers)
-    .map(({ port, path }) => ({
+  const declaresPorts = selected
+    .flatMap(workload => containerFields(workload.object))
+    .every(({ value, path }) => path.includes('initContainers') || valuesAt(value, 'ports').length > 0)
+  const areAllClosed = closed.length === targets.length
+  const countsNumbers = declaresPorts && areAllClosed && fieldAt(object, ['spec', 'clusterIP']) !== 'None'
+  const wrong = closed.filter(({ port }) => typeof port === 'string' || countsNumbers)
+  if (!wrong[0]) return []
+  const namesake = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
+  const workload = selected.find(other => other === namesake) ?? (selected[0] as Declared)
+  const missesNamesake = namesake && namesake !== workload && listOpenPorts([namesake]).includes(wrong[0].port)
+  return [
+    {
       declared,
-      path,
-      message: `${declared.id} leads to the port ${port}, which ${workloads[0]?.id} does not declare`,
-      next: `Write \`targetPort: ${open[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
-      isFatal: typeof port === 'string' && closed.length === targets.length,
-    }))
+      path: wrong[0].path,
+      message: `${id} leads to the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
+      next: missesNamesake
+        ? adviseToSelect(namesake)
+        : `Write \`targetPort: ${listOpenPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
+      isFatal: areAllClosed && wrong.some(({ port }) => typeof port === 'string'),
+    },
+  ]
 }
+
+const rewriteTarget = 'nginx.ingress.kubernetes.io/rewrite-target'
+
+/** `rewrite-target: /` is often copied from examples. It neither keeps a prefix nor cuts it off. */
+export const findLostPaths = (objects: readonly Declared[]): readonly Finding[] =>
+  objects.flatMap(declared => {
+    const { object, id } = declared
+    // Traefik's own class ignores the annotation.
+    const isRead = fieldAt(object, ['spec', 'ingressClassName']) !== 'traefik'
+    if (!isRead || object.metadata.annotations?.[rewriteTarget] !== '/') return []
+    const prefix = valuesAt(object, 'spec.rules.http.paths')
+      .filter(rule => fieldAt(rule, ['pathType']) !== 'Exact')
+      .flatMap(rule => stringsAt(rule, 'path'))
+      .find(path => /^(\/[\w-]+)+$/.test(path))
+    if (!prefix) return []
+    return {
+      declared,
+      path: ['metadata', 'annotations', rewriteTarget],
+      message: `${id} has \`rewrite-target: /\`, so a request for ${prefix}/a arrives as //a, or with nginx as /`,
+      next: `Remove the annotation. To cut off the prefix, write \`path: ${prefix}(/|$)(.*)\` and \`rewrite-target: /$2\`.`,
+    }
+  })

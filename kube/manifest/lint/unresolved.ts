@@ -61,6 +61,7 @@ export function findUnresolved(
       message: describeMissing(first, group, keys),
       next: adviseOnMissing(first, ofKind, isApp(first.declared)),
       isFatal: group.some(use => isEssential(use) && isMeant(use, ofKind)),
+      missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
         const live = await reader.find(first.ref)
         return live !== undefined && !willBePruned(catalog, live) && keys.every(key => keysIn(live).includes(key))
@@ -178,8 +179,10 @@ const mostCandidates = 100
 function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean): string {
   const { ref, declared } = use
   const namesake = ofKind.find(other => other.ref.name === ref.name)
+  if (namesake && use.address)
+    return `${namesake.id}, at ${namesake.place}, is in another namespace: write the host ${ref.name}.${namesake.ref.namespace}.svc`
   const names = ofKind.flatMap(other => (other.ref.namespace === ref.namespace ? [other.ref.name] : []))
-  const meant = closest(ref.name, names.slice(0, mostCandidates))
+  const meant = closest(ref.name, names.slice(0, mostCandidates), 2)
   const choice = names.length > 0 && names.length < 10 ? `one of: ${names.join(', ')}` : 'another'
   return [
     namesake && `${namesake.id}, at ${namesake.place}, is in another namespace.`,

@@ -124,16 +124,17 @@ function explain(
   }
 }
 
-/** Most unknown fields are misspelled, or indented one level too much or too little. */
+/** Most unknown fields are misspelled, indented one level too much or too little, or in the wrong list. */
 function adviseOnField(path: FieldPath, schemaOf: (path: FieldPath) => Schema): string {
   const [name, parent] = [String(path.at(-1)), path.slice(0, -1)]
   const fieldsOf = (at: FieldPath) => Object.keys(schemaOf(at).properties ?? schemaOf([...at, 0]).properties ?? {})
   const meant = closest(name, fieldsOf(parent), 2)
   if (meant) return `Did you mean \`${meant}\`?`
   const ancestors = parent.map((_, depth) => parent.slice(0, depth)).reverse()
-  const home = [...ancestors, ...fieldsOf(parent).map(field => [...parent, field])].find(at =>
-    fieldsOf(at).includes(name),
-  )
+  const childrenOf = (at: FieldPath) => fieldsOf(at).map(field => [...at, field])
+  const isItem = /^\d+$/.test(String(parent.at(-1)))
+  const otherLists = isItem ? childrenOf(parent.slice(0, -2)).filter(at => schemaOf(at).items) : []
+  const home = [...ancestors, ...childrenOf(parent), ...otherLists].find(at => fieldsOf(at).includes(name))
   if (!home) return 'Remove it; `kubectl explain` lists the fields.'
   return `Check its indentation: ${home.filter(key => Number.isNaN(Number(key))).join('.') || 'the top level'} has such a field.`
 }
@@ -162,6 +163,9 @@ function* checkPod(workload: AnyObject): Iterable<Problem> {
           'names no volume of the pod',
           `Add ${mount.value} to \`volumes\`${volumes.length > 0 ? `, or name one of: ${volumes.join(', ')}` : ''}.`,
         ]
+    for (const variable of fieldsAt([container], 'env'))
+      if (fieldAt(variable.value, ['value']) && fieldAt(variable.value, ['valueFrom']))
+        yield [[...variable.path, 'value'], 'stands beside `valueFrom`', 'Keep one of them, or start a new `- name:`.']
     for (const [resource, limit] of Object.entries(mappingAt(value, 'resources.limits')))
       if (parseQuantity(fieldAt(value, ['resources', 'requests', resource])) > parseQuantity(limit))
         yield [[...path, 'resources', 'requests', resource], 'is above its limit', `Request at most ${limit}.`]

@@ -60,6 +60,11 @@ export const invalidObjects: readonly (readonly [string, AnyObject])[] = [
   ['Did you mean `command`?', withContainer({ comand: ['x'] })],
   ['spec.template.spec has such a field', withContainer({ volumes: [] })],
   ['spec.template.spec.containers has such a field', withPod({ env: [] })],
+  ['containers.env has such a field', withContainer({ ports: [{ containerPort: 80, value: 'a' }] })],
+  [
+    'stands beside `valueFrom`',
+    withContainer({ env: [{ name: 'A', value: 'a', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } }] }),
+  ],
   ['containers[0].name is missing', withContainer({ name: '' })],
   ['containers is empty', withPod({ containers: [] })],
   [

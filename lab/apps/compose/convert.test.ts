@@ -167,6 +167,13 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     await expect(convert({ web })).rejects.toThrow(message)
   })
 
+  test('a volume with a default is converted, or needs Compose 5', async () => {
+    const result = convert({ web: { image: 'web', volumes: ['${CONF:-./conf}:/conf:ro'] } }, { 'conf/a.conf': '' })
+    if (/^v?2\./.test(execFileSync('docker-compose', ['version', '--short'], { encoding: 'utf8' })))
+      await expect(result).rejects.toThrow('needs Docker Compose 5')
+    else expect((await result).containerOf('web').volumeMounts).toMatchObject([{ mountPath: '/conf' }])
+  })
+
   test('a forbidden name is replaced where it is a host name', async () => {
     const environment = { DB_HOST: 'my_db', DB_NAME: 'my_db', PEER: 'my_db:1', URL: 'pg://my_db:1x@my_db:5432/my_db' }
     const image = 'nginx'

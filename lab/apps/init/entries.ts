@@ -6,8 +6,13 @@ import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
+import { isFolder } from '../../../kube/images/context.ts'
+import { matches } from '../../../kube/manifest/lint/selectors.ts'
+import { podLabelsOf } from '../../../kube/manifest/lint/services.ts'
+import { manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { failedReading, showPath } from '../../../kube/manifest/read/reading.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
+import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
 import { imageUsesIn } from '../../../kube/systems/images.ts'
 import { noManifests } from '../app.ts'
 import { checkBuild, toBuild } from '../builds.ts'
@@ -60,6 +65,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings.push(
       `the manifests are a guess, because ${writeDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
+  for (const path of skipped.filter(path => hasOnlyServiceOf(path, objects)))
+    warnings.push(
+      `${writePath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
+    )
   const alternatives = [
     ...choices
       .filter(choice => !parts.some(part => part.deployment === choice))
@@ -86,6 +95,17 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings,
     lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${writePath(path, base)}`)],
   }
+}
+
+/** Whether a file or a folder has a Service for pods among `objects` that none of theirs selects. */
+function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {
+  const files = isFolder(path) ? manifestFilesIn(path) : [path]
+  const others = files.flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
+  const isServed = (workload: AnyObject, among: readonly AnyObject[]) =>
+    among
+      .flatMap(object => (object.kind === 'Service' ? valuesAt(object, 'spec.selector') : []))
+      .some(matchLabels => matches({ matchLabels }, podLabelsOf(workload)))
+  return objects.filter(podSpecOf).some(workload => isServed(workload, others) && !isServed(workload, objects))
 }
 
 function describeMistakes({ deployment, mistakes }: Candidate, base: string): readonly string[] {
