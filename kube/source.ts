@@ -38,6 +38,8 @@ export interface Source {
   readonly mirrors: Readonly<Record<string, RegistryMirror>>
   /** Of the mirror: .deb files on this machine, for a release of Debian. */
   readonly listHaproxyPackages?: (codename: string) => Promise<readonly string[]>
+  /** Of the mirror: where this machine has the program, once it is built. */
+  readonly crictlPath?: string
 }
 
 export const sourceFact = defineFact<Source>('source')

@@ -125,7 +125,7 @@ export const flannelProgram = goStep({
 
 const criToolsVersion = '1.36.0'
 
-/** No lab needs it, so it is built only on demand: `buildMirror(options, [crictlProgram])`. */
+/** Built only for a lab with `kubeadm: manual`. */
 export const crictlProgram = goStep({
   name: 'cri-tools',
   summary: `crictl ${criToolsVersion} from its Go module`,

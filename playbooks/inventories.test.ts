@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, vi } from 'vitest'
@@ -38,14 +38,36 @@ const home = useSharedFolder()
 await mkdir(join(home, '.ssh'))
 await writeFile(join(home, '.ssh/id_ed25519'), '', { mode: 0o600 })
 
-const shipped = readdirSync(new URL('../inventory', import.meta.url)).map(file => file.replace(/\.yaml$/, ''))
+const shipped = readdirSync(new URL('../inventory', import.meta.url))
+  .map(file => file.replace(/\.yaml$/, ''))
+  .filter(name => name !== 'kubeadm')
+const env = { HOME: home, XDG_STATE_HOME: home, XDG_CACHE_HOME: home, XDG_CONFIG_HOME: home }
 
 it.each(shipped)('the shipped inventory %s is planned up to its applications', { timeout: 120_000 }, async name => {
-  const env = { HOME: home, XDG_STATE_HOME: home, XDG_CACHE_HOME: home, XDG_CONFIG_HOME: home }
   const { exit, stdout, stderr } = await inProcess('up', ['--check', '--json', '--inventory', name], env)
   const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
   const planned = ends.filter(({ outcome }) => outcome === 'would-change')
   expect(exit, stderr).toBe(2)
   expect(planned.filter(({ kind }) => kind === 'kubeadm-init')).toHaveLength(1)
   expect(planned.some(({ id }) => /^(Deployment|StatefulSet) /.test(id))).toBe(true)
+})
+
+it.each(['mirror', 'upstream'])('kubeadm: manual plans the hosts and no cluster, from %s', async source => {
+  const args = ['--check', '--json', '--inventory', 'kubeadm', '--source', source]
+  const { exit, stdout, stderr } = await inProcess('up', args, env)
+  const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
+  expect(exit, stderr).toBeOneOf([2, 3])
+  expect(ends.filter(({ id }) => /crictl$|cri-tools|etcdutl|flannel.yaml/.test(id))).toHaveLength(5)
+  expect(ends.filter(({ host, kind }) => host === 'cluster' || kind.startsWith('kubeadm'))).toEqual([])
+})
+
+it.each([
+  ['restore', ['lab.tar.age'], '', 'this command would run kubeadm'],
+  ['up', [], 'apps: { shop: { folder: . } }', 'deploys no apps'],
+  ['backup', [], '', 'The cluster is built by hand'],
+])('kubeadm: manual refuses %s %s %s', async (playbook, args, more, message) => {
+  const inventory = join(home, 'manual.yaml')
+  await writeFile(inventory, readFileSync(new URL('../inventory/kubeadm.yaml', import.meta.url), 'utf8') + more)
+  const { exit, stdout, stderr } = await inProcess(playbook, [...args, '--inventory', inventory], env)
+  expect([exit === 0, stdout + stderr]).toEqual([false, expect.stringContaining(message)])
 })

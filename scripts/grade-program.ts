@@ -19,7 +19,9 @@ import type { ProgramSurroundings } from '../lab/program/run-playbook.ts'
 const about: About = {
   summary: 'Gives points for the checks of a rubric, and writes a self-reported result to hand in.',
   uses: ['inventory', 'yes'],
-  args: [{ name: 'rubric', help: 'a YAML file, or the shipped rubric file-manager', required: false }],
+  args: [
+    { name: 'rubric', help: 'a YAML file, or a shipped rubric: file-manager, kubeadm, etcd-restore', required: false },
+  ],
   extraOptions: [
     { flags: '--student <name>', help: 'your name or id, for the result' },
     { flags: '--out <file>', help: 'write the result as JSON; with --collect, the CSV' },
@@ -60,7 +62,10 @@ export async function gradeProgram(
     const rubric = options.args.rubric ? await loadRubric(options.args.rubric) : undefined
     if (options.values.collect) return await collect(options.values.collect, rubric, options, surroundings)
     if (rubric) return await grade(rubric, read, options, surroundings)
-    throw usageError({ message: 'There is no rubric to grade', next: 'Name a YAML file, or file-manager.' })
+    throw usageError({
+      message: 'There is no rubric to grade',
+      next: 'Name a YAML file, or a shipped rubric such as file-manager.',
+    })
   } catch (thrown) {
     const error = toFileSystemError(thrown) ?? thrown
     if (!(error instanceof AndamioError)) throw error
@@ -106,11 +111,8 @@ async function grade(
   }
   const result = await results.createResult(rubric, graded, values.student)
   stdout.write(results.formatResult(result, stdout))
-  // After `stop`, the same command must not replace the result to hand in.
-  const keepsFiles = result.checks.every(({ outcome }) => outcome === 'not-graded')
-  const files = await results.writeResultFiles(values, result, { keepsFiles })
-  if (files.length > 0) stdout.write(`Result: ${files.join(', ')}\n`)
-  const kept = [values.out, values.html, values.junit].filter(file => file !== undefined && !files.includes(file))
+  const { written, kept } = await results.writeResultFiles(values, result)
+  if (written.length > 0) stdout.write(`Result: ${written.join(', ')}\n`)
   if (kept.length > 0) stderr.write(`Nothing could be graded, so the earlier result stays in ${kept.join(', ')}.\n`)
   else if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
   return results.exitOfResult(result)

@@ -24,9 +24,9 @@ describe('loading', () => {
     const names = (await readdir(builtinFolder)).map(file => file.replace(/\.yaml$/, ''))
     expect(names).toEqual(expect.arrayContaining(['local', 'static']))
     for (const name of names) {
-      const { groups } = await load(name)
+      const { groups, kubeadm } = await load(name)
       expect([...groups.keys()]).toEqual(
-        expect.arrayContaining(['control-plane', 'workers', 'storage', 'registry', 'cluster']),
+        expect.arrayContaining(['control-plane', 'workers', 'cluster', ...(kubeadm ? [] : ['storage', 'registry'])]),
       )
     }
   })

@@ -4,7 +4,6 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { byUp } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { type AnyResource, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
@@ -13,6 +12,7 @@ import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { readCertificate, readServer, serverOf, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext, needEditable } from '../../kube/kubeconfig-merge.ts'
 import { withApiAt } from './login.ts'
+import { adviseOnCluster } from './manual-kubeadm.ts'
 
 const title = 'Update the kubeconfig'
 /** The port of `andamio forward`, which does not change. */
@@ -86,7 +86,7 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
   apply(_, is) {
     const isForwarded = is.is === 'present' && is.state.before === forwardedServer
     const reach = isForwarded ? withApiAt(run.reach(), { host: loopback, port: apiPort }) : run.reach()
-    return writeKubeconfig(reach, path, byUp(run, 'Build it'))
+    return writeKubeconfig(reach, path, adviseOnCluster(run, 'Build it'))
   },
 })
 

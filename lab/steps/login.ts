@@ -18,6 +18,7 @@ import { didYouMean } from '../../engine/suggest.ts'
 import { apiPort, cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import { noCluster, readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
+import { adviseOnCluster } from './manual-kubeadm.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
 const sshFailed = 255
@@ -107,7 +108,7 @@ export function kubeconfig(file: string | undefined, { merge = false } = {}): St
       const host = pickControlPlane(run)
       const direct = reach.addressOf(host) === undefined || (await run.ports.isDirect(host, apiPort))
       const forwarded = withApiAt(reach, { host: loopback, port: apiPort })
-      await writeKubeconfig(direct ? reach : forwarded, path, byUp(run, 'Build it'))
+      await writeKubeconfig(direct ? reach : forwarded, path, adviseOnCluster(run, 'Build it'))
       const lines = [
         `Wrote ${path}`,
         ...(direct ? [] : [`Only SSH reaches the API, so keep this running: ${commandFor(run.lab, 'forward')}`]),
@@ -157,7 +158,11 @@ export function needCluster(): Step {
       if (!wholly && notBuilt.length + stopped.length > 0) throw notWhole(run, notBuilt, stopped)
       const session = await run.api(cluster)
       if (session.is === 'present') return
-      throw noCluster(run.lab.name, byUp(run, 'Build it'), session.is === 'unknown' ? session.why : undefined)
+      throw noCluster(
+        run.lab.name,
+        adviseOnCluster(run, 'Build it'),
+        session.is === 'unknown' ? session.why : undefined,
+      )
     },
   })
 }

@@ -24,6 +24,7 @@ import { importPublished, isUrl, mayProvide, placeOf } from '../../mirror/archiv
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
+import { crictlProgram } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
@@ -131,7 +132,11 @@ const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab &
 /** Local hosts boot our own kernel and images, wherever their packages come from. */
 export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   const { provider, source, file, hosts } = lab
-  const packagesAndImages = [...forAnyHost, ...patchSteps(desiredVersion(inventoryView(lab, sharedTarget)))]
+  const packagesAndImages = [
+    ...forAnyHost,
+    ...patchSteps(desiredVersion(inventoryView(lab, sharedTarget))),
+    ...(lab.kubeadm ? [crictlProgram] : []),
+  ]
   if (provider === 'local') {
     const images = new Set(hosts.map(host => hostImageOf(lab, host)))
     return [...(source === 'mirror' ? packagesAndImages : [kernel]), ...images]

@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { existingAuthority, openAuthority } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
@@ -18,6 +19,7 @@ import { desiredVersion, packagesFact, pinnedVersion, sourceFact } from '../../k
 import { findInstalledSource, type Installed, readInstalled } from '../../kube/source-installed.ts'
 import { type Offer, offerFact, originsFrom, type Platform, upstreamOffer, versionsFrom } from '../../kube/upstream.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
+import { crictlProgram } from '../../mirror/go-modules.ts'
 import { listHaproxyPackages } from '../../mirror/haproxy.ts'
 import {
   mirrorSource,
@@ -27,6 +29,7 @@ import {
   startMirror,
   stopMirror,
 } from '../../mirror/serve.ts'
+import { folderOf } from '../../mirror/step-key.ts'
 import { findPlatform } from '../../roles/images/platform.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
 import { readUpstream, renewKeys } from './upstream.ts'
@@ -118,7 +121,12 @@ async function serve(run: Run): Promise<void> {
   await playServer(run, server(run))
   const options = await serveOptions(run)
   const source = options && (await mirrorSource(options).catch(unlessChecking(run)))
-  if (source) run.setFact(sourceFact, { ...source, listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()) })
+  if (!source) return
+  run.setFact(sourceFact, {
+    ...source,
+    listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()),
+    ...(run.lab.kubeadm && { crictlPath: join(await folderOf(cacheFolder(), crictlProgram), 'crictl') }),
+  })
 }
 
 /** The mirror's keys are unknown until it is built: check mode then shows what depends on them as late. */

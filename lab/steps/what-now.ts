@@ -24,14 +24,19 @@ export const whatNow = (): Step =>
       }
       const lines = [
         'Next:',
+        ...(run.lab.kubeadm ? [`${commandFor(run.lab, 'ssh', pickControlPlane(run))} for kubeadm, which you run`] : []),
         `${commandFor(run.lab, 'status')} for what is there`,
-        `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
-        `${commandFor(run.lab, 'kubeconfig', '--merge')} for your own kubectl and Helm`,
-        ...(await reachableHints(run)),
+        ...(run.lab.kubeadm ? [] : await clusterHints(run)),
       ]
       run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
     },
   })
+
+const clusterHints = async (run: Run): Promise<readonly string[]> => [
+  `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
+  `${commandFor(run.lab, 'kubeconfig', '--merge')} for your own kubectl and Helm`,
+  ...(await reachableHints(run)),
+]
 
 /** With the policy Local, a node without one of its pods drops outside requests, which would look like a firewall. */
 const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'

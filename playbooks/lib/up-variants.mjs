@@ -1,5 +1,5 @@
 // @ts-check
-// What `up` does in place of building a cluster: for an inventory with only `roles:`, and with `--app`.
+// What `up` does in place of building a cluster: for an inventory with only `roles:` or with `kubeadm: manual`, and with `--app`.
 
 /** @typedef {import('../../lab/program/steps.ts').Steps} Steps */
 /** @typedef {import('../../lab/program/steps.ts').NestedSteps} NestedSteps */
@@ -17,7 +17,10 @@ export const upSteps = buildLab => (words, options) =>
  * @param {NestedSteps} buildLab
  * @param {Parameters<Steps>[0]} words
  */
-export const labSteps = (buildLab, words) => (words.ownRoles.hasCluster ? buildLab : configureHosts)(words).flat()
+export function labSteps(buildLab, words) {
+  if (words.ownRoles.isKubeadmManual) return words.internal.prepareForKubeadm(words.ownRoles)
+  return (words.ownRoles.hasCluster ? buildLab : configureHosts)(words).flat()
+}
 
 /** @type {NestedSteps} */
 const configureHosts = ({ storeProtection, askToRetire, askToSpend, mirror, hosts, ownRoles, retire }) => [

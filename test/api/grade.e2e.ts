@@ -2,9 +2,8 @@
  * `grade --kubeconfig` against a real API server with its controllers: every way to read objects, every kind of
  * credentials, and the file manager's rubric for each variant and for planted mistakes. Kubelets are simulated.
  */
-
 import { execFileSync } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
@@ -12,6 +11,7 @@ import { Sink } from '../../engine/report/samples/sink.ts'
 import type { Result } from '../../lab/commands/grade/result.ts'
 import { gradeProgram } from '../../scripts/grade-program.ts'
 import { fileManagerMistakes } from '../support/file-manager-lab/mistakes.ts'
+import { figure } from '../support/log.ts'
 import { Cluster } from '../support/manifests/cluster.ts'
 import { step } from '../support/step.ts'
 
@@ -150,6 +150,16 @@ step("the file manager's variants earn rising points", async () => {
     await cluster.up({ vars: { 'file-manager': { variant } } })
     await expect.poll(earned, patience).toBe(points)
   }
+})
+
+step('the command joins 300 of its results into one CSV', async () => {
+  const result = await grade('file-manager')
+  mkdirSync(join(folder, 'class'))
+  for (let i = 0; i < 300; i++) write(`class/${i}.json`, JSON.stringify({ ...result, student: `Íñigo Muñoz ${i}` }))
+  const began = performance.now()
+  const csv = execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'grade', '--collect', join(folder, 'class')])
+  figure('300 results in one CSV', (performance.now() - began) / 1000, { atMost: 5 }, 's')
+  expect(`${csv}`.match(/^"Íñigo Muñoz \d+",.*,7\.5,10,2\.5,/gm)).toHaveLength(300)
 })
 
 step('each of its checks of objects fails for a planted mistake', async () => {

@@ -49,7 +49,10 @@ export function drill(what: string): Step {
 const say = (run: Run, text: string, data?: Notice['data']): void =>
   run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
 
-const lackOf = (run: Run, { lacks }: Drill): string | undefined => (hasCluster(run.lab) ? lacks?.(run) : 'a cluster')
+function lackOf(run: Run, { lacks }: Drill): string | undefined {
+  if (run.lab.kubeadm) return 'a cluster that up has built'
+  return hasCluster(run.lab) ? lacks?.(run) : 'a cluster'
+}
 
 function list(run: Run): void {
   const width = Math.max(...drills.map(({ name }) => name.length))

@@ -13,6 +13,7 @@ import { adminConfPath, cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
+import { isUsersTurn } from '../../steps/manual-kubeadm.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
 import { compare, type Fields } from './expectations.ts'
@@ -196,6 +197,7 @@ class GradedLab implements Target {
   async #openCluster(): Promise<ClusterReader> {
     const session = await this.#unlessSilent(cluster.name, () => this.#run.api(cluster))
     if (session.is === 'present') return session.state.reader
+    expect(session.is !== 'absent' || !isUsersTurn(this.#run), 'there is no cluster yet')
     throw noCluster(this.#run.lab.name, byUp(this.#run, 'Start it'), session.is === 'unknown' ? session.why : undefined)
   }
 

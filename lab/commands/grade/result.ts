@@ -101,16 +101,19 @@ export async function refuseResultFiles(files: ResultFiles): Promise<void> {
   for (const { file, begins } of list) await refuseUnwritable(file, begins)
 }
 
-/** Returns the paths that were written. With `keepsFiles`, those that exist are left alone. */
+/** If nothing was graded, as after `stop`, an existing file is kept: it may be the result to hand in. */
 export async function writeResultFiles(
   files: ResultFiles,
   result: Result,
-  { keepsFiles = false } = {},
-): Promise<readonly string[]> {
-  const list = listFiles(files).filter(({ file }) => !keepsFiles || !existsSync(file))
-  for (const { file, write } of list)
-    await write(file, result).catch(error => Promise.reject(fileUnwritable(file, error)))
-  return list.map(({ file }) => file)
+): Promise<Record<'written' | 'kept', readonly string[]>> {
+  const isEmpty = result.checks.every(({ outcome }) => outcome === 'not-graded')
+  const paths = { written: [] as string[], kept: [] as string[] }
+  for (const { file, write } of listFiles(files)) {
+    const isKept = isEmpty && existsSync(file)
+    if (!isKept) await write(file, result).catch(error => Promise.reject(fileUnwritable(file, error)))
+    paths[isKept ? 'kept' : 'written'].push(file)
+  }
+  return paths
 }
 
 async function writeHtml(file: string, result: Result): Promise<void> {

@@ -26,14 +26,23 @@ test('the published schema is current (vitest -u writes it)', async () => {
   await expect(`${JSON.stringify(schema, undefined, 1)}\n`).toMatchFileSnapshot('../../../rubrics/schema.json')
 })
 
-test('the shipped rubric and that of the guide follow the schema, and the sheet names every check', async () => {
-  const read = (path: string) => readFileSync(new URL(path, project), 'utf8')
+const read = (path: string) => readFileSync(new URL(path, project), 'utf8')
+
+test('the rubric of the guide follows the schema', () => {
   const [, example = ''] = /```yaml\n([^`]*)```/.exec(read('docs/guides/grading.md')) ?? []
   expect(parseRubric('guide', example).checks.length).toBeGreaterThan(4)
-  expect([example, read('rubrics/file-manager.yaml')].map(text => followsSchema(parse(text)))).toEqual([true, true])
-  const { checks } = await loadRubric('file-manager')
+  expect(followsSchema(parse(example))).toBe(true)
+})
+
+test.each([
+  'file-manager',
+  'kubeadm',
+  'etcd-restore',
+])('%s follows the schema, and its sheet has its points', async name => {
+  expect(followsSchema(parse(read(`rubrics/${name}.yaml`)))).toBe(true)
+  const { checks } = await loadRubric(name)
   expect(addUp(checks.map(({ points }) => ({ points, outcome: 'passed' }))).possible).toBe(10)
-  expect(checks.filter(({ id }) => !read('rubrics/file-manager.md').includes(`\`${id}\``))).toEqual([])
+  for (const { id, points } of checks) expect(read(`rubrics/${name}.md`)).toContain(`| \`${id}\` | ${points} |`)
 })
 
 test.each([

@@ -6,7 +6,6 @@ import { dirname, join, resolve } from 'node:path'
 import { AndamioError, type ExitCode, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { quote } from '../../../engine/shell/quote.ts'
@@ -14,6 +13,7 @@ import { adminConf, adminConfPath, pickControlPlane, type ReachedAdminConf } fro
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 import { findProgram } from '../../../providers/shared/call-tool.ts'
 import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
+import { adviseOnCluster } from '../../steps/manual-kubeadm.ts'
 
 /** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
 export function kubectl(args: readonly string[]): Step {
@@ -22,7 +22,7 @@ export function kubectl(args: readonly string[]): Step {
     async perform(run: Run): Promise<void> {
       const found = await adminConf(run.reach())
       if (found.is !== 'present')
-        throw noCluster(run.lab.name, byUp(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
+        throw noCluster(run.lab.name, adviseOnCluster(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
       const program = await findProgram('kubectl', [])
       // A Windows program in WSL2 reads neither this system's paths nor its environment.
       if (program && !program.endsWith('.exe')) await runHere(run, program, args, found.state)
@@ -42,7 +42,7 @@ async function runHere(
     const api = await run.ports.expose(host, conf.port)
     const NO_PROXY = [api.host, process.env.NO_PROXY || process.env.no_proxy].join(',')
     const env = { ...process.env, KUBECONFIG: join(folder, 'kubeconfig'), KUBECACHEDIR: folder, NO_PROXY }
-    await writeKubeconfig(withApiAt(run.reach(), api), env.KUBECONFIG, byUp(run, 'Build it'))
+    await writeKubeconfig(withApiAt(run.reach(), api), env.KUBECONFIG, adviseOnCluster(run, 'Build it'))
     const status = await exitStatusOf(spawn(program, args, { env, stdio: 'inherit', signal: run.signal }))
     if (status !== 0) throw new RunStopped(status as ExitCode)
   } finally {

@@ -1,0 +1,70 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { aptPackages } from '../../engine/resources/apt-packages.ts'
+import { command } from '../../engine/resources/command.ts'
+import { file } from '../../engine/resources/file.ts'
+import { render } from '../../engine/resources/template.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { apiAddressOf, apiPort, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { criSocket } from '../../kube/kubeadm/config.ts'
+import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
+import { manifestsRoot } from '../../kube/manifest/folders.ts'
+import { listFolder } from '../../kube/manifest/read/files.ts'
+import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { kubernetesImage, sourceOf } from '../../kube/source.ts'
+import { images } from '../../kube/versions.ts'
+
+/** Its files are written once: from then on, they are the user's. */
+export const nodeTools = defineRole({
+  name: 'node-tools',
+  summary: "Installs what work by hand needs: crictl, etcdctl, etcdutl, kubeadm's images and Flannel's manifest.",
+  vars: {},
+  resources: (_, view) => [
+    crictl(view),
+    file({ path: '/etc/crictl.yaml', content: `runtime-endpoint: ${criSocket}\ntimeout: 30\n`, once: true }),
+    etcdTools(),
+    view.groups.includes(controlPlaneGroup) && [
+      imagesPulled('of the control plane', [
+        ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
+        images.coredns,
+      ]),
+      flannelManifest(view),
+    ],
+  ],
+})
+
+function crictl(view: RoleView): AnyResource {
+  if (view.lab.source === 'upstream') return aptPackages(['cri-tools'])
+  let program: Buffer | undefined
+  const content = new Late("the mirror's crictl", () => {
+    const path = sourceOf(view).value?.crictlPath
+    if (path && existsSync(path)) program ??= readFileSync(path)
+    return program
+  })
+  return file({ path: '/usr/local/bin/crictl', content, mode: '0755', once: true })
+}
+
+/** Copied from etcd's image, so that they have its version. */
+function etcdTools(): readonly AnyResource[] {
+  const pulled = imagesPulled('of etcd', [images.etcd])
+  const run = sh`folder=$(mktemp -d)
+ctr --namespace k8s.io images mount ${images.etcd} "$folder" >/dev/null
+trap 'ctr --namespace k8s.io images unmount --rm "$folder" >/dev/null; rmdir "$folder"' EXIT
+for name in etcdctl etcdutl; do
+  install "$folder/usr/local/bin/$name" /usr/local/bin/.new; sync /usr/local/bin/.new
+  mv /usr/local/bin/.new "/usr/local/bin/$name"
+done`
+  return [
+    pulled,
+    command({ id: 'install etcdctl and etcdutl', run, creates: '/usr/local/bin/etcdutl', after: [pulled] }),
+  ]
+}
+
+function flannelManifest({ lab }: RoleView): AnyResource {
+  const texts = listFolder(join(manifestsRoot, 'flannel')).map(({ path }) => readFileSync(path, 'utf8'))
+  const content = render(texts.join('---\n'), { images, podSubnet, apiAddress: apiAddressOf(lab), apiPort })
+  return file({ path: '/opt/flannel.yaml', content, once: true })
+}
