@@ -131,6 +131,19 @@ describe('--kubeconfig', () => {
       expect([exit, stdout]).toEqual([3, expect.stringContaining('0 of 2.5 points; 2.5 not graded')])
   })
 
+  test('an API that accepts a request and stays silent is not graded', async () => {
+    const limit = new AbortController()
+    vi.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(limit.signal)
+    server.script.push({ ...ready, instead: () => limit.abort() })
+    const { exit, stdout } = await gradeWith({})
+    expect([exit, stdout]).toEqual([3, expect.stringContaining('does not answer within 20 s')])
+  })
+
+  test('a mistake in the last check is reported before the first request', async () => {
+    write('shop.yaml', rubric.replace('0.5', '-1'))
+    expect(await gradeWith({})).toEqual({ exit: 64, stdout: '', stderr: expect.stringContaining('shop.yaml:4:23') })
+  })
+
   test('an endless response is refused, and not requested again', async () => {
     const instead = (stream: ServerHttp2Stream) => {
       stream.respond({ ':status': 200 })

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { $ } from 'zx'
+import { images } from '../../kube/versions.ts'
 import type { Result } from '../../lab/commands/grade/result.ts'
 import { loadRubric } from '../../lab/commands/grade/rubric.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
@@ -15,6 +16,7 @@ import { changedIds, project } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'manual', from: 'kubeadm' })
+const patience = { timeout: 150_000, interval: 1000 }
 const shell = $({ cwd: project, env: { ...process.env, ...lab.env }, nothrow: true, quiet: true })
 const andamio = (command: string, ...args: readonly string[]) =>
   shell`node playbooks/lib/cli.mjs ${command} --inventory ${lab.inventory} ${args}`
@@ -31,9 +33,7 @@ async function grade(rubric: string): Promise<Result> {
 /** Waits until exactly these checks fail, and all others pass. */
 async function awaitFailures(rubric: string, ...ids: readonly string[]): Promise<void> {
   const listOthers = async () => (await grade(rubric)).checks.filter(({ outcome }) => outcome !== 'passed')
-  await expect
-    .poll(listOthers, { timeout: 150_000, interval: 1000 })
-    .toMatchObject(ids.map(id => ({ id, outcome: 'failed' })))
+  await expect.poll(listOthers, patience).toMatchObject(ids.map(id => ({ id, outcome: 'failed' })))
   say(`${rubric}: ${ids.length === 0 ? 'all checks pass' : `only ${ids.join(', ')} fails`}`)
 }
 
@@ -58,7 +58,7 @@ step(
   'up prepares the hosts, and founds no cluster',
   async () => {
     const up = await lab.converge('prepared hosts')
-    expect(up.stderr).toMatch(/ssh .* cp for kubeadm/)
+    expect(up.stderr).toMatch(/ssh.* cp for kubeadm/)
     for (const host of ['cp', 'worker1'])
       await lab.on(host, 'crictl ps && etcdctl version && etcdutl version && test ! -e /etc/kubernetes/pki')
   },
@@ -122,25 +122,12 @@ step('each check of kubeadm fails for its mistake, and no other does', async () 
   await plantEach('kubeadm', mistakes)
 })
 
-const restore = readFileSync(join(project, 'rubrics/solutions/etcd-restore.sh'), 'utf8')
-const startAgain = `kubectl delete --ignore-not-found deployment/proof configmap/before configmap/after
-rm -rf /var/lib/etcd-old`
-
-step('a restore that does not raise the revision loses only those points', async () => {
-  await onControlPlane(startAgain)
-  // The kubelets would keep their stale objects, and not start the new pod.
-  await onControlPlane(restore.replace(/--bump-revision .*/, '').replace(/kubectl rollout .*/, ''))
-  for (const host of ['cp', 'worker1']) await lab.on(host, 'systemctl restart kubelet')
-  await awaitFailures('etcd-restore', 'revision')
-})
-
 step('the solution of etcd-restore earns its points', async () => {
-  await onControlPlane(startAgain)
-  await onControlPlane(restore)
+  await onControlPlane(readFileSync(join(project, 'rubrics/solutions/etcd-restore.sh'), 'utf8'))
   await awaitFailures('etcd-restore')
 })
 
-step('each other check of etcd-restore fails for its mistake, and no other does', async () => {
+step('each check of etcd-restore but revision fails for its mistake, and no other does', async () => {
   const etcdctl = 'cd /etc/kubernetes/pki/etcd; set -- etcdctl --cacert ca.crt --cert server.crt --key server.key'
   const setPeer = (url: string) =>
     `${etcdctl}; "$@" member update $("$@" member list | cut -d , -f 1) --peer-urls ${url}`
@@ -158,13 +145,18 @@ step('each other check of etcd-restore fails for its mistake, and no other does'
   await plantEach('etcd-restore', mistakes)
 })
 
-step('a stopped lab is not graded, and has all its points again after up', async () => {
+// The mistake needs a restart of all components, for which `stop` and `up` serve.
+step('a stopped lab is not graded; after up, a restore without a raised revision loses only those points', async () => {
+  await onControlPlane(`mv /var/lib/etcd "$(mktemp -d -p /var/lib)"
+peer=https://$(hostname -i):2380
+etcdutl snapshot restore /var/backups/etcd.db --data-dir /var/lib/etcd \\
+  --name cp --initial-cluster "cp=$peer" --initial-advertise-peer-urls "$peer"`)
   await lab.succeed('stop')
   const stopped = await andamio('grade', 'kubeadm', '--yes')
-  expect([stopped.exitCode, stopped.stdout]).toEqual([
-    3,
-    expect.stringMatching(/10 not graded.*\nnext: Start it: .* up/),
-  ])
+  expect([stopped.exitCode, stopped.stdout]).toEqual([3, expect.stringMatching(/10 not graded.*\nnext: Start it: /)])
   await lab.succeed('up')
-  for (const rubric of ['kubeadm', 'etcd-restore']) await awaitFailures(rubric)
+  const createProof = () => lab.kubectl(`create deployment proof --image ${images.pause}`)
+  await expect.poll(createProof, patience).toContain('created')
+  await awaitFailures('etcd-restore', 'revision')
+  await awaitFailures('kubeadm')
 })

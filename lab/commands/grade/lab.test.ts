@@ -159,6 +159,15 @@ test('what needs a stopped host is not graded, and the rest is', async () => {
   ])
 })
 
+test('a running host that does not answer is not graded, and is asked only once', async () => {
+  const session = vi.fn<Run['session']>().mockRejectedValue(new Error('no answer'))
+  const { marks } = await grade(['on: w1, run: ls', 'on: w1, run: pwd'], {
+    prepare: run => vi.spyOn(run, 'session').mockImplementation(session),
+  })
+  expect(marks).toEqual(Array(2).fill(expect.stringMatching(/^not-graded: .*no answer/)))
+  expect(session).toHaveBeenCalledOnce()
+})
+
 const endless = function* () {
   for (;;) yield Buffer.alloc(1e6)
 }
