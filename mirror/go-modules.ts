@@ -125,7 +125,7 @@ export const flannelProgram = goStep({
 
 const criToolsVersion = '1.36.0'
 
-/** Built only for a lab with `kubeadm: manual`. */
+/** Built only for a lab with `manualCluster: true`. */
 export const crictlProgram = goStep({
   name: 'cri-tools',
   summary: `crictl ${criToolsVersion} from its Go module`,

@@ -52,7 +52,7 @@ it.each(shipped)('the shipped inventory %s is planned up to its applications', {
   expect(planned.some(({ id }) => /^(Deployment|StatefulSet) /.test(id))).toBe(true)
 })
 
-it.each(['mirror', 'upstream'])('kubeadm: manual plans the hosts and no cluster, from %s', async source => {
+it.each(['mirror', 'upstream'])('manualCluster: true plans the hosts and no cluster, from %s', async source => {
   const args = ['--check', '--json', '--inventory', 'kubeadm', '--source', source]
   const { exit, stdout, stderr } = await inProcess('up', args, env)
   const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
@@ -65,7 +65,7 @@ it.each([
   ['restore', ['lab.tar.age'], '', 'this command would run kubeadm'],
   ['up', [], 'apps: { shop: { folder: . } }', 'deploys no apps'],
   ['backup', [], '', 'The cluster is built by hand'],
-])('kubeadm: manual refuses %s %s %s', async (playbook, args, more, message) => {
+])('manualCluster: true refuses %s %s %s', async (playbook, args, more, message) => {
   const inventory = join(home, 'manual.yaml')
   await writeFile(inventory, readFileSync(new URL('../inventory/kubeadm.yaml', import.meta.url), 'utf8') + more)
   const { exit, stdout, stderr } = await inProcess(playbook, [...args, '--inventory', inventory], env)

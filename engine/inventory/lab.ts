@@ -57,7 +57,7 @@ export interface LabHosts {
   /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
   readonly protect?: boolean
   /** `up` prepares the hosts, and leaves the cluster to the user. */
-  readonly kubeadm?: 'manual'
+  readonly manualCluster?: true
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
   readonly hosts: readonly InventoryHost[]
   /** Names of the hosts that match `--limit`, by default all: plays run only on these. */

@@ -24,9 +24,14 @@ describe('loading', () => {
     const names = (await readdir(builtinFolder)).map(file => file.replace(/\.yaml$/, ''))
     expect(names).toEqual(expect.arrayContaining(['local', 'static']))
     for (const name of names) {
-      const { groups, kubeadm } = await load(name)
+      const { groups, manualCluster } = await load(name)
       expect([...groups.keys()]).toEqual(
-        expect.arrayContaining(['control-plane', 'workers', 'cluster', ...(kubeadm ? [] : ['storage', 'registry'])]),
+        expect.arrayContaining([
+          'control-plane',
+          'workers',
+          'cluster',
+          ...(manualCluster ? [] : ['storage', 'registry']),
+        ]),
       )
     }
   })

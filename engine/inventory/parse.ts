@@ -110,7 +110,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     source: inventory.source,
     ...(inventory.mirror && { mirror: inventory.mirror }),
     ...(inventory.protect !== undefined && { protect: inventory.protect }),
-    ...(inventory.kubeadm && { kubeadm: inventory.kubeadm }),
+    ...(inventory.manualCluster && { manualCluster: inventory.manualCluster }),
     hosts,
     selected: names,
     groups: hostsOf,

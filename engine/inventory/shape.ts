@@ -59,7 +59,7 @@ export function shapeOf(provider: ProviderName | undefined) {
     roles: rolesField,
     default: z.literal(true, { error: 'true, or no such key' }).optional(),
     protect: z.boolean({ error: 'true or false' }).optional(),
-    kubeadm: z.literal('manual', { error: 'manual, or no such key' }).optional(),
+    manualCluster: z.literal(true, { error: 'true, or no such key' }).optional(),
     apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),
   })

@@ -50,11 +50,11 @@ export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: bo
   refuseValues(lab, first, refuse)
 }
 
-/** Refuses what contradicts `kubeadm: manual`. */
-export function manualKubeadmNeeds(lab: LabHosts, refuse: RefuseHost, runsKubeadm: boolean): void {
-  const at = (problem: string, hint: string) => refuse(['kubeadm'], problem, hint)
-  if (runsKubeadm) at('is manual, but this command would run kubeadm', 'use a lab without this key')
-  if (lab.apps || lab.systems) at('is manual, so up deploys no apps or systems', 'remove them, and use kubectl')
+/** Refuses what contradicts `manualCluster: true`. */
+export function manualClusterNeeds(lab: LabHosts, refuse: RefuseHost, runsKubeadm: boolean): void {
+  const at = (problem: string, hint: string) => refuse(['manualCluster'], problem, hint)
+  if (runsKubeadm) at('is set, but this command would run kubeadm', 'use a lab without this key')
+  if (lab.apps || lab.systems) at('is set, so up deploys no apps or systems', 'remove them, and use kubectl')
   if (!lab.groups.get(controlPlaneGroup)?.length)
     at(`no host is in the group ${controlPlaneGroup}`, `give one host { groups: [${controlPlaneGroup}] }`)
 }

@@ -14,7 +14,7 @@ import { endOfLifeWarnings } from '../../kube/versions.ts'
 import { ec2Needs } from '../../providers/ec2/needs.ts'
 import { configOf, loginOf, refuseMissingKeys, validateStaticAddresses } from '../../providers/static/static.ts'
 import { validateVagrantInventory } from '../../providers/vagrant/needs.ts'
-import { controlPlaneNeeds, manualKubeadmNeeds, versionNeeds } from './control-plane-needs.ts'
+import { controlPlaneNeeds, manualClusterNeeds, versionNeeds } from './control-plane-needs.ts'
 import { appNeeds } from './lab-apps.ts'
 import { portNeeds } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
@@ -34,7 +34,7 @@ export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHost
     const inGroup = (group: string) => lab.groups.get(group) ?? []
     if (played.has(roles.controlPlane.name)) controlPlaneNeeds(lab, refuse, surveys)
     if (played.has(roles.kubernetes.name)) {
-      if (lab.kubeadm) manualKubeadmNeeds(lab, refuse, played.has(roles.controlPlane.name))
+      if (lab.manualCluster) manualClusterNeeds(lab, refuse, played.has(roles.controlPlane.name))
       const nodes = new Set([...inGroup(controlPlaneGroup), ...inGroup('workers')])
       const outside = [...nodes].filter(node => !inGroup('cluster').includes(node))
       const [node] = outside

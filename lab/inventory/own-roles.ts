@@ -12,8 +12,8 @@ import * as systems from './systems.ts'
 
 export interface OwnRoles {
   readonly hasCluster: boolean
-  /** The inventory has `kubeadm: manual`, which also changes the steps of `up`. */
-  readonly isKubeadmManual?: boolean
+  /** The inventory has `manualCluster: true`, which also changes the steps of `up`. */
+  readonly isClusterManual?: boolean
   /** One for each entry; none if one of them could not be loaded. */
   readonly roles: readonly Assignment['role'][]
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
@@ -42,12 +42,12 @@ export async function loadOwnRoles(
   // A missing inventory is reported later: a playbook may still write it.
   const inventory = await openInventory(nameOrPath, options).catch(() => undefined)
   // Most inventories need no second parse.
-  if (!inventory || !/^[^#\n]*\b(roles|kubeadm)['"]?\s*:/m.test(inventory.text)) return ownRoles
+  if (!inventory || !/^[^#\n]*\b(roles|manualCluster)['"]?\s*:/m.test(inventory.text)) return ownRoles
   const lab = inventory.parse({ roleVars: {}, anyGroup: true })
   const [loaded] = await Promise.allSettled([loadEntries(lab, skipped)])
   return {
     hasCluster: hasCluster(lab),
-    isKubeadmManual: lab.kubeadm === 'manual',
+    isClusterManual: lab.manualCluster === true,
     roles: loaded.status === 'fulfilled' ? loaded.value.map(({ role }) => role) : [],
     plays(title, ...stages) {
       if (loaded.status === 'rejected') throw loaded.reason

@@ -12,7 +12,7 @@ import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { readCertificate, readServer, serverOf, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext, needEditable } from '../../kube/kubeconfig-merge.ts'
 import { withApiAt } from './login.ts'
-import { adviseOnCluster } from './manual-kubeadm.ts'
+import { adviseOnCluster } from './manual-cluster.ts'
 
 const title = 'Update the kubeconfig'
 /** The port of `andamio forward`, which does not change. */

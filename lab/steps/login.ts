@@ -18,7 +18,7 @@ import { didYouMean } from '../../engine/suggest.ts'
 import { apiPort, cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import { noCluster, readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
-import { adviseOnCluster } from './manual-kubeadm.ts'
+import { adviseOnCluster } from './manual-cluster.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
 const sshFailed = 255

@@ -135,7 +135,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   const packagesAndImages = [
     ...forAnyHost,
     ...patchSteps(desiredVersion(inventoryView(lab, sharedTarget))),
-    ...(lab.kubeadm ? [crictlProgram] : []),
+    ...(lab.manualCluster ? [crictlProgram] : []),
   ]
   if (provider === 'local') {
     const images = new Set(hosts.map(host => hostImageOf(lab, host)))

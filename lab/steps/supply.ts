@@ -125,7 +125,7 @@ async function serve(run: Run): Promise<void> {
   run.setFact(sourceFact, {
     ...source,
     listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()),
-    ...(run.lab.kubeadm && { crictlPath: join(await folderOf(cacheFolder(), crictlProgram), 'crictl') }),
+    ...(run.lab.manualCluster && { crictlPath: join(await folderOf(cacheFolder(), crictlProgram), 'crictl') }),
   })
 }
 

@@ -24,9 +24,11 @@ export const whatNow = (): Step =>
       }
       const lines = [
         'Next:',
-        ...(run.lab.kubeadm ? [`${commandFor(run.lab, 'ssh', pickControlPlane(run))} for kubeadm, which you run`] : []),
+        ...(run.lab.manualCluster
+          ? [`${commandFor(run.lab, 'ssh', pickControlPlane(run))} for kubeadm, which you run`]
+          : []),
         `${commandFor(run.lab, 'status')} for what is there`,
-        ...(run.lab.kubeadm ? [] : await clusterHints(run)),
+        ...(run.lab.manualCluster ? [] : await clusterHints(run)),
       ]
       run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
     },

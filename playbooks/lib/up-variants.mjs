@@ -1,5 +1,5 @@
 // @ts-check
-// What `up` does in place of building a cluster: for an inventory with only `roles:` or with `kubeadm: manual`, and with `--app`.
+// What `up` does in place of building a cluster: for an inventory with only `roles:` or with `manualCluster: true`, and with `--app`.
 
 /** @typedef {import('../../lab/program/steps.ts').Steps} Steps */
 /** @typedef {import('../../lab/program/steps.ts').NestedSteps} NestedSteps */
@@ -18,7 +18,7 @@ export const upSteps = buildLab => (words, options) =>
  * @param {Parameters<Steps>[0]} words
  */
 export function labSteps(buildLab, words) {
-  if (words.ownRoles.isKubeadmManual) return words.internal.prepareForKubeadm(words.ownRoles)
+  if (words.ownRoles.isClusterManual) return words.internal.prepareForKubeadm(words.ownRoles)
   return (words.ownRoles.hasCluster ? buildLab : configureHosts)(words).flat()
 }
 

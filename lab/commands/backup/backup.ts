@@ -46,7 +46,7 @@ export const backup = (options: BackupOptions = {}): Step =>
   defineStep({ title, plays: [title], perform: run => withRetiredHosts(run, () => backUp(run, options)) })
 
 async function backUp(run: Run, options: BackupOptions): Promise<void> {
-  if (run.lab.kubeadm)
+  if (run.lab.manualCluster)
     throw impossible('The cluster is built by hand', 'restore could not rebuild it', 'Take a snapshot with etcdctl.')
   refuseDuringRestore(run)
   refuseDuringDrill(run, 'A backup would keep its fault.')

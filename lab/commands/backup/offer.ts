@@ -21,6 +21,6 @@ export function backupsOf(run: Run): Backups {
   }
   return {
     newest: hosts => newestBackup(run, { hosts: hosts?.filter(isHost) }),
-    take: isRunning && !run.lab.kubeadm && !existsSync(restoreMarker(run)) ? take : undefined,
+    take: isRunning && !run.lab.manualCluster && !existsSync(restoreMarker(run)) ? take : undefined,
   }
 }

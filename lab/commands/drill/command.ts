@@ -50,7 +50,7 @@ const say = (run: Run, text: string, data?: Notice['data']): void =>
   run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
 
 function lackOf(run: Run, { lacks }: Drill): string | undefined {
-  if (run.lab.kubeadm) return 'a cluster that up has built'
+  if (run.lab.manualCluster) return 'a cluster that up has built'
   return hasCluster(run.lab) ? lacks?.(run) : 'a cluster'
 }
 

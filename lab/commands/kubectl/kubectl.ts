@@ -13,7 +13,7 @@ import { adminConf, adminConfPath, pickControlPlane, type ReachedAdminConf } fro
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 import { findProgram } from '../../../providers/shared/call-tool.ts'
 import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
-import { adviseOnCluster } from '../../steps/manual-kubeadm.ts'
+import { adviseOnCluster } from '../../steps/manual-cluster.ts'
 
 /** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
 export function kubectl(args: readonly string[]): Step {

@@ -1,4 +1,4 @@
-// A lab with `kubeadm: manual`: `up` prepares the hosts, and the cluster on them is the user's work.
+// A lab with `manualCluster: true`: `up` prepares the hosts, and the cluster on them is the user's work.
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { askToSpend } from '../../engine/play/confirm.ts'
 import { hosts, removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
@@ -50,7 +50,7 @@ function removeUnlistedHosts(): Step {
 
 /** Whether `up` has nothing more to give to the cluster. */
 export const isUsersTurn = ({ lab, found, heldBy }: Run): boolean =>
-  lab.kubeadm === 'manual' && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
+  lab.manualCluster === true && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
 
 /** The next step if the cluster is missing or does not work. `words` are those of `byUp`. */
 export const adviseOnCluster = (run: Run, words: string): string =>
