@@ -1,5 +1,5 @@
 // @ts-check
-// What `up` does in place of building a cluster: for an inventory with only `roles:` or with `manualCluster: true`, and with `--app`.
+// What `up` does in place of building a cluster: with only `roles:`, with `manualCluster`, and with `--app`.
 
 /** @typedef {import('../../lab/program/steps.ts').Steps} Steps */
 /** @typedef {import('../../lab/program/steps.ts').NestedSteps} NestedSteps */
