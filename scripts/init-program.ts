@@ -45,7 +45,8 @@ export function initProgram(args: readonly string[]): Promise<number> {
     .argument('[folder]', 'the project', '.')
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
-        .choices(shipped)
+        // That lab deploys no apps.
+        .choices(shipped.filter(name => name !== 'kubeadm'))
         .default(usual, 'as few hosts as the app needs: local ones as root on x86-64 Linux, else in Docker'),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')

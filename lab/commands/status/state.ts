@@ -58,6 +58,10 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
     diskCauses(run),
     outages?.onHosts,
   ])
+  const findings = controlPlaneFindings(evidence)
+  // Causes in the cluster come with repairs by `up`, which leaves this one alone.
+  if (run.lab.manualCluster)
+    return { seen, findings, firewalls, causes: [...disks, ...hostOutages, ...findUnfinishedRun(run)] }
   const onHosts = hostCauses({ ...run.lab, backup: await newestBackup(run) }, run.found, evidence)
   // The evidence explains a unit better than its resource does.
   const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
@@ -74,7 +78,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
       : await apiServerCauses(run, evidence, onHosts)
   return {
     seen,
-    findings: controlPlaneFindings(evidence),
+    findings,
     firewalls,
     causes: [...findUnfinishedRestore(run), ...disks, ...onHosts, ...others, ...findUnfinishedRun(run)],
   }

@@ -10,6 +10,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podStanding } from '../../../kube/api/readiness.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
+import { adviseOnCluster } from '../../steps/manual-cluster.ts'
 import type { Cause } from './causes.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
 import { addonTroubles, hostsNotThere, type LabState, readState, troublesOf } from './state.ts'
@@ -192,7 +193,7 @@ function notReady(
       code: 'lab-not-ready',
       message: `The lab ${run.lab.name} is not ready`,
       cause: [...notThere, ...unready].join('; '),
-      next: first ? `Begin with ${first.part}: ${first.next}` : byUp(run, 'Start it'),
+      next: first ? `Begin with ${first.part}: ${first.next}` : adviseOnCluster(run, 'Start it'),
     },
     notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
   )
