@@ -155,7 +155,7 @@ describe('images', () => {
       'image-folder',
       'app-invalid',
     ])
-    expect(unbuilt.get('lost')).toContain('nothing builds lost')
+    expect(unbuilt.get('lost')?.warning).toContain('nothing builds lost')
   })
 
   test('only files that reach the cluster are watched', async () => {

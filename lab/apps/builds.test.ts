@@ -13,7 +13,7 @@ async function read(project: Files | string, entry: AppEntry = {}) {
   const root = typeof project === 'string' ? project : writeProject(project)
   const lab = { apps: { shop: { folder: '.', ...entry } }, file: join(root, 'lab.yaml'), groups: new Map() }
   const [app] = (await readApps(lab)) as [App]
-  const warnings = [...app.warnings, ...app.unbuilt.values()]
+  const warnings = [...app.warnings, ...[...app.unbuilt.values()].map(({ warning }) => warning)]
   return { ...app, warnings, use: app.system.use({}, {} as SystemView) ?? {} }
 }
 

@@ -271,7 +271,10 @@ function checkPulled(
         next: `Correct the name, or say where it is built: ${fix}`,
       })
     else if (sign)
-      unbuilt.set(image, `${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`)
+      unbuilt.set(image, {
+        warning: `${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`,
+        fix,
+      })
     else continue
     reported.add(image)
   }

@@ -9,6 +9,12 @@ import { findBases, findSources, manifestFilesIn, readManifestFile } from '../..
 import { limits, showPath } from '../../kube/manifest/read/reading.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 
+export interface UnbuiltImage {
+  readonly warning: string
+  /** What to add to the app's entry, so that it is built. */
+  readonly fix: string
+}
+
 /** Collects what is found while an app is read. */
 export interface Findings {
   /** The app's place in the inventory. */
@@ -16,7 +22,7 @@ export interface Findings {
   readonly mistakes: Failure[]
   readonly warnings: string[]
   /** Warnings of pulled images that look like the project's own, by the image. */
-  readonly unbuilt: Map<string, string>
+  readonly unbuilt: Map<string, UnbuiltImage>
   /** What was found, chosen or changed for the user. */
   readonly notes: string[]
 }

@@ -109,10 +109,12 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const warnings = listWarnings(selected, catalog?.notes ?? [])
   const unbuilt = new Map(
     selected.flatMap(({ system, unbuilt }) =>
-      [...unbuilt].map(([image, text]) => [image, toAdvice(`${system.name}: ${text}`)] as const),
+      [...unbuilt].map(
+        ([image, { warning, fix }]) => [image, { advice: toAdvice(`${system.name}: ${warning}`), fix }] as const,
+      ),
     ),
   )
-  if (all.length > 0) refuseFiles(all, findings, [...unbuilt.values(), ...warnings])
+  if (all.length > 0) refuseFiles(all, findings, [...[...unbuilt.values()].map(({ advice }) => advice), ...warnings])
   const declared = catalog?.objects ?? []
   const ofApps = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
   const images = listImageUses(ofApps, buildsOf(apps), lab)

@@ -250,7 +250,10 @@ describe('images', () => {
   test('an image that looks local is one finding, of the class that its registry decides', async () => {
     const never = { imagePullPolicy: 'Never' }
     expect(await pullFrom(answer(200), {}, never)).toMatchObject({ fatal: [], advice: containing('nothing builds') })
-    expect(await pullFrom(answer(404), {}, never)).toMatchObject({ fatal: containing('has no image'), advice: [] })
+    expect(await pullFrom(answer(404), {}, never)).toMatchObject({
+      fatal: [expect.stringMatching(/has no image.*Build it: add `images: /s)],
+      advice: [],
+    })
   })
 
   test('a pod with a pull secret may get what the plan does not see', async () => {

@@ -74,13 +74,19 @@ function readFlawedFiles(mistakes: readonly Failure[]): readonly ReadonlySet<str
 }
 
 /** Advice on an image that nothing builds, by the image. */
-type Unbuilt = ReadonlyMap<string, UnsentNotice>
+type Unbuilt = ReadonlyMap<string, { readonly advice: UnsentNotice; readonly fix: string }>
 
-/** If a registry lacks an unbuilt image, that finding takes the place of the advice. */
+/** If a registry lacks an unbuilt image, that finding takes the place of the advice, and gets its fix. */
 function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new Map()): void {
-  for (const [image, advice] of unbuilt)
+  for (const [image, { advice }] of unbuilt)
     if (!findings.some(({ unknownImage }) => unknownImage === image)) run.emit(advice)
-  for (const notice of toNotices(findings)) run.emit(notice)
+  const withFixes = findings.map(finding => {
+    const { fix } = unbuilt.get(finding.unknownImage ?? '') ?? {}
+    return fix
+      ? { ...finding, next: `Build it: add \`${fix}\` to the app's entry. Or correct its name or tag.` }
+      : finding
+  })
+  for (const notice of toNotices(withFixes)) run.emit(notice)
 }
 
 /** For `up --strict`. */

@@ -170,6 +170,17 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [web, serviceWith({ clusterIP: '10.0.0.12' })],
     [web, serviceWith({ clusterIP: '10.100.0.12' })],
   ],
+  [
+    'Did you mean app-configmap?',
+    [
+      withPod({ volumes: [{ name: 'a', configMap: { name: 'app-config' } }] }),
+      objectOf('v1', 'ConfigMap', 'app-configmap', {}),
+    ],
+    [
+      withPod({ volumes: [{ name: 'a', configMap: { name: 'app-config' } }] }),
+      objectOf('v1', 'ConfigMap', 'app-config', {}),
+    ],
+  ],
   ['Did you mean web?', [web, autoscaler('wep', 1)], [web, autoscaler('web', 1)]],
   [
     'Service default/web, which no file',

@@ -182,7 +182,12 @@ function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean):
   if (namesake && use.address)
     return `${namesake.id}, at ${namesake.place}, is in another namespace: write the host ${ref.name}.${namesake.ref.namespace}.svc`
   const names = ofKind.flatMap(other => (other.ref.namespace === ref.namespace ? [other.ref.name] : []))
-  const meant = closest(ref.name, names.slice(0, mostCandidates), 2)
+  const meant =
+    closest(ref.name, names.slice(0, mostCandidates), 2) ??
+    closest(
+      ref.name,
+      names.filter(name => name.startsWith(ref.name) || ref.name.startsWith(name)),
+    )
   const choice = names.length > 0 && names.length < 10 ? `one of: ${names.join(', ')}` : 'another'
   return [
     namesake && `${namesake.id}, at ${namesake.place}, is in another namespace.`,

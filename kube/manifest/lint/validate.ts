@@ -95,7 +95,8 @@ function explain(
         'is missing',
         `Add \`${name}: ${schemaOf([...path, name]).enum?.[0] ?? '...'}\`.`,
       ] as const
-      return [essentialFields.includes(name) ? problem : [...problem, 'doubtful']]
+      const isEssential = essentialFields.includes(name) || (name === 'name' && path.at(-2) === 'env')
+      return [isEssential ? problem : [...problem, 'doubtful']]
     }
     case 'type': {
       const [name, next = 'Correct the value.'] = typeNames[String([schema.type].flat()[0])] ?? [schema.type]

@@ -132,8 +132,11 @@ export function listFolder(root: string, skipped = /^(\.|node_modules$)/): reado
   return list(root)
 }
 
-export const manifestFilesIn = (folder: string): readonly string[] =>
-  listFolder(folder).flatMap(({ type, path }) => (type === 'file' ? [path] : []))
+/** Hidden folders, and those with the code of others. A search for a project's manifests skips them. */
+export const foreignFolders = /^(\.|(node_modules|vendor|venv)$)/
+
+export const manifestFilesIn = (folder: string, skipped?: RegExp): readonly string[] =>
+  listFolder(folder, skipped).flatMap(({ type, path }) => (type === 'file' ? [path] : []))
 
 /** The local kustomizations that one builds on, directly or not. Its mistakes are left for kustomize to report. */
 export function findBases(folder: string): readonly string[] {
@@ -161,7 +164,7 @@ export function findSources(root: string): readonly { readonly type: FolderType;
   const rootType = folderType(root)
   if (rootType !== 'plain') return [{ type: rootType, path: root }]
   const sources = new Map<string, FolderType>()
-  for (const { type, path } of withoutBases(listFolder(root, /^(\.|(node_modules|vendor|venv)$)/))) {
+  for (const { type, path } of withoutBases(listFolder(root, foreignFolders))) {
     if (type !== 'file') sources.set(path, type)
     else if (!sources.has(dirname(path)) && holdsManifests(path)) sources.set(dirname(path), 'plain')
   }

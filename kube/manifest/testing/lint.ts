@@ -66,6 +66,7 @@ export const invalidObjects: readonly (readonly [string, AnyObject])[] = [
     withContainer({ env: [{ name: 'A', value: 'a', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } }] }),
   ],
   ['containers[0].name is missing', withContainer({ name: '' })],
+  ['env[1].name is missing', withContainer({ env: [{ name: 'A' }, { value: 'a' }] })],
   ['containers is empty', withPod({ containers: [] })],
   [
     'subjects[0].namespace is missing',

@@ -81,7 +81,7 @@ async function read({ dockerfiles, progress }: Project, deployment: Deployment, 
 function readUnrendered(deployment: Deployment): readonly AnyObject[] {
   const folders = 'manifests' in deployment ? deployment.manifests.filter(isFolder) : []
   return [...folders, ...folders.flatMap(findBases)]
-    .flatMap(manifestFilesIn)
+    .flatMap(folder => manifestFilesIn(folder))
     .flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
 }
 

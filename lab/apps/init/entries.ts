@@ -9,7 +9,7 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { matches } from '../../../kube/manifest/lint/selectors.ts'
 import { podLabelsOf } from '../../../kube/manifest/lint/services.ts'
-import { manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
+import { foreignFolders, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { failedReading, showPath } from '../../../kube/manifest/read/reading.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
@@ -99,7 +99,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
 
 /** Whether a file or a folder has a Service for pods among `objects` that none of theirs selects. */
 function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {
-  const files = isFolder(path) ? manifestFilesIn(path) : [path]
+  const files = isFolder(path) ? manifestFilesIn(path, foreignFolders) : [path]
   const others = files.flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
   const isServed = (workload: AnyObject, among: readonly AnyObject[]) =>
     among
