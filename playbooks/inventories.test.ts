@@ -64,6 +64,8 @@ it.each(['mirror', 'upstream'])('manualCluster: true plans the hosts and no clus
 it.each([
   ['restore', ['lab.tar.age'], '', 'this command would run kubeadm'],
   ['up', [], 'apps: { shop: { folder: . } }', 'deploys no apps'],
+  ['up', [], '  metrics: { installed: true }', 'does not deploy metrics'],
+  ['up', [], '  kubernetes: { version: 1.36.3 }', 'remove the version'],
   ['backup', [], '', 'The cluster is built by hand'],
 ])('manualCluster: true refuses %s %s %s', async (playbook, args, more, message) => {
   const inventory = join(home, 'manual.yaml')

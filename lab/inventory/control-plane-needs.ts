@@ -6,6 +6,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag } from '../../kube/kubeadm/config.ts'
 import { kubernetesVars, pinnedVersion } from '../../kube/source.ts'
+import type { UsedSystem } from '../../kube/systems/system.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../kube/versions.ts'
 import { addons, proxyModes } from '../../roles/addons/role.ts'
 import { controlPlane } from '../../roles/control-plane/role.ts'
@@ -51,10 +52,18 @@ export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: bo
 }
 
 /** Refuses what contradicts `manualCluster: true`. */
-export function manualClusterNeeds(lab: LabHosts, refuse: RefuseHost, runsKubeadm: boolean): void {
+export function manualClusterNeeds(
+  lab: LabHosts,
+  refuse: RefuseHost,
+  runsKubeadm: boolean,
+  used: readonly UsedSystem[],
+): void {
   const at = (problem: string, hint: string) => refuse(['manualCluster'], problem, hint)
   if (runsKubeadm) at('is set, but this command would run kubeadm', 'use a lab without this key')
   if (lab.apps || lab.systems) at('is set, so up deploys no apps or systems', 'remove them, and use kubectl')
+  const names = used.flatMap(({ system: { name } }) => (name in lab.vars ? name : []))
+  if (names.length > 0)
+    at(`is set, so up does not deploy ${names.join(', ')}`, 'remove that from vars, and use kubectl')
   if (!lab.groups.get(controlPlaneGroup)?.length)
     at(`no host is in the group ${controlPlaneGroup}`, `give one host { groups: [${controlPlaneGroup}] }`)
 }
@@ -108,5 +117,6 @@ export function versionNeeds(lab: LabHosts, refuse: RefuseHost, surveys: boolean
   else if (!(minorOf(pinned) in kubernetesMinors)) at(first, `Kubernetes ${minorOf(pinned)} is not supported`, known)
   else if (lab.source === 'mirror' && !mirroredPatches.includes(pinned))
     at(first, `the mirror cannot build ${pinned}`, `${known}; source: upstream has other patches`)
+  else if (lab.manualCluster) at(first, 'up does not upgrade a cluster that is built by hand', 'remove the version')
   else if (!surveys) at(first, 'this playbook cannot upgrade a lab', 'use the plays of up')
 }

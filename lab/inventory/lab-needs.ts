@@ -34,7 +34,8 @@ export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHost
     const inGroup = (group: string) => lab.groups.get(group) ?? []
     if (played.has(roles.controlPlane.name)) controlPlaneNeeds(lab, refuse, surveys)
     if (played.has(roles.kubernetes.name)) {
-      if (lab.manualCluster) manualClusterNeeds(lab, refuse, played.has(roles.controlPlane.name))
+      if (lab.manualCluster)
+        manualClusterNeeds(lab, refuse, played.has(roles.controlPlane.name), systemsOrRefusal(known, lab, refuse) ?? [])
       const nodes = new Set([...inGroup(controlPlaneGroup), ...inGroup('workers')])
       const outside = [...nodes].filter(node => !inGroup('cluster').includes(node))
       const [node] = outside

@@ -1,4 +1,5 @@
 // A lab with `manualCluster: true`: `up` prepares the hosts, and the cluster on them is the user's work.
+import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { askToSpend } from '../../engine/play/confirm.ts'
 import { hosts, removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
@@ -6,7 +7,7 @@ import { play } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { byUp } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
-import { pickControlPlane } from '../../kube/api/cluster.ts'
+import { controlPlaneGroup, pickControlPlane } from '../../kube/api/cluster.ts'
 import { base } from '../../roles/base/role.ts'
 import { containerd } from '../../roles/containerd/role.ts'
 import { kubernetes } from '../../roles/kubernetes/role.ts'
@@ -16,12 +17,16 @@ import { serviceNetwork } from '../../roles/service-network/role.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { mirror } from './mirror.ts'
 import { storeProtection } from './protect.ts'
+import { needNoRestore } from './restore-marker.ts'
+import { confirmRetirement } from './retire.ts'
 import { supply } from './supply.ts'
 import { needUpstream } from './upstream.ts'
 
 /** None of these steps asks the API, which may be down on purpose. */
 export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   storeProtection(),
+  needNoRestore(),
+  askToRemoveHosts(),
   askToSpend(),
   needUpstream(),
   mirror(),
@@ -36,6 +41,24 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   ...ownRoles.plays('Apply your roles', 'after-cluster'),
   removeUnlistedHosts(),
 ]
+
+const askToRemoveHosts = (): Step =>
+  defineStep({
+    title: 'Ask before what has left the inventory is removed',
+    async perform(run: Run): Promise<void> {
+      const leaving = retiredHosts(run)
+      if (run.isPartial || leaving.length === 0) return
+      const controlPlanes = run.reach().hostsOf(controlPlaneGroup)
+      if (controlPlanes.every(host => run.found.get(host)?.is === 'absent'))
+        throw new AndamioError({
+          code: 'control-plane-left',
+          message: `No host of the group control-plane exists, so your cluster may be on ${leaving.join(' or ')}`,
+          cause: 'Removing that host would delete etcd.',
+          next: `List it in the inventory again. To start without it: ${commandFor(run.lab, 'down')}`,
+        })
+      await confirmRetirement(run, leaving)
+    },
+  })
 
 function removeUnlistedHosts(): Step {
   const title = 'Remove hosts that have left the inventory'

@@ -33,7 +33,7 @@ export function askToRetire(): Step {
       run.setFact(leavingNodesFact, 'kept')
       if (run.isPartial) return
       await refuseEmptyExport(run)
-      await confirm(run, leaving)
+      await confirmRetirement(run, leaving)
     },
   })
 }
@@ -59,7 +59,7 @@ export function retire(after?: Step): Step {
         recordExport(run)
         await replaceStaleMounts(run, title)
         const hosts = retiredHosts(run)
-        if (nodes.length + hosts.length > 0) await confirm(run, [...new Set([...nodes, ...hosts])])
+        if (nodes.length + hosts.length > 0) await confirmRetirement(run, [...new Set([...nodes, ...hosts])])
         if (nodes.length > 0) await removeNodes(run)
         return { nodes, hosts }
       })
@@ -102,7 +102,7 @@ const keptNodes = (run: Run): readonly string[] => [
   ...(run.options.check ? surveyOf(run.view(cluster.name)).leavers.map(({ name }) => name) : []),
 ]
 
-async function confirm(run: Run, leaving: readonly string[]): Promise<void> {
+export async function confirmRetirement(run: Run, leaving: readonly string[]): Promise<void> {
   const hosts = retiredHosts(run)
   const nodes = leaving.filter(node => !hosts.includes(node))
   // The drain itself asks for what an API that does not answer now leaves out.

@@ -27,7 +27,9 @@ export function uninstall(): Step {
           message: `--uninstall is for existing hosts, and those of the provider ${run.provider.name} belong to the lab`,
           next: 'Leave it out: down removes these hosts.',
         })
-      const checkNode = (host: string) => refuseForeign(run.reach(), host, `Leave it out: --limit 'all,!${host}'.`)
+      const adviseOn = (host: string): string =>
+        run.lab.manualCluster ? `Run kubeadm reset on ${host} first.` : `Leave it out: --limit 'all,!${host}'.`
+      const checkNode = (host: string) => refuseForeign(run.reach(), host, adviseOn(host))
       await Promise.all(run.hostsIn('cluster').map(checkNode))
       await refuseForeignEtcd(run)
       const reason = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`

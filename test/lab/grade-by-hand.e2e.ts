@@ -5,7 +5,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { stringify } from 'yaml'
+import { parse, stringify } from 'yaml'
 import { $ } from 'zx'
 import { images } from '../../kube/versions.ts'
 import type { Result } from '../../lab/commands/grade/result.ts'
@@ -91,6 +91,16 @@ step('up changes nothing of that cluster, and 30 checks take about as long as st
   const [grading, status] = [await measure('grade', rubric), await measure('status')]
   say(`30 checks: ${grading} ms; status: ${status} ms`)
   figure('30 checks that read objects, compared with status', grading / status, { atMost: 2 }, 'times that')
+})
+
+step('up removes neither a renamed control plane, nor a worker without asking', async () => {
+  const { cp, worker1 } = parse(readFileSync(lab.inventory, 'utf8')).hosts
+  await lab.rewrite({ hosts: { master: cp, worker1 } })
+  expect((await lab.run('up', '--yes')).end?.failure?.code).toBe('control-plane-left')
+  await lab.rewrite({ hosts: { cp } })
+  expect((await lab.run('up')).stderr).toContain('The inventory no longer lists worker1')
+  await lab.rewrite()
+  await lab.on('worker1', 'true')
 })
 
 /** The median of three runs, in milliseconds. */
