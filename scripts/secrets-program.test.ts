@@ -81,6 +81,12 @@ test('a repeated name is refused at its line', async () => {
   expect(output).toMatch(/line \d+ repeats a name/)
 })
 
+test('a text that is too long to be read again is not saved', async () => {
+  await edit(add('db: one'))
+  expect([await edit(`head -c 17000000 /dev/zero | tr '\\0' '#' >>"$1"`), await readSecret('db')]).toEqual([70, 'one'])
+  expect(output).toContain('more than 16 MiB')
+})
+
 test('an editor that empties the file loses nothing', async () => {
   await edit(add('db: one'))
   expect([await edit(': >"$1"'), await readSecret('db'), drafts()]).toEqual([70, 'one', []])

@@ -79,7 +79,8 @@ export function readLines(path: string, mayBeOpen: boolean): readonly ConfigLine
   let file: number | undefined
   try {
     file = openSync(path, 'r')
-    const { uid, mode } = fstatSync(file)
+    const { uid, mode, size } = fstatSync(file)
+    if (size > 16 * 2 ** 20) throw sshConfigError(shown, 'the file has more than 16 MiB')
     // Debian's ssh accepts files that the user's own group may write to, other builds do not: accept what works with
     // one of them.
     if (!mayBeOpen && ((uid !== 0 && uid !== process.getuid?.()) || (mode & 0o002) !== 0))

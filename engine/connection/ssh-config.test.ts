@@ -132,6 +132,11 @@ it('takes 100 key files for a host, as ssh does, and no more', () => {
   expect(() => ours(keys(101))).toThrow('more than 100 key files')
 })
 
+it('refuses a file of more than 16 MiB', () => {
+  const file = write('#'.repeat(17 * 2 ** 20))
+  expect(() => new SshConfig(file).valuesFor('a', { fallback: 'ann' })).toThrow('more than 16 MiB')
+})
+
 it('reads a line with a million spaces', () => {
   const file = write(`Host b${' '.repeat(1e6)}a\nPort 2\n`)
   expect(new SshConfig(file).valuesFor('a', { fallback: 'ann' }).get('port')?.[0]?.words).toEqual(['2'])

@@ -79,6 +79,7 @@ export async function decrypt(content: Uint8Array, identities: readonly string[]
  * are dropped: they quote the secrets.
  */
 export function parseSecrets(text: string): ReadonlyMap<string, string> | string {
+  if (text.length > 16 * 2 ** 20) return 'it has more than 16 MiB'
   const lineCounter = new LineCounter()
   // The parser's own search for repeated keys takes quadratic time.
   const { contents, errors, warnings } = parseDocument(text, { schema: 'failsafe', lineCounter, uniqueKeys: false })
