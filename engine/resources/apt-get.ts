@@ -106,6 +106,8 @@ export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
 
 /** Runs `dpkg --purge`, which refuses to remove any package that was not named. A plain name means all architectures. */
 export async function purge(on: HostShell, names: readonly string[]): Promise<void> {
+  // Without names, dpkg-query lists every package.
+  if (names.length === 0) return
   const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names}); [ $# = 0 ] || dpkg --purge -- "$@"`
   const result = await withRetries(on, script, `remove ${names.join(' ')}`)
   failIfBad(on, result, `dpkg --purge ${names.join(' ')}`)
