@@ -331,6 +331,8 @@ interface LabHosts {
   readonly mirror?: MirrorArchive;
   /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
   readonly protect?: boolean;
+  /** `up` prepares the hosts, and leaves the cluster to the user. */
+  readonly manualCluster?: true;
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
   readonly hosts: readonly InventoryHost[];
   /** Names of the hosts that match `--limit`, by default all: plays run only on these. */
@@ -794,6 +796,8 @@ interface Assignment extends Omit<RoleEntry, 'role'> {
 }
 interface OwnRoles {
   readonly hasCluster: boolean;
+  /** The inventory has `manualCluster: true`, which also changes the steps of `up`. */
+  readonly isClusterManual?: boolean;
   /** One for each entry; none if one of them could not be loaded. */
   readonly roles: readonly Assignment['role'][];
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
@@ -1978,6 +1982,8 @@ declare function sshConfig({
 }?: {
   readonly ansible?: boolean;
 }): Step;
+/** None of these steps asks the API, which may be down on purpose. */
+declare const prepareForKubeadm: (ownRoles: OwnRoles) => readonly Step[];
 /** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */
 declare const askToStopNodes: () => Step;
 /** Words for `status`, in which a user's role that cannot be loaded fails by itself, and hides no other role. */
@@ -1986,7 +1992,7 @@ declare function deferLoadErrors(given: OwnRoles): {
   readonly phases: Phases;
 };
 declare namespace internal_d_exports {
-  export { askToStopNodes, deferLoadErrors, restorePhases, sshConfig };
+  export { askToStopNodes, deferLoadErrors, prepareForKubeadm, restorePhases, sshConfig };
 }
 /**
  * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
