@@ -119,6 +119,7 @@ describe('the verdict', () => {
       ]),
     })
     expect([exit, fatal, advice]).toEqual([64, containing('Move B above A'), containing('Secret default/db')])
+    expect(advice).toEqual(containing('This will fail unless the cluster has it already'))
     expect(output).toMatch(/default\/db.*WILL NOT WORK.*FAILED.*shop\.jar/s)
   })
 

@@ -27,7 +27,11 @@ const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
 const listValid = (findings: readonly Finding[]): readonly Finding[] => findings.filter(({ isInvalid }) => !isInvalid)
 
 /** A finding that a cluster may resolve is not certain until that cluster has been asked. */
-const unconfirmed = (finding: Finding): Finding => (finding.isResolved ? { ...finding, isFatal: false } : finding)
+function unconfirmed(finding: Finding): Finding {
+  if (!finding.isResolved || !finding.isFatal) return finding
+  const next = `${finding.next}\nThis will fail unless the cluster has it already; the plan could not ask.`
+  return { ...finding, isFatal: false, next }
+}
 
 const toNotice = (place: string, message: string, next: string, isFatal = false): UnsentNotice => ({
   type: 'notice',
