@@ -177,8 +177,12 @@ step(
         say(`--- ${title}`)
         await cause()
         const status = await lab.run('status')
-        expect(status.exit, `exit status of status after: ${title}`).not.toBe(0)
-        await followNext(lab, status)
+        if (status.exit === 0) {
+          // Such as without a PodDisruptionBudget: that is only a warning, so the lab must work as it is.
+          expect(causesIn(status), `warnings of status after: ${title}`).not.toEqual([])
+          await expectWorkingLab()
+          await lab.succeed('up')
+        } else await followNext(lab, status)
         await expectWorkingLab()
       }
   },
