@@ -97,7 +97,7 @@ step('up removes neither a renamed control plane, nor a worker without asking', 
   const { cp, worker1 } = parse(readFileSync(lab.inventory, 'utf8')).hosts
   await lab.rewrite({ hosts: { master: cp, worker1 } })
   expect((await lab.run('up', '--yes')).end?.failure?.code).toBe('control-plane-left')
-  await lab.rewrite({ hosts: { cp } })
+  await lab.rewrite({ hosts: { cp, worker2: worker1 } })
   expect((await lab.run('up')).stderr).toContain('The inventory no longer lists worker1')
   await lab.rewrite()
   await lab.on('worker1', 'true')
