@@ -28,7 +28,9 @@ export function uninstall(): Step {
           next: 'Leave it out: down removes these hosts.',
         })
       const adviseOn = (host: string): string =>
-        run.lab.manualCluster ? `Run kubeadm reset on ${host} first.` : `Leave it out: --limit 'all,!${host}'.`
+        run.lab.manualCluster
+          ? `To give up your cluster, run kubeadm reset on ${host} first. On a control plane, that deletes etcd with every object.`
+          : `Leave it out: --limit 'all,!${host}'.`
       const checkNode = (host: string) => refuseForeign(run.reach(), host, adviseOn(host))
       await Promise.all(run.hostsIn('cluster').map(checkNode))
       await refuseForeignEtcd(run)
