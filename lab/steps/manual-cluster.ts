@@ -22,7 +22,7 @@ import { confirmRetirement } from './retire.ts'
 import { supply } from './supply.ts'
 import { needUpstream } from './upstream.ts'
 
-/** None of these steps asks the API, which may be down on purpose. */
+/** None of these steps needs the API, which may be down on purpose. */
 export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   storeProtection(),
   needNoRestore(),
