@@ -1982,7 +1982,7 @@ declare function sshConfig({
 }?: {
   readonly ansible?: boolean;
 }): Step;
-/** None of these steps asks the API, which may be down on purpose. */
+/** None of these steps needs the API, which may be down on purpose. */
 declare const prepareForKubeadm: (ownRoles: OwnRoles) => readonly Step[];
 /** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */
 declare const askToStopNodes: () => Step;
