@@ -2,8 +2,11 @@ import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../api/objects.ts'
 import { stringsAt } from './references.ts'
 
+/** A volume that names its claim without a uid is never released, and is bound to the next claim of that name. */
+export const reservation = { spec: { claimRef: { uid: null, resourceVersion: null } } }
+
 /**
- * Kubernetes keeps a deleted claim while a scheduled pod uses it. Returns how to save its files and get a new claim, or
+ * Kubernetes keeps a deleted claim while a scheduled pod uses it. Returns how to get a new claim with the same files, or
  * undefined if it will go by itself. The claim of an ephemeral volume is meant to go with its pod.
  */
 export function explainHeldClaim(
@@ -18,11 +21,14 @@ export function explainHeldClaim(
     .filter(pod => stringsAt(pod, 'spec.volumes.persistentVolumeClaim.claimName').includes(name))
     .map(pod => pod.metadata.name)
   if (users.length === 0) return undefined
+  const [volume = '', phase] = stringsAt(claim, 'spec.volumeName', 'status.phase')
+  const reserve = commandFor(lab, 'kubectl', 'patch', 'pv', volume, '--patch', JSON.stringify(reservation))
+  const isBound = phase === 'Bound'
   return {
     message: `${showRef(refOf(claim))} is being deleted`,
-    cause: 'it goes when its pods end, and its files may go with it',
+    cause: `it goes when its pods end${isBound ? ', and its files may go with it' : ''}`,
     next: [
-      `Save them first: ${commandFor(lab, 'backup')}`,
+      ...(isBound ? [`First keep its files for a new claim: ${reserve}`] : []),
       `Let the claim go: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', ...users)}`,
       `Create it again: ${commandFor(lab, 'up')}`,
     ].join('\n'),

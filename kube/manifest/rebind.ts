@@ -2,6 +2,7 @@
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog } from './catalog.ts'
+import { reservation } from './held-claim.ts'
 import { fieldAt } from './read/reading.ts'
 
 /** The claim that a volume was bound to, if the volume is released and has kept its files. */
@@ -20,7 +21,7 @@ export async function rebindVolumes(on: ClusterWriter, catalog: Catalog): Promis
     const claim = former && (await on.find(former))
     if (!claim || fieldAt(claim, ['status', 'phase']) !== 'Pending') continue
     if (fieldAt(volume, ['spec', 'claimRef', 'uid']) === undefined) continue
-    await on.patch(ref, { spec: { claimRef: { uid: null, resourceVersion: null } } })
+    await on.patch(ref, reservation)
     on.notify('info', `${showRef(refOf(claim))} gets its former volume ${ref.name} back, with its files.`)
   }
 }
