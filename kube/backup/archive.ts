@@ -25,6 +25,8 @@ const index = z.object({
   lab: z.string(),
   /** When the backup began. */
   time: z.iso.datetime(),
+  /** The hosts whose clocks were behind then. Earlier releases did not record them. */
+  secondsBehind: z.record(z.string(), z.number()).optional(),
   kubernetesVersion: z.string(),
   /** The cluster's CA, PEM. */
   ca: z.string(),

@@ -110,19 +110,22 @@ export interface Usage {
   readonly newerFiles: number
 }
 
+/** A smaller difference between two clocks may be the time of the question. */
+export const leastLagSeconds = 5
+
 /**
  * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
  * Moving a folder changes only its own ctime, so all files in such a folder count. So do those that a clock
- * that is behind has dated too early.
+ * has dated too early, because it is behind now or was so by `lagSeconds` at that time.
  */
-export const usageScript = (folder: string, since: Date): string => sh`
+export const usageScript = (folder: string, since: Date, lagSeconds = 0): string => sh`
 parent=${folder}
 while [ ! -d "$parent" ]; do parent=$(dirname "$parent"); done
 echo $(($(stat -fc '%a * %S' "$parent/")))
 cd ${folder} 2>/dev/null || exit 0
 du -sB1 . 2>/dev/null | cut -f 1
 behind=$((${Math.floor(Date.now() / 1000)} - $(date +%s)))
-if [ "$behind" -lt 5 ]; then behind=0; fi
+if [ "$behind" -lt ${Math.max(leastLagSeconds, lagSeconds)} ]; then behind=${lagSeconds}; fi
 since=@$((${Math.floor(since.getTime() / 1000)} - behind)).${String(since.getMilliseconds()).padStart(3, '0')}
 find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
   -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c`

@@ -104,8 +104,13 @@ export async function copyVolume(
 
 export const folderOfCopy = ({ work }: CopyPaths = copyPaths): string => `${work}/copy`
 
-export const removeCopy = async (on: HostShell, { work }: CopyPaths = copyPaths): Promise<void> =>
-  void (await on.run(sh`rm -rf ${work}`, { what: 'remove the copy of a volume', timeoutSeconds: 1800 }))
+/** With `trims`, a virtual disk gives the freed blocks back to its machine, if it can. */
+export async function removeCopy(on: HostShell, { trims }: { readonly trims: boolean }): Promise<void> {
+  const { work } = copyPaths
+  const trim = sh`sync -f ${dirname(work)}; fstrim "$(findmnt -no TARGET -T ${dirname(work)})" || :`
+  const script = [sh`rm -rf ${work}`, ...(trims ? [trim] : [])].join('\n')
+  await on.run(script, { what: 'remove the copy of a volume', timeoutSeconds: 1800 })
+}
 
 /**
  * Starts the process that ends the pause before the pause begins, in a session of its own and without the host's lock: so

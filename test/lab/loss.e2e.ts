@@ -1,11 +1,12 @@
 /** A protected host stays, a question makes its backup, and a lost storage host is restored. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
 import { labLayout } from '../../engine/state/layout.ts'
+import { runTool } from '../../kube/images/tool.ts'
 import { smallHosts } from '../support/lab.ts'
 import { useLab } from '../support/lab-fixture.ts'
 import { project } from '../support/run-playbook.ts'
@@ -35,6 +36,18 @@ test('a renamed host names its volumes, and the backup that is offered has them'
   expect(output).toMatch(/volumes\/worker1\/srv\/volumes.*Newest backup: (just now|\d+ minute)/s)
   expect(exit).toBe(64)
   expect(await lab.on('worker1', 'cat /srv/volumes/db/file; rm -r /srv/volumes/db')).toContain('thesis')
+})
+
+test('a plain backup has the volumes of a host that was just renamed', async () => {
+  await lab.on('worker1', 'mkdir -p /srv/volumes/db; echo thesis >/srv/volumes/db/file')
+  const { worker1, ...others } = smallHosts
+  await lab.rewrite({ hosts: { ...others, renamed: worker1 } })
+  const file = join(lab.folder, `${Date.now()}.tar.age`)
+  await lab.succeed('backup', '--out', file)
+  const extract = 'age -d -i "$0" "$1" | tar -xO volumes/worker1/srv/volumes/db/file'
+  const key = join(lab.env.XDG_CONFIG_HOME, 'andamio/backup.key')
+  expect(await runTool('sh', ['-c', extract, key, file], { timeoutSeconds: 120 })).toContain('thesis')
+  await lab.on('worker1', 'rm -r /srv/volumes/db')
 })
 
 test('down --limit names etcd, and protect refuses it', async () => {
@@ -70,6 +83,7 @@ test('up founds no second cluster when the disk of the control plane is gone, an
   rmSync(labLayout(lab.stateFolder).host('cp').disk)
   const { end } = await lab.run('up', '--yes')
   expect(end?.failure).toMatchObject({ code: 'etcd-data-lost', next: expect.stringContaining('--no-volumes') })
+  expect(existsSync(labLayout(lab.stateFolder).host('cp').disk), 'a new disk').toBe(false)
   await lab.extend({ protect: false })
   await lab.succeed('restore', file, '--no-volumes', '--yes')
   expect(await lab.on('nfs', 'cat /mnt/nfs-share/thesis.txt')).toContain('newer')

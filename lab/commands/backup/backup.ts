@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, stat, statfs } from 'node:fs/promises'
+import { mkdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { sharedTarget, withRetiredHosts } from '../../../engine/play/hosts.ts'
+import { hasVanished, sharedTarget, withRetiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { megabytes } from '../../../engine/report/text.ts'
@@ -13,6 +13,7 @@ import { quote } from '../../../engine/shell/quote.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
+import { leastLagSeconds } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
@@ -21,10 +22,21 @@ import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
+import { tryRead } from '../../steps/host-data.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { defaultFile, recordBackup } from './history.ts'
-import { addressOf, exportOf, measure, needSpace, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
-import { findRetiredFolders, packVolume, warnOfOtherVolumes } from './volumes.ts'
+import {
+  addressOf,
+  exportOf,
+  freeBytesAt,
+  measure,
+  needSpace,
+  playTasks,
+  sectionOf,
+  type Volume,
+  volumeFolders,
+} from './parts.ts'
+import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts'
 
 export interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
@@ -33,7 +45,7 @@ export interface BackupOptions {
   readonly key?: string | undefined
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean
-  /** For a backup before a change of the hosts: those that do not exist yet are left out. */
+  /** For a backup before a change of the hosts: also those that have vanished are left out. */
   readonly skipsAbsentHosts?: boolean
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string
@@ -70,16 +82,20 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
   const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
   needSpace('this machine', file, bytes, await freeBytesAt(file))
-  if (hasVolumes) await warnOfOtherVolumes(run, folders)
+  const omitted = hasVolumes ? await findOmittedVolumes(run, folders) : []
 
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
-    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes }
-    const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes) }
+    const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
+    const secondsBehind = await readLateClocks(run, hosts)
+    const inconsistent = new Set<string>()
+    const pack = (volume: Contents['volumes'][number]) => packVolume(run, volume, () => inconsistent.add(volume.path))
+    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind }
+    const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes, pack) }
     await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     await writeBackup(file, await readKey(keyFile), contents)
-    const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
-    await recordBackup(run, { file, time, hasVolumes, isEmpty, hosts, key: keyFile, bytes: (await stat(file)).size })
+    const flaws = { isEmpty, omitted, inconsistent: [...inconsistent] }
+    await recordBackup(run, { file, time, hasVolumes, ...flaws, hosts, key: keyFile, bytes: (await stat(file)).size })
   }
   const { occasion } = options
   const changes = [...sizes].map(([attribute, size]) => ({
@@ -156,7 +172,10 @@ async function findVolumes(
   all: readonly Volume[],
   { skipsAbsentHosts }: BackupOptions,
 ): Promise<Contents['volumes']> {
-  const folders = all.filter(({ host }) => !skipsAbsentHosts || run.found.get(host)?.is !== 'absent')
+  // A host that the inventory has just gained, perhaps by a rename, has no data yet.
+  const isSkipped = (host: string) =>
+    run.found.get(host)?.is === 'absent' && (skipsAbsentHosts || !hasVanished(run, host))
+  const folders = all.filter(({ host }) => !isSkipped(host))
   const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
   if (down) throw impossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
@@ -169,10 +188,14 @@ async function findVolumes(
 const impossible = (message: string, cause: string, next: string): AndamioError =>
   new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
 
-async function freeBytesAt(path: string): Promise<number> {
-  if (!existsSync(path)) return freeBytesAt(dirname(path))
-  const { bavail, bsize } = await statfs(path)
-  return bavail * bsize
+/** Clocks stand still while a laptop sleeps. A restore needs their lag to tell what is newer than this backup. */
+async function readLateClocks(run: Run, hosts: readonly string[]): Promise<Record<string, number>> {
+  const lags = hosts.map(async host => {
+    const asked = Math.floor(Date.now() / 1000)
+    const behind = asked - Number(await tryRead(run, host, 'date +%s'))
+    return behind >= leastLagSeconds ? [[host, behind + 1] as const] : []
+  })
+  return Object.fromEntries((await Promise.all(lags)).flat())
 }
 
 /** The lab's CA, certificates and tokens. Without SSH keys and the provider's records, which belong to the hosts. */
@@ -186,12 +209,17 @@ async function readState(run: Run): Promise<State> {
   return new Map(await Promise.all(files))
 }
 
-async function sectionsOf(run: Run, sources: Sources, volumes: Contents['volumes']): Promise<Contents['sections']> {
+async function sectionsOf(
+  run: Run,
+  sources: Sources,
+  volumes: Contents['volumes'],
+  pack: (volume: Contents['volumes'][number]) => AsyncIterable<Uint8Array>,
+): Promise<Contents['sections']> {
   const [controlPlane, member] = await Promise.all([
     run.hostWriter(sources.controlPlane),
     run.hostWriter(sources.member),
   ])
   const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
-  for (const volume of volumes) sections.set(sectionOf(volume), () => packVolume(run, volume))
+  for (const volume of volumes) sections.set(sectionOf(volume), () => pack(volume))
   return sections
 }

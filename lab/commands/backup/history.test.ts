@@ -109,3 +109,10 @@ it('says if the backup lacks a host whose data is at stake', async () => {
   const { summary } = await newestBackup({ stateFolder }, { hosts: ['cp', 'worker3'], now })
   expect(summary).toBe('just now, without worker3')
 })
+
+it('says which volumes the backup lacks, and which it copied while they changed, also after its restore', async () => {
+  const backup = { file: await record('flawed', 0), time: new Date(now).toISOString(), hasVolumes: true }
+  await recordBackup({ stateFolder }, { ...backup, omitted: ['/data of Pod shop/db'], inconsistent: ['/srv/volumes'] })
+  await recordBackup({ stateFolder }, backup)
+  expect((await newest()).summary).toBe('just now, without /data of Pod shop/db, perhaps inconsistent in /srv/volumes')
+})

@@ -8,7 +8,7 @@ import * as z from 'zod'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
-import { counted } from '../../../engine/report/text.ts'
+import { counted, shortened } from '../../../engine/report/text.ts'
 import { opensWith } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 
@@ -22,6 +22,9 @@ const entry = z.object({
   key: z.string().optional(),
   bytes: z.number().optional(),
   hosts: z.array(z.string()).optional(),
+  /** Volumes that it lacks, and folders that changed while they were copied. */
+  omitted: z.array(z.string()).optional(),
+  inconsistent: z.array(z.string()).optional(),
 })
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
@@ -108,9 +111,21 @@ export async function newestBackup(lab: Lab, { hosts = [], now = Date.now() }: Q
     if (obstacle) return { summary: `none that can be opened (one is from ${age(found)}, but ${obstacle})` }
     return { file: found.file, time: found.time, summary: `${age(found)}, contents not checked` }
   }
-  function describe({ file, time, key, hasVolumes, hosts: read }: Entry): NewestBackup {
-    const lacking = [...new Set(hosts)].filter(host => hasVolumes && read && !read.includes(host))
-    const summary = `${age({ time })}${lacking.length > 0 ? `, without ${lacking.join(', ')}` : ''}`
+  function describe({
+    file,
+    time,
+    key,
+    hasVolumes,
+    hosts: read,
+    omitted = [],
+    inconsistent = [],
+  }: Entry): NewestBackup {
+    const lacking = [...[...new Set(hosts)].filter(host => hasVolumes && read && !read.includes(host)), ...omitted]
+    const summary = [
+      age({ time }),
+      ...(lacking.length > 0 ? [`without ${shortened(lacking, 3).join(', ')}`] : []),
+      ...(inconsistent.length > 0 ? [`perhaps inconsistent in ${inconsistent.join(', ')}`] : []),
+    ].join(', ')
     return { summary, time, file, ...(key && key !== defaultKeyFile() && { key }) }
   }
   if (newest.hasVolumes) return describe(newest)

@@ -148,23 +148,32 @@ export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boole
 }
 
 /** What the restore destroys. Empty if the lab has no hosts. */
-export async function findLosses(run: Run, { backup, time, volumes, isEmpty }: Restore): Promise<readonly HostLoss[]> {
+export async function findLosses(run: Run, plan: Restore): Promise<readonly HostLoss[]> {
+  const { backup, time, volumes, snapshot, isEmpty } = plan
   if (!hasHosts(run)) return []
   // Of another cluster, the backup lacks the older data too.
   const isAnother = await hasAnotherCluster(run, backup)
   const since = isAnother ? new Date(0) : time
+  // The time of a snapshot is that of its host's clock.
+  const lagOf = (host: string): number => (isAnother || snapshot ? 0 : (backup.secondsBehind?.[host] ?? 0))
   const files = volumes.map(async (volume): Promise<readonly HostLoss[]> => {
     const { host, path } = volume
     const loss = { host, what: `the present content of ${path}`, consent: 'yes' } as const
     if (run.found.get(host)?.is === 'absent') return []
     if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
-    const { newerFiles, diskBytes } = await measure(run, volume, since)
+    const { newerFiles, diskBytes } = await measure(run, volume, since, lagOf(host))
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
     return diskBytes === undefined ? [] : [{ ...loss, detail }]
   })
   const origin = isAnother ? 'another cluster' : 'an empty etcd'
   const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
-  const objects = findObjectLosses(run, what, isEmpty ? new Date(0) : since, volumes.length === 0)
+  const lagOfApi = Math.max(...run.hostsIn(controlPlaneGroup).map(lagOf))
+  const objects = findObjectLosses(
+    run,
+    what,
+    new Date(isEmpty ? 0 : since.getTime() - 1000 * lagOfApi),
+    volumes.length === 0,
+  )
   return (await Promise.all([objects, ...files])).flat()
 }
 

@@ -3,6 +3,7 @@ import { AndamioError } from '../../../engine/errors.ts'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { shortened } from '../../../engine/report/text.ts'
+import type { HostShell } from '../../../engine/resource/host-shell.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
@@ -18,7 +19,7 @@ import {
 import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
-import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
+import { addressOf, exportOf, freeBytesAt, sectionOf, type Volume } from './parts.ts'
 
 /** The inventory no longer says what these hosts store, and theirs is the data that the next `up` deletes. */
 export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
@@ -37,7 +38,8 @@ export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
   return (await Promise.all(folders)).flat()
 }
 
-export async function warnOfOtherVolumes(run: Run, folders: readonly Volume[]): Promise<void> {
+/** The volumes outside these folders, of which it also warns. */
+export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): Promise<string[]> {
   const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
   const places = folders.flatMap(folder => [
     `${addressOf(run, folder)}:${folder.path}`,
@@ -47,22 +49,33 @@ export async function warnOfOtherVolumes(run: Run, folders: readonly Volume[]): 
     const others = await volumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
     const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
     if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
+    return [...others]
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     run.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
+    return []
   }
 }
 
 /** The volume's section. If pods write to it, that is a crash-consistent copy, or the run warns that it is not. */
-export async function* packVolume(run: Run, volume: Volume & { readonly diskBytes: number }): AsyncGenerator<Buffer> {
+export async function* packVolume(
+  run: Run,
+  volume: Volume & { readonly diskBytes: number },
+  onInconsistent: () => void,
+): AsyncGenerator<Buffer> {
   const { host, path, diskBytes } = volume
   const on = await run.hostWriter(host)
-  const warnOfChanges = (paths: readonly string[]): void => {
-    if (paths.length === 0) return
-    run.remind(`Changed on ${host} while being copied, and may be inconsistent: ${shortened(paths, 5).join(', ')}.`)
+  function warn(text: string): void {
+    onInconsistent()
+    run.remind(text)
+  }
+  function warnOfChanges(paths: readonly string[]): void {
+    if (paths.length > 0)
+      warn(`Changed on ${host} while being copied, and may be inconsistent: ${shortened(paths, 5).join(', ')}.`)
   }
   const writers = await findWriters(run, volume)
-  if (writers.length > 0 && (await hasRoomForCopy(on, diskBytes))) {
+  const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes) : undefined
+  if (writers.length > 0 && !full) {
     try {
       const { pauseSeconds, changed } = await copyVolume(on, path, writers)
       const text = `The pods that write to ${path} on ${host} were paused for ${pauseSeconds.toFixed(1)} s.`
@@ -71,18 +84,31 @@ export async function* packVolume(run: Run, volume: Volume & { readonly diskByte
       yield* packFolder(on, sh`cd ${folderOfCopy()}`, sectionOf(volume))
     } finally {
       // After a lost connection, the next backup removes it.
-      await removeCopy(on).catch(() => undefined)
+      await removeCopy(on, { trims: hasDisksHere(run) }).catch(() => undefined)
     }
     return
   }
-  if (writers.length > 0)
-    run.remind(
-      `${host} has no room for a copy of ${path}, so it was read while pods wrote to it, and a database in it may not ` +
+  if (full)
+    warn(
+      `${full} has no room for a copy of ${path}, so it was read while pods wrote to it, and a database in it may not ` +
         'start. Free some space there, or scale the database to 0, and back up again.',
     )
   const changed: string[] = []
   yield* packFolder(on, `${sh`cd ${path}`}\n${recallDelegations}`, sectionOf(volume), file => changed.push(path + file))
   warnOfChanges(changed)
+}
+
+/** These disks are sparse files in the state folder, so a host sees room that this machine may not have. */
+const hasDisksHere = ({ lab }: Run): boolean => lab.provider === 'local'
+
+/** What the hosts may write during a backup. */
+const spareBytes = 5e8
+
+/** Who has no room for a copy of this size. This machine holds it twice: on the host's disk, and in the backup. */
+async function findFullDisk(run: Run, on: HostShell, bytes: number): Promise<string | undefined> {
+  if (!(await hasRoomForCopy(on, bytes))) return on.host
+  const isFullHere = hasDisksHere(run) && (await freeBytesAt(run.stateFolder)) < 2 * bytes + spareBytes
+  return isFullHere ? 'This machine' : undefined
 }
 
 /** Any node may write to the NFS export. If one does not answer, its writes show as changes of the last pass. */
