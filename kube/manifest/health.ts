@@ -1,6 +1,8 @@
 // Whether a declared object works. Drift that its users do not notice, such as 2 replicas in place of 3, is no outage.
+import type { Failure } from '../../engine/report/events.ts'
 import type { Health, Outage } from '../../engine/resource/health.ts'
-import { present } from '../../engine/resource/resource.ts'
+import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { neverApplied } from '../../engine/resources/assertion.ts'
 import { cluster } from '../api/cluster.ts'
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../api/objects.ts'
@@ -29,6 +31,19 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
     return problem ? { part: showRef(ref), ...(within && { within }), ...problem } : undefined
   },
 })
+
+/** Stands for the objects of a file with a mistake, of which nothing is known. */
+export function unreadObjects({ place = 'A manifest', message }: Failure): Resource<boolean, undefined> {
+  const probe = onOperator(async () => present(true))
+  const outage: Outage = {
+    part: place,
+    state: `could not be checked: ${message}`,
+    isHarmless: true,
+    next: ['up', '--check'],
+  }
+  const health = { probe, findOutage: () => outage }
+  return { kind: 'manifest', id: place, probe, diff: () => [], apply: neverApplied, health }
+}
 
 export function findProblem(declared: AnyObject, live: AnyObject | undefined): Problem | undefined {
   const kind = kindOf(declared)

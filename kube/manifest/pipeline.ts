@@ -6,7 +6,7 @@
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog, Declared } from './catalog.ts'
-import { objectHealth } from './health.ts'
+import { objectHealth, unreadObjects } from './health.ts'
 import type { PruneOptions } from './leftovers.ts'
 import { manifest } from './manifest.ts'
 import { orderSteps } from './order.ts'
@@ -27,9 +27,11 @@ interface Options {
   readonly writes?: boolean | undefined
 }
 
-/** For `status`: the objects that could be read, whatever mistakes the others have. */
-export const declaredObjects = (catalog: Catalog): readonly AnyResource[] =>
-  catalog.objects.map(declared => resourceOf(declared, catalog))
+/** For `status`: the objects that could be read, and the mistakes of the others. */
+export const declaredObjects = (catalog: Catalog): readonly AnyResource[] => [
+  ...catalog.objects.map(declared => resourceOf(declared, catalog)),
+  ...catalog.mistakes.map(unreadObjects),
+]
 
 const resourceOf = (declared: Declared, catalog: Catalog, writes?: boolean): AnyResource => ({
   ...manifest(declared, catalog, writes),

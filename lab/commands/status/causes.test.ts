@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
+import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
 import { recordBackup } from '../backup/history.ts'
@@ -228,6 +229,16 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     lab => lab.edit('Service', 'web', { spec: { selector: { app: 'wbe' } } }),
     0,
     'Service default/web > kubectl -n default get pods --show-labels',
+  ],
+  [
+    'a selector of the manifests that was edited by hand',
+    lab => {
+      const managedFields = [{ manager: 'kubectl-edit', fieldsV1: { 'f:spec': { 'f:selector': {} } } }]
+      const labels = { [ownerLabel]: ownerOf(lab.run().lab.name, 'shop') }
+      lab.edit('Service', 'web', { metadata: { labels, managedFields }, spec: { selector: { app: 'wbe' } } })
+    },
+    70,
+    'Service default/web > up',
   ],
   [
     'a wrong selector of the DNS',

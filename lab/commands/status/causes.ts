@@ -2,7 +2,6 @@
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
-import { sh } from '../../../engine/shell/sh.ts'
 import { conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { podReadiness, podStanding, readiness } from '../../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../../kube/checks/spread.ts'
@@ -196,31 +195,6 @@ function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly 
       text: `etcd on ${name} takes no part in a quorum`,
       next: lab.hosts.some(host => host.name === name) ? tailLog(lab, name, 'etcd') : commandFor(lab, 'up'),
     }))
-}
-
-/** etcd allocates its log in files of this size. */
-const fullKibibytes = 64 * 1024
-const lowKibibytes = 2 * 1024 * 1024
-
-/** The file systems of the operating system, etcd, containers, local volumes and NFS exports. */
-const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
-
-export async function diskCauses(run: Run): Promise<readonly Cause[]> {
-  const causes = run.lab.hosts.map(async ({ name: host }) => {
-    const answer = await run
-      .reach()
-      .readOn(host, disksScript)
-      .catch(() => undefined)
-    const rows = answer?.is === 'present' ? [...answer.state.matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)] : []
-    return [...new Map(rows.map(row => [row[3], row])).values()].flatMap(([, free, percent, mount = '']): Cause[] => {
-      if (Number(percent) < 90 || Number(free) > lowKibibytes) return []
-      const part = `disk ${mount} on ${host}`
-      const text = `The ${part} is ${percent} % full: ${Math.floor(Number(free) / 1024)} MiB are free`
-      const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
-      return [{ part, text, next, ...(Number(free) >= fullKibibytes && { isWarning: true }) }]
-    })
-  })
-  return (await Promise.all(causes)).flat()
 }
 
 /** If the API does not respond and the hosts show no cause, asks each API server why it is not ready. */

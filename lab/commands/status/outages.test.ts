@@ -2,16 +2,23 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { connectLocal } from '../../../engine/connection/local.ts'
+import { evaluateRoles } from '../../../engine/play/ask-roles.ts'
 import { play } from '../../../engine/play/play.ts'
-import { type AnyRole, defineRole, inventoryView, resolveVars } from '../../../engine/play/role.ts'
+import { type AnyRole, defineRole } from '../../../engine/play/role.ts'
+import { defineStep } from '../../../engine/play/step.ts'
 import { labOf, runningHere, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Outage } from '../../../engine/resource/health.ts'
-import { flatResources, onOperator, present } from '../../../engine/resource/resource.ts'
+import { type AnyResource, onOperator, present } from '../../../engine/resource/resource.ts'
 import { operatorFile } from '../../../engine/resources/operator-file.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
-import * as roles from '../../inventory/roles.ts'
+import { Catalog } from '../../../kube/manifest/catalog.ts'
+import { declaredObjects } from '../../../kube/manifest/pipeline.ts'
+import { labPlays } from '../../../playbooks/lib/lab-plays.mjs'
+import { eventsOf } from '../../testing/events-of.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
+import { inProcess } from '../../testing/in-process.ts'
+import { ownInventory } from '../../testing/own-inventory.ts'
 import { findOutages } from './outages.ts'
 import { status } from './status.ts'
 
@@ -53,15 +60,47 @@ test('a role with a mistake is a warning, and hides no other role', async () => 
   ])
 })
 
-test('every unit of the storage host is an outage when it is stopped', () => {
-  const view = inventoryView(labOf(['nfs'], { cluster: [] }), 'nfs')
-  const stopped = present({ active: 'inactive' })
-  const parts = ([roles.nfsServer, roles.registry] as AnyRole[])
-    .flatMap(role => flatResources(role.resources(resolveVars(role, {}, view), view), role.name))
-    .flatMap(({ kind, health }) => (kind === 'systemd-unit' ? [health?.findOutage(stopped, 'nfs')?.part] : []))
-  expect(parts).toEqual(
-    ['rpcbind', 'nfs-server', 'nfs-mountd', 'docker-registry', 'docker-registry-pull'].map(unit => `${unit} on nfs`),
-  )
+/** Evaluates the roles of `up` for the shipped inventory as `status` does, without any host. */
+async function listResourcesOfStatus(file: string, env: Record<string, string>) {
+  const found: (readonly [string, AnyResource])[] = []
+  await inProcess('status', ['--inventory', file], env, (words, options) => [
+    defineStep({
+      title: 'List',
+      async perform(run) {
+        const steps = await labPlays(words, options)
+        await findOutages(run, () => steps).inCluster
+        for (const host of run.hostsIn('all')) {
+          const played = steps.flatMap(step => step.rolesOn?.(run, host) ?? [])
+          for (const { resource } of await evaluateRoles(run, host, played)) found.push([host, resource])
+        }
+      },
+    }),
+  ])
+  return found
+}
+
+test('every unit in the plan of the default lab is a fault when it is stopped', async () => {
+  const [{ file }, folder] = [await ownInventory(), writeFolder()]
+  const env = { XDG_STATE_HOME: folder, XDG_CONFIG_HOME: folder }
+  const { stdout } = await inProcess('up', ['--inventory', file, '--check', '--json'], env)
+  // kubeadm starts the kubelet, which causes.test.ts stops.
+  const planned = eventsOf(stdout)
+    .filter(event => event.type === 'resource.end')
+    .filter(({ changes }) => changes.some(({ attribute, after }) => attribute === 'running' && after === true))
+    .map(({ id, host }) => `${id} on ${host}`)
+  const noticed = (await listResourcesOfStatus(file, env)).flatMap(([host, { kind, id, health }]) => {
+    const outage = kind === 'systemd-unit' && health?.findOutage(present({ active: 'inactive' }), host)
+    return outage && !outage.isHarmless ? [`${id} on ${host}`] : []
+  })
+  expect(planned).toContain('nfs-server.service on nfs')
+  expect(planned.filter(unit => !noticed.includes(unit))).toEqual([])
+})
+
+test('a manifest that cannot be read is a warning', async () => {
+  const mistakes = [{ code: 'manifest-invalid', place: 'shop/web.yaml:3', message: 'Not valid YAML' }]
+  const catalog = new Catalog('lab', [{ name: 'shop', documents: [], mistakes }])
+  const role = defineRole({ name: 'shop', summary: '', vars: {}, resources: () => declaredObjects(catalog) })
+  expect(await causesOf(role)).toEqual(['warning: shop/web.yaml:3 could not be checked: Not valid YAML'])
 })
 
 const exitOf = (lab: FakeLab, stateFolder = writeFolder()) =>
@@ -80,13 +119,21 @@ test('a pod that is ending is no fault, until it is overdue', async () => {
   expect([await exitOf(lab), lab.text]).toEqual([70, expect.stringContaining('describe pod web-1')])
 })
 
-test('a claim that is being deleted is named while a backup can save its files', async () => {
+test('a claim that is being deleted is named while its files can be saved', async () => {
   const lab = new FakeLab()
   const metadata = { namespace: 'default', name: 'db', deletionTimestamp: new Date().toISOString() }
-  lab.objects.set('claim', { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata })
+  lab.objects.set('claim', {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata,
+    spec: { volumeName: 'pvc-1' },
+    status: { phase: 'Bound' },
+  })
   lab.edit('Pod', 'web-1', { spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } })
   expect(await exitOf(lab)).toBe(70)
-  expect(lab.text).toMatch(/default\/db is being deleted.*\nNEXT +Save them first: .*backup.*\n.*delete pod web-1\n/)
+  expect(lab.text).toMatch(
+    /default\/db is being deleted.*\nNEXT +First keep its files.* patch pv pvc-1 .*\n.*delete pod web-1\n/,
+  )
 })
 
 test('an unfinished restore is a fault, and an unfinished up a warning', async () => {

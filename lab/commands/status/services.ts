@@ -1,10 +1,12 @@
 // Services that cannot answer although every pod is ready.
 
 import { within } from '../../../engine/connection/failures.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podStanding } from '../../../kube/api/readiness.ts'
+import { belongsTo } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
 import { type Cause, kubectl } from './causes.ts'
@@ -26,7 +28,14 @@ export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' &
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
 
-/** Sends no further request for a healthy lab. Only the DNS Service makes a lab unhealthy. */
+/** Whether a Service of the lab's manifests has fields that were set by hand, which `up` sets back. */
+const isEditedByHand = (lab: string, service: Service): boolean =>
+  belongsTo(lab, service) &&
+  (service.metadata.managedFields ?? []).some(
+    ({ manager, fieldsV1 }) => manager.startsWith('kubectl') && fieldAt(fieldsV1, ['f:spec']) !== undefined,
+  )
+
+/** Sends no further request for a healthy lab. A Service that was written this way may wait for pods, so it only warns. */
 export async function serviceCauses(
   run: Pick<Run, 'lab' | 'session'>,
   reader: ClusterReader,
@@ -45,8 +54,10 @@ export async function serviceCauses(
       ? [selectorTrouble(service, workloads), 'get pods --show-labels']
       : [await portTrouble(run, service, podsOf(service, pods)), `edit service ${name}`]
     if (text === undefined) return []
+    const cause = { part, text: `${part} ${text}` }
+    if (isEditedByHand(run.lab.name, service)) return [{ ...cause, next: commandFor(run.lab, 'up') }]
     const next = kubectl(run.lab, `-n ${namespace} ${words}`)
-    return [{ part, text: `${part} ${text}`, next, ...(part !== showRef(dnsService) && { isWarning: true as const }) }]
+    return [{ ...cause, next, ...(part !== showRef(dnsService) && { isWarning: true as const }) }]
   })
   return (await Promise.all(causes)).flat()
 }

@@ -12,17 +12,10 @@ import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/k
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { newestBackup } from '../backup/history.ts'
 
-import {
-  apiServerCauses,
-  type Cause,
-  type ClusterObjects,
-  diskCauses,
-  hostCauses,
-  isEnding,
-  objectCauses,
-} from './causes.ts'
+import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, isEnding, objectCauses } from './causes.ts'
 
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
+import { diskCauses } from './disks.ts'
 import type { Outages } from './outages.ts'
 import { serviceCauses } from './services.ts'
 import { findDeletedClaims, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'

@@ -1,0 +1,45 @@
+// Disks that are full, or nearly so.
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { sh } from '../../../engine/shell/sh.ts'
+import { tryRead } from '../../steps/host-data.ts'
+import { freeBytesAt } from '../backup/parts.ts'
+import type { Cause } from './causes.ts'
+
+/** etcd allocates its log in files of this size. */
+const fullKibibytes = 64 * 1024
+const lowKibibytes = 2 * 1024 * 1024
+
+/** The file systems of the operating system, etcd, containers, local volumes and NFS exports. */
+const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
+
+export async function diskCauses(run: Run): Promise<readonly Cause[]> {
+  const causes = run.lab.hosts.map(({ name }) => findFullDisks(run, name))
+  return (await Promise.all([findFullMachine(run), ...causes])).flat()
+}
+
+const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 1024)} MiB are free`
+
+const warnUnlessFull = (kibibytes: number): Pick<Cause, 'isWarning'> =>
+  kibibytes < fullKibibytes ? {} : { isWarning: true }
+
+async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> {
+  const rows = [...((await tryRead(run, host, disksScript)) ?? '').matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)]
+  return [...new Map(rows.map(row => [row[3], row])).values()].flatMap(([, free, percent, mount = '']): Cause[] => {
+    if (Number(percent) < 90 || Number(free) > lowKibibytes) return []
+    const part = `disk ${mount} on ${host}`
+    const text = `The ${part} is ${percent} % full: ${describeFree(Number(free))}`
+    const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
+    return [{ part, text, next, ...warnUnlessFull(Number(free)) }]
+  })
+}
+
+/** The disks of local hosts are sparse files, so the hosts see room that this machine may not have. */
+async function findFullMachine({ lab, stateFolder }: Run): Promise<readonly Cause[]> {
+  if (lab.provider !== 'local') return []
+  const free = (await freeBytesAt(stateFolder)) / 1024
+  if (free > lowKibibytes / 2) return []
+  const text = `This machine's disk has the hosts' disks, and is nearly full: ${describeFree(free)}`
+  const next = sh`du -xh -d 3 "$(findmnt -no TARGET -T ${stateFolder})" | sort -h | tail`
+  return [{ part: 'the disk of this machine', text, next, ...warnUnlessFull(free) }]
+}
