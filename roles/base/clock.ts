@@ -45,6 +45,8 @@ export const setsClocksFact = defineFact<boolean>('sets clocks')
 
 /** No sleep puts a host ahead. Beyond a wrong time zone, it is this machine's clock that has been reset. */
 const mostSecondsAhead = 24 * 3600
+/** Longer than a summer's sleep, and shorter than a mistyped year. */
+const mostSecondsBehind = 200 * 24 * 3600
 
 /**
  * The host's clock must agree with this machine's: otherwise certificates made here would be "not yet valid" there. The
@@ -53,8 +55,9 @@ const mostSecondsAhead = 24 * 3600
  */
 export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false): Resource<string> {
   const probe = clockProbe(withinSeconds)
-  const canSet = (is: Present<string> | Absent): boolean =>
-    maySet && !(is.is === 'present' && is.state.endsWith('ahead') && Number.parseInt(is.state, 10) > mostSecondsAhead)
+  const isImplausible = (state: string): boolean =>
+    Number.parseInt(state, 10) > (state.endsWith('ahead') ? mostSecondsAhead : mostSecondsBehind)
+  const canSet = (is: Present<string> | Absent): boolean => maySet && !(is.is === 'present' && isImplausible(is.state))
   return {
     kind: 'assertion',
     id: `clock within ${withinSeconds} s of the operator's`,

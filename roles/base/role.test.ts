@@ -164,12 +164,13 @@ test('a wrong clock is refused, unless time synchronization is still inactive', 
   expect(clockAgrees(30, keeper).refuse?.(wrong, { change: ({ id }) => id === keeper.id })).toBeUndefined()
 })
 
-test('the clock of a host that andamio has created is set, unless that would go back more than a day', () => {
+test("the clock of a host that andamio has created is set, unless this machine's is the wrong one", () => {
   const refuse = (state: string) =>
     clockAgrees(30, keeper, true).refuse?.(present(state), { change: () => false })?.code
-  expect(['600000 s behind', '3600 s ahead', '600000 s ahead'].map(refuse)).toEqual([
+  expect(['600000 s behind', '3600 s ahead', '600000 s ahead', '31536000 s behind'].map(refuse)).toEqual([
     undefined,
     undefined,
+    'clock-differs',
     'clock-differs',
   ])
 })
