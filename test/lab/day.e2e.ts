@@ -151,19 +151,28 @@ step('pods resume if the backup is killed during their pause', async () => {
 
 type Fault = readonly [title: string, cause: () => Promise<unknown>]
 
-/** From the plan: each unit that runs, and each object. Without volumes, which Kubernetes keeps while they are bound. */
+/** From the plan: each unit that runs, and each object. Without volumes, whose deletion has no effect while they are bound. */
 async function listFaults(): Promise<readonly Fault[]> {
   const { events } = await lab.succeed('up', '--check')
+  const listActive = (host: string) => lab.on(host, 'systemctl list-units --state active --plain --no-legend --full')
+  const active = Object.fromEntries(await Promise.all(hosts.map(async host => [host, await listActive(host)])))
   return events.flatMap((event): readonly Fault[] => {
     if (event.type !== 'resource.end') return []
     const { host, kind, id } = event
-    if (kind === 'systemd-unit') return [[`stop ${id} on ${host}`, () => lab.on(host, `systemctl stop ${id}`)]]
+    if (kind === 'systemd-unit' && active[host].includes(`${id} `))
+      return [[`stop ${id} on ${host}`, () => lab.on(host, `systemctl stop ${id}`)]]
     const [, type = '', namespace, name] = /^(\w+) (?:(.+)\/)?(.+)$/.exec(id) ?? []
-    if (kind !== 'manifest' || type.startsWith('PersistentVolume')) return []
-    return [
-      [`delete ${id}`, () => lab.kubectl(`delete ${type} ${name} ${namespace ? `-n ${namespace}` : ''}`)] as const,
-    ]
+    if (kind !== 'manifest' || type === 'PersistentVolume') return []
+    const flags = `${namespace ? `-n ${namespace}` : ''} --wait=${type !== 'PersistentVolumeClaim'}`
+    return [[`delete ${id}`, () => lab.kubectl(`delete ${type} ${name} ${flags}`)] as const]
   })
+}
+
+async function expectPulls(): Promise<void> {
+  const image = await lab.kubectl(`get deployment ${onNode.name} -o jsonpath='{..containers[0].image}'`)
+  await lab.kubectl(`run pull --image ${image.trim()} --image-pull-policy Always --restart Never --command -- true`)
+  await lab.kubectl(`wait pod pull --for 'jsonpath={.status.phase}=Succeeded' --timeout 2m`)
+  await lab.kubectl('delete pod pull')
 }
 
 step(
@@ -180,14 +189,20 @@ step(
         if (status.exit === 0) {
           // Such as without a PodDisruptionBudget: that is only a warning, so the lab must work as it is.
           expect(causesIn(status), `warnings of status after: ${title}`).not.toEqual([])
-          await expectWorkingLab()
+          await Promise.all([expectWorkingLab(), expectPulls()])
           await lab.succeed('up')
         } else await followNext(lab, status)
-        await expectWorkingLab()
+        await Promise.all([expectWorkingLab(), expectPulls()])
       }
   },
   minutes(29),
 )
+
+step("a database's deleted claim gets its files back by the advice of status", async () => {
+  await lab.kubectl(`delete pvc ${onNode.name} --wait=false`)
+  await followNext(lab, await lab.run('status'))
+  await expectWorkingLab()
+})
 
 step('after the laptop has slept, status names the clocks and up sets them', async () => {
   const groups = await Promise.all(hosts.map(host => recordedProcess(labLayout(lab.stateFolder).host(host))))
@@ -197,7 +212,12 @@ step('after the laptop has slept, status names the clocks and up sets them', asy
   await sleep(45_000).finally(() => signal('SIGCONT'))
   await Promise.all(hosts.map(host => lab.on(host, 'date -s "-10 min"')))
   expect(causesIn(await lab.run('status')).map(({ part }) => part)).toContain('The clock of nfs')
+  const { file } = await backUp('late.tar.age')
+  await lab.kubectl('create configmap after-sleep')
   await lab.succeed('up')
+  const losses = warningsIn(await lab.run('restore', file, '--check')).join('\n')
+  await lab.kubectl('delete configmap after-sleep')
+  expect(losses, 'what is newer than a backup with late clocks').toContain('ConfigMap default/after-sleep')
   await expect.poll(async () => causesIn(await lab.run('status')), { timeout: minutes(3) }).toEqual([])
   await expectWorkingLab()
 })

@@ -8,6 +8,7 @@ import { runTool } from '../../../kube/images/tool.ts'
 import type { Cause } from '../../../lab/commands/status/causes.ts'
 import { findHost } from '../../../providers/local/host.ts'
 import type { TestLab } from '../lab.ts'
+import { say } from '../log.ts'
 import { type PlaybookResult, project } from '../run-playbook.ts'
 
 export async function addressOf(lab: TestLab, host: string): Promise<string> {
@@ -22,13 +23,15 @@ export const causesIn = ({ events }: PlaybookResult): readonly Cause[] =>
 export const warningsIn = ({ events }: PlaybookResult): readonly string[] =>
   events.flatMap(event => (event.type === 'notice' && event.level === 'warning' ? [event.text] : []))
 
-/** Runs the command that `status` advises for its first fault, as it is printed, until it exits 0: at most twice. */
+/** Runs the commands that `status` advises for its first fault, as they are printed, until it exits 0: at most twice. */
 export async function followNext(lab: TestLab, first: PlaybookResult): Promise<void> {
   let status = first
   for (let turn = 0; turn < 2 && status.exit !== 0; turn++) {
-    const { next = '' } = causesIn(status).find(({ isWarning }) => !isWarning) ?? {}
-    if (next.startsWith('npx ')) await runTool('sh', ['-c', next], { cwd: project, env: lab.env, timeoutSeconds: 900 })
-    else await lab.succeed('up')
+    const next = causesIn(status).find(({ isWarning }) => !isWarning)?.next ?? status.end?.failure?.next ?? ''
+    const commands = next.match(/npx .*/g) ?? expect.unreachable(`no command in the advice: ${next}`)
+    say(`following: ${next}`)
+    for (const command of commands)
+      await runTool('sh', ['-c', command], { cwd: project, env: lab.env, timeoutSeconds: 900 })
     status = await lab.run('status')
   }
   expect(status.exit, 'exit status of status, after its advice').toBe(0)
