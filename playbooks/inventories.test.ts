@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, vi } from 'vitest'
 import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
-import { useSharedFolder } from '../engine/testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 import { pristineAnswer } from '../providers/local/pristine.ts'
@@ -59,6 +59,14 @@ it.each(['mirror', 'upstream'])('manualCluster: true plans the hosts and no clus
   expect(exit, stderr).toBeOneOf([2, 3])
   expect(ends.filter(({ id }) => /crictl$|cri-tools|etcdutl|flannel.yaml/.test(id))).toHaveLength(5)
   expect(ends.filter(({ host, kind }) => host === 'cluster' || kind.startsWith('kubeadm'))).toEqual([])
+})
+
+it('manualCluster: true names the Service range for kubeadm if the hosts are in its default', async () => {
+  const shipped = readFileSync(new URL('../inventory/kubeadm.yaml', import.meta.url), 'utf8')
+  const folder = writeFolder({ 'lab.yaml': `${shipped}local: { subnet: 10.97.0.0/24 }\n` })
+  const { exit, stdout } = await inProcess('up', ['--check', '--inventory', join(folder, 'lab.yaml')], env)
+  expect(stdout).toMatch(/--service-cidr\s+10\.245\.0\.0\/16/)
+  expect(exit).toBeOneOf([2, 3])
 })
 
 it.each([

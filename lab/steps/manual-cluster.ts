@@ -19,6 +19,7 @@ import { mirror } from './mirror.ts'
 import { storeProtection } from './protect.ts'
 import { needNoRestore } from './restore-marker.ts'
 import { confirmRetirement } from './retire.ts'
+import { adviseServiceSubnet } from './service-subnet.ts'
 import { supply } from './supply.ts'
 import { needUpstream } from './upstream.ts'
 
@@ -32,6 +33,7 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   mirror(),
   hosts(),
   play('Prepare every host', { on: 'all', roles: [base] }),
+  adviseServiceSubnet(),
   supply(),
   ...ownRoles.plays('Apply your roles before the cluster', 'before-cluster'),
   play('Prepare the cluster nodes', {

@@ -3,6 +3,7 @@ import { isIPv4 } from 'node:net'
 import { AndamioError } from '../../engine/errors.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { defineStep, type Step } from '../../engine/play/step.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { type Cidr, overlaps } from '../../engine/state/subnet.ts'
@@ -42,6 +43,20 @@ export async function publishServiceSubnet(
   }
   run.setFact(serviceSubnetFact, subnet)
 }
+
+/** The range of a cluster that the user founds, who must then give it to kubeadm. Throws `network-overlap`. */
+export const adviseServiceSubnet = (): Step =>
+  defineStep({
+    title: 'Choose the Service range',
+    async perform(run: Run): Promise<void> {
+      const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? chooseServiceSubnet(listTaken(run))
+      const blocker = findOverlaps(run, subnet, false).find(({ isFatal }) => isFatal)
+      if (blocker) throw new AndamioError(blocker.failure)
+      if (subnet !== defaultServiceSubnet)
+        run.remind(`The nodes expect Services in ${subnet}, so kubeadm init needs --service-cidr ${subnet}.`)
+      run.setFact(serviceSubnetFact, subnet)
+    },
+  })
 
 /** The Services in a backup have their addresses. Throws `service-subnet-differs` or `network-overlap`. */
 export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'serviceSubnet'>): void {
