@@ -127,6 +127,13 @@ export class ProxyRefused extends Error {
 const proxyAdvice =
   'Check HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT, or add the server to NO_PROXY (docs/guides/network.md).'
 
+const isUntrusted = (error: unknown): boolean =>
+  /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test((error as NodeJS.ErrnoException).code ?? '')
+
+/** Whether the request fails until the user changes a setting. */
+export const needsSetting = (error: unknown): boolean =>
+  isUntrusted(error) || (error instanceof ProxyRefused && error.status < 500)
+
 /** Cause of a failed request, and what to do about it. */
 export function explainRequestError(error: unknown): { readonly cause: string; readonly next: string } {
   const { message, cause, code = '' } = error as NodeJS.ErrnoException
@@ -135,7 +142,7 @@ export function explainRequestError(error: unknown): { readonly cause: string; r
   if (error instanceof ProxyRefused) return { cause: text, next: proxyAdvice }
   return {
     cause: text,
-    next: /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)
+    next: isUntrusted(error)
       ? 'If a proxy inspects TLS, set NODE_EXTRA_CA_CERTS to the file with its CA certificate.'
       : 'Check the connection: the network may need a login in a browser, or HTTPS_PROXY (docs/guides/network.md).',
   }

@@ -1,6 +1,6 @@
 import { availableParallelism, homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { usageError } from '../../engine/errors.ts'
+import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts, MirrorArchive } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
@@ -190,7 +190,16 @@ function builtMirror(
   archive: MirrorArchive | undefined,
 ): Resource<readonly string[], undefined> {
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
-  const isNeeded = async () => (await findArchiveToImport(run)) !== undefined
+  let isOutOfReach = false
+  const isNeeded = async () => !isOutOfReach && (await findArchiveToImport(run)) !== undefined
+  /** A complete mirror builds the images by itself, also offline. */
+  async function goOnWithout(error: unknown): Promise<void> {
+    const isUnreadable = error instanceof AndamioError && error.failure.code === 'mirror-archive-unreadable'
+    if (!isUnreadable || (await stepsToBuild(cacheFolder(), steps)).length > 0) throw error
+    isOutOfReach = true
+    const text = `${error.message}: ${error.failure.cause}. The images are built here instead.`
+    run.emit({ type: 'notice', level: 'warning', text })
+  }
   return {
     kind: 'mirror',
     id: 'kernel, packages and images',
@@ -201,7 +210,8 @@ function builtMirror(
     diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: 'built' })),
     async apply() {
       if (archive) {
-        await importPublished(archive, { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }, options)
+        const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
+        await importPublished(archive, destination, options).catch(goOnWithout)
         await announceBuild(run, steps)
       }
       await buildMirror(options, steps)

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { httpStream } from '../../engine/connection/http-get.ts'
+import { explainRequestError, needsSetting } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { megabytes } from '../../engine/report/text.ts'
 import type { BuildOptions } from '../build-step.ts'
@@ -51,6 +52,7 @@ export async function downloadArchive(
         if (error instanceof AndamioError) throw error
         const { code = '', message } = error as NodeJS.ErrnoException
         if (['ENOSPC', 'EDQUOT'].includes(code)) throw diskFull(file, message)
+        if (needsSetting(error)) throw unreadable(url, message, explainRequestError(error).next)
         const size = await sizeOf(file)
         failures = size > most ? 0 : failures + 1
         most = Math.max(most, size)

@@ -167,3 +167,19 @@ test('only warns if no part fits', async () => {
   await take(sending(), [])
   expect(warnings).toEqual([expect.stringContaining('nothing was imported')])
 })
+
+test('an archive that was not seen yet may have the images that are missing', async () => {
+  const mayHave = (images: { name: string; tag: string }[]) =>
+    mayProvide({ archive: '', sha256 }, { steps: [], images }, at('student'))
+  expect([await mayHave([]), await mayHave([{ name: 'volumes', tag: '1' }])]).toEqual([false, true])
+})
+
+test("a proxy's refusal of the login is named at once", async () => {
+  let requests = 0
+  vi.stubEnv('http_proxy', await serve((_, response) => void response.writeHead(407, { 'x-count': ++requests }).end()))
+  vi.stubEnv('no_proxy', 'none.test')
+  await expect(take('http://archive.test/class.tar')).rejects.toMatchObject({
+    failure: { cause: expect.stringContaining('HTTP 407'), next: expect.stringContaining('HTTPS_PROXY') },
+  })
+  expect(requests).toBe(1)
+})

@@ -35,8 +35,7 @@ const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
 /** False if an earlier import has shown that the archive has none of it, so that it is not downloaded again. */
 export async function mayProvide(published: MirrorArchive, missing: Missing, cacheFolder: string): Promise<boolean> {
   const contents = readJson<Contents>(contentsFile(cacheFolder, published))
-  // A complete mirror builds an image sooner than it downloads an archive that may lack it, and also offline.
-  if (!contents) return missing.steps.length > 0
+  if (!contents) return missing.steps.length + missing.images.length > 0
   for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
   return missing.images.some(({ name, tag }) => contents.images.some(one => one.name === name && one.tag === tag))
 }

@@ -83,7 +83,7 @@ step(
     await run(0, teacher, 'down', '--yes')
     const imported = await run(0, student, 'up')
     say(`  ${Math.round(imported.seconds)} s against ${Math.round(built.seconds)} s`)
-    figure('first up with an archive / up from a built mirror', imported.seconds / built.seconds, { atMost: 1.5 }, '')
+    figure('first up with an archive', imported.seconds / built.seconds, { atMost: 1.3 }, 'times that')
   },
   firstUp,
 )
