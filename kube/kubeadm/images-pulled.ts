@@ -56,7 +56,8 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
   }
 }
 
-const pullLimitSeconds = 1800
+/** Longer than all attempts of `pullScript`. */
+const pullLimitSeconds = 3300
 
 /** containerd's words for a registry that has answered, and will answer the same again. */
 const refusal = ': not found|40[13] (Unauthorized|Forbidden)|429 Too Many|pull access denied'
