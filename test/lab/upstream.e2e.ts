@@ -1,10 +1,12 @@
 /**
  * The small lab with `source: upstream`, in a campus network. Stand-ins with their own keys and CA run under upstream's
- * names, and this machine and the hosts reach them only through a proxy with a password. Needs root.
+ * names, and this machine and the hosts reach them only through a proxy with a password. The key of Kubernetes has expired.
+ * Needs root. Arguments: `--release trixie`; `--poor-line` for 400 ms a round trip and one request in ten failing.
  */
 import assert from 'node:assert'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Json } from '../../engine/report/events.ts'
@@ -27,8 +29,11 @@ import { step } from '../support/step.ts'
 
 suiteNeeds('tinyproxy')
 
+const { release, 'poor-line': hasPoorLine } = parseArgs({
+  options: { release: { type: 'string', default: 'bookworm' }, 'poor-line': { type: 'boolean', default: false } },
+}).values
 const hosts = { ...smallHosts, nfs: { groups: ['storage', 'registry', 'builder'], memory: '1536M', cpus: 1 } }
-const lab = useNewLab({ name: 'upstream', inventory: { hosts, source: 'upstream' } })
+const lab = useNewLab({ name: 'upstream', inventory: { hosts, source: 'upstream', local: { release } } })
 let campus: Campus
 
 /** One image downloads a file while it is built, and the kubelet needs a login for the other. */
@@ -64,6 +69,9 @@ beforeAll(async () => {
     folder: join(lab.folder, 'campus'),
     addresses: [addressIn(subnet, switchNumber), addressIn(subnet, switchNumber + 1)],
     cacheFolder: cacheFolder(),
+    release,
+    hasExpiredKey: true,
+    hasPoorLine,
   })
   for (const [name, text] of Object.entries(app)) await put(join(lab.folder, 'web', name), text)
   await lab.extend({ apps: { web: './web' }, vars: { upstream: campus.variables } })
@@ -113,6 +121,8 @@ let first: PlaybookResult
 step('up and verify pass', async () => {
   first = await run('up --yes --diff', 0)
   figure('up from a second upstream', first.seconds / 60, { atMost: 15 }, 'min')
+  const failed = (await campus.requests()).filter(line => line.includes(' 503 ')).length
+  figure('requests that failed', failed, hasPoorLine ? { atLeast: 10 } : { atMost: 0 }, '')
   await run('verify', 0)
 })
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
-import { sh } from '../../../engine/shell/sh.ts'
+import { raw, sh } from '../../../engine/shell/sh.ts'
 import { versions } from '../../../kube/versions.ts'
 import { aptPaths } from '../../../mirror/apt.ts'
 import { mirrorArtifacts } from '../../../mirror/artifacts.ts'
@@ -43,6 +43,12 @@ export interface Place {
   readonly addresses: readonly [string, string]
   /** Images of Docker Hub, besides those that the default lab is built on. */
   readonly bases?: readonly StandIn[]
+  /** Of the hosts. Default: bookworm. */
+  readonly release?: string
+  /** The key of Kubernetes has expired, and only the folder of a later minor has its extension. */
+  readonly hasExpiredKey?: boolean
+  /** See poor-line.ts. */
+  readonly hasPoorLine?: boolean
 }
 
 /** The newest version of Kubernetes that it has. */
@@ -59,6 +65,9 @@ export async function startSecondUpstream({
   cacheFolder,
   addresses,
   bases,
+  release = 'bookworm',
+  hasExpiredKey = false,
+  hasPoorLine = false,
 }: Place): Promise<SecondUpstream> {
   const [address, registryAddress] = addresses
   const { namespace } = labNames(lab)
@@ -73,9 +82,9 @@ export async function startSecondUpstream({
   for (const vendor of ['kubernetes', 'docker'] as const)
     for (const one of published[vendor]) await publishAs(join(folder, aptPaths[vendor], pool[vendor]), one)
   await updateLists(join(folder, aptPaths.kubernetes), pool.kubernetes, '.', '.')
-  await updateLists(join(folder, aptPaths.docker), pool.docker, 'dists/bookworm', 'stable/binary-amd64')
-  const kubernetes = await signWithNewKey(folder, aptPaths.kubernetes, '.', 'Release.key')
-  const docker = await signWithNewKey(folder, aptPaths.docker, 'dists/bookworm', 'gpg')
+  await updateLists(join(folder, aptPaths.docker), pool.docker, `dists/${release}`, 'stable/binary-amd64')
+  const kubernetes = await signWithNewKey(folder, aptPaths.kubernetes, '.', 'Release.key', hasExpiredKey)
+  const docker = await signWithNewKey(folder, aptPaths.docker, `dists/${release}`, 'gpg')
   const images = join(folder, 'images')
   await retag(artifacts.registryRoot, images, versions.kubernetes.version, newestKubernetes)
   await addBaseImages(images, cacheFolder, bases)
@@ -94,21 +103,32 @@ export async function startSecondUpstream({
     servers.push(server)
     return server
   }
+  const runScript = (name: string, ...args: readonly string[]) => [
+    ...[process.execPath, '--import', 'tsx', fileURLToPath(new URL(`./${name}.ts`, import.meta.url))],
+    ...[folder, ...args],
+  ]
+  const portOffset = hasPoorLine ? 10_000 : 0
+  async function startLine(place: string): Promise<void> {
+    if (!hasPoorLine) return
+    start('poor-line', runScript('poor-line', String(portOffset), place), `${place} `)
+    await until(() => lines.includes(`${place} listening`), `the line to ${place}`, servers)
+  }
   async function startRegistry(port: number, htpasswd?: string): Promise<void> {
     const name = htpasswd ? 'private' : 'public'
     const settings = join(folder, `${name}.json`)
     const tls = { certificate: join(folder, 'server.crt'), key: join(folder, 'server.key') }
     const storage = { filesystem: { rootdirectory: images }, maintenance: { readonly: { enabled: true } } }
-    const http = { addr: `${registryAddress}:${port}`, secret: 'read-only', tls }
+    const http = { addr: `${registryAddress}:${port + portOffset}`, secret: 'read-only', tls }
     const auth = htpasswd && { htpasswd: { realm: name, path: htpasswd } }
     await writeFile(settings, JSON.stringify({ version: '0.1', log: { level: 'info' }, storage, http, auth }))
     start(name, [artifacts.registryProgram, 'serve', settings], `${name} `)
     const status = htpasswd ? 401 : 200
     await until(async () => (await httpStatus(`https://${http.addr}/v2/`)) === status, `the ${name} registry`, servers)
+    await startLine(`${registryAddress}:${port}`)
   }
   const beyond = /^nameserver (\S+)$/m.exec(await hostResolver())?.[1] ?? ''
-  const program = fileURLToPath(new URL('./server.ts', import.meta.url))
-  start('packages', [process.execPath, '--import', 'tsx', program, folder, address, registryAddress, beyond])
+  start('packages', runScript('server', address, String(443 + portOffset), registryAddress, beyond))
+  await startLine(`${address}:443`)
   await startRegistry(443)
   await until(() => lines.includes('ready'), 'the package server', servers)
 
@@ -150,21 +170,40 @@ sed -i '/^SHA256:/,$d' Release
   await runHere(`listing the packages of ${root}`, script, { timeoutSeconds: 120 })
 }
 
-/** Signs a repository with a new key, which replaces upstream's key file. Returns its fingerprint. */
-async function signWithNewKey(root: string, repository: string, release: string, keyName: string): Promise<string> {
+/**
+ * Signs a repository with a new key, which replaces upstream's key file. Returns its fingerprint. A key that `hasExpired`
+ * signed while it was valid. Its extension replaces the self-signature, as `keyextend` of openSUSE/obs-sign does.
+ */
+async function signWithNewKey(
+  root: string,
+  repository: string,
+  release: string,
+  keyName: string,
+  hasExpired = false,
+): Promise<string> {
   const folder = join(root, repository)
+  const later = folder.replace(/(?<=\/v1\.)\d+/, minor => String(Number(minor) + 2))
+  const [made, signed] = hasExpired ? [375, 20] : [0, 0]
+  const extend = sh`
+days=15; gpg --quick-set-expire "$fingerprint" 2y 2>/dev/null
+mkdir -p ${later}; gpg --armor --export-options export-minimal --output ${join(later, keyName)} --export`
   const script = sh`
 export GNUPGHOME=$(mktemp -d)
 trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
-gpg() { command gpg --batch --yes --quiet --no-tty --pinentry-mode loopback --passphrase '' "$@"; }
-gpg --quick-generate-key ${`second upstream, ${repository}`} ed25519 sign 1y 2>/dev/null
+gpg() {
+  command gpg --batch --yes --quiet --no-tty --pinentry-mode loopback --passphrase '' \
+    --faked-system-time $(($(date +%s) - days * 86400)) "$@"
+}
+days=${made}; gpg --quick-generate-key ${`second upstream, ${repository}`} ed25519 sign 1y 2>/dev/null
+fingerprint=$(gpg --list-keys --with-colons | sed -n 's/^fpr:*\([0-9A-F]*\):$/\1/p')
 cd ${join(folder, release)}
-rm -f InRelease Release.gpg
+rm -f InRelease Release.gpg ${join(folder, keyName)}
+days=${signed}
 gpg --output InRelease --clearsign Release
 gpg --armor --output Release.gpg --detach-sign Release
-rm -f ${join(folder, keyName)}
 gpg --armor --output ${join(folder, keyName)} --export
-gpg --list-keys --with-colons | sed -n 's/^fpr:*\([0-9A-F]*\):$/\1/p'`
+${raw(hasExpired ? extend : '')}
+echo "$fingerprint"`
   const fingerprint = (await runHere(`signing ${repository} with a new key`, script, { timeoutSeconds: 60 })).trim()
   if (!/^[0-9A-F]{40}$/.test(fingerprint)) throw new Error(`no fingerprint of ${repository}: ${fingerprint}`)
   return fingerprint

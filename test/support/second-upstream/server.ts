@@ -1,7 +1,9 @@
 /**
- * Package servers under upstream's names, and the DNS for them and the registry, in the lab's namespace.   node
- * --import tsx server.ts FOLDER ADDRESS REGISTRY_ADDRESS BEYOND FOLDER has a folder for each package host, server.crt
- * and server.key. Prints each request as a line `HOST PATH`.
+ * Package servers under upstream's names, and the DNS for them and the registry, in the lab's namespace.
+ *
+ *   node --import tsx server.ts FOLDER ADDRESS PORT REGISTRY_ADDRESS BEYOND
+ *
+ * FOLDER has a folder for each package host, server.crt and server.key. Prints each request as a line `HOST PATH`.
  */
 import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
@@ -12,7 +14,7 @@ import { machineArchives } from '../../../engine/provider/apt-sources.ts'
 import { serveDns } from './dns.ts'
 import { forwardedHosts, packageHosts, registryHosts } from './names.ts'
 
-const [folder = '', address = '', registryAddress = '', beyond = ''] = process.argv.slice(2)
+const [folder = '', address = '', port = '', registryAddress = '', beyond = ''] = process.argv.slice(2)
 const [cert, key] = await Promise.all(['server.crt', 'server.key'].map(name => readFile(join(folder, name))))
 
 const server = createServer({ cert, key }, async (request, answer) => {
@@ -34,5 +36,5 @@ await serveDns(
   ]),
   { server: beyond, names: [...forwardedHosts, ...(await machineArchives()).map(({ uri }) => new URL(uri).hostname)] },
 )
-await bindPort(server, 443, address)
+await bindPort(server, Number(port), address)
 process.stdout.write('ready\n')
