@@ -4,7 +4,6 @@
  * if necessary; then about 25 minutes.
  *
  *   npm run bench:lab [-- COMMIT]      default f7dc5fe; `-- none`: only this checkout
- *   npm run bench:lab -- first         instead, the first `up` with empty caches of this program and of Go: 25 minutes
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -17,7 +16,7 @@ import { checkOut, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project } from '../test/support/run-playbook.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, type FirstUp, keep, type LabFigures, median } from './results.ts'
+import { commitNow, keep, type LabFigures, median } from './results.ts'
 
 const [commit = 'f7dc5fe'] = process.argv.slice(2)
 /** Pods that were just started are busier than they will be. */
@@ -76,43 +75,11 @@ async function measure(release: string, name: string, scratch: string): Promise<
   }
 }
 
-/** Seconds of the first `up`, and of what the mirror took longest for. */
-async function measureFirst(scratch: string): Promise<FirstUp> {
-  const lab = nameOfThisRun('bench')
-  const inventory = join(scratch, `${lab}.yaml`)
-  await writeFile(
-    inventory,
-    stringify({ ...parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8')), lab }),
-  )
-  const folder = (name: string) => join(scratch, name)
-  const env = {
-    XDG_STATE_HOME: folder('state'),
-    XDG_CONFIG_HOME: folder('config'),
-    XDG_CACHE_HOME: folder('cache'),
-    GOCACHE: folder('go-build'),
-    GOMODCACHE: folder('go-modules'),
-  }
-  try {
-    const up = await runPlaybookOf(project, 'up', ['--inventory', inventory, '--yes'], env)
-    if (up.exit !== 0) throw new Error(`up ended with ${up.exit}: ${up.stderr}`)
-    const parts = up.events.flatMap(event =>
-      event.type === 'progress' && event.ended === 'ok' && event.task !== 'mirror'
-        ? [{ what: event.task, seconds: event.seconds }]
-        : [],
-    )
-    const longest = parts.sort((a, b) => b.seconds - a.seconds).slice(0, 4)
-    return { release: commitNow(), seconds: up.seconds, parts: longest }
-  } finally {
-    await runPlaybookOf(project, 'down', ['--inventory', inventory, '--yes'], env)
-  }
-}
-
 const say = (text: string): void => void process.stdout.write(`${text}\n`)
 
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
 try {
-  if (commit === 'first') say(`kept in ${await keep({ first: await measureFirst(scratch) })}`)
-  else await measureReleases()
+  await measureReleases()
   await writePerformancePage()
 } finally {
   await rm(scratch, { recursive: true, force: true })

@@ -63,12 +63,17 @@ export interface LabFigures {
   readonly memory: number
 }
 
-/** The first `up` of the default lab on a machine without any cache: `bench:lab -- first`. */
+/** The first `up` of the default lab on a machine without any cache: `bench:first-up`. */
 export interface FirstUp {
   readonly release: string
+  /** Of all of `up`; of the mirror alone for an earlier release. */
   readonly seconds: number
-  /** The longest parts of the mirror, two of which are built at once. */
+  /** User and system time until the mirror is built. */
+  readonly mirrorCpuSeconds?: number
+  /** The parts of the mirror, two of which are built at once. */
   readonly parts: readonly { readonly what: string; readonly seconds: number }[]
+  /** After the first fifth of the build, as each whole percent was reached. */
+  readonly timeLeft?: readonly { readonly percent: number; readonly shown: number; readonly minutes: number }[]
 }
 
 export interface Results {
@@ -86,6 +91,7 @@ export interface Results {
   readonly scale?: Scale
   readonly labs?: readonly LabFigures[]
   readonly first?: FirstUp
+  readonly firstOfRelease?: FirstUp
 }
 
 /** With fewer rounds, one disturbed run moves the median. */
@@ -126,6 +132,7 @@ export async function keep(part: {
   readonly scale?: Scale
   readonly labs?: readonly LabFigures[]
   readonly first?: FirstUp
+  readonly firstOfRelease?: FirstUp
 }): Promise<string> {
   const date = new Date().toISOString().slice(0, 10)
   const path = join(resultsFolder, `${date}.json`)
@@ -136,6 +143,7 @@ export async function keep(part: {
   const scale = part.scale ?? before?.scale
   const labs = part.labs ?? before?.labs
   const first = part.first ?? before?.first
+  const firstOfRelease = part.firstOfRelease ?? before?.firstOfRelease
   const results: Results = {
     date,
     machine: machine(),
@@ -150,6 +158,7 @@ export async function keep(part: {
     ...(scale ? { scale } : {}),
     ...(labs ? { labs } : {}),
     ...(first ? { first } : {}),
+    ...(firstOfRelease ? { firstOfRelease } : {}),
   }
   await mkdir(resultsFolder, { recursive: true })
   await writeFile(path, `${JSON.stringify(results, null, 2)}\n`)
