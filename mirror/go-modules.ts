@@ -1,7 +1,6 @@
-import { readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { goEnvironment } from '../kube/images/go-program.ts'
+import { basename } from 'node:path'
 import { versions } from '../kube/versions.ts'
+import { goStep } from './go-step.ts'
 import type { MirrorStep } from './step.ts'
 
 /** The default version is in the folder without a suffix. */
@@ -21,6 +20,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
     name: folderFor('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
     coldSeconds: 460,
+    set,
     programs: [
       'kubelet',
       'kubeadm',
@@ -29,7 +29,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
       'kube-controller-manager',
       'kube-scheduler',
       'kube-proxy',
-    ].map(name => ({ name, package: `k8s.io/kubernetes/cmd/${name}`, set })),
+    ].map(name => ({ name, package: `k8s.io/kubernetes/cmd/${name}` })),
   })
 }
 
@@ -37,7 +37,8 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('etcd', version),
     summary: `etcd ${version} from its Go modules`,
-    coldSeconds: 36,
+    // In the module graph of Kubernetes, etcd finds gRPC and its own client compiled.
+    ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 13 } : { coldSeconds: 36 }),
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },
       { name: 'etcdctl', package: 'go.etcd.io/etcd/etcdctl/v3' },
@@ -67,12 +68,10 @@ export const containerdPrograms = goStep({
   programs: ['containerd', 'containerd-shim-runc-v2', 'ctr'].map(name => ({
     name,
     package: `${containerd}/cmd/${name}`,
-    // The same revision string as in Docker's build.
-    set: [
-      `${containerd}/version.Package=containerd.io`,
-      `${containerd}/version.Version=v${versions.containerd.version}`,
-    ],
   })),
+  // The same revision string as in Docker's build.
+  set: [`${containerd}/version.Package=containerd.io`, `${containerd}/version.Version=v${versions.containerd.version}`],
+  omit: ['no_devmapper', 'no_zfs', 'no_tracing', 'nri_no_wasm'],
 })
 
 export const runcProgram = goStep({
@@ -94,11 +93,8 @@ export const cniPluginPrograms = goStep({
     ...['main/bridge', 'main/loopback', 'main/ptp', 'main/host-device', 'main/ipvlan', 'main/macvlan'],
     ...['ipam/host-local', 'ipam/dhcp', 'ipam/static'],
     ...['meta/bandwidth', 'meta/firewall', 'meta/portmap', 'meta/sbr', 'meta/tuning', 'meta/vrf'],
-  ].map(path => ({
-    name: path.replace(/.*\//, ''),
-    package: `${plugins}/${path}`,
-    set: [`github.com/containernetworking/plugins/pkg/utils/buildversion.BuildVersion=v${versions.cniPlugins.version}`],
-  })),
+  ].map(path => ({ name: basename(path), package: `${plugins}/${path}` })),
+  set: [`github.com/containernetworking/plugins/pkg/utils/buildversion.BuildVersion=v${versions.cniPlugins.version}`],
 })
 
 export const flannelCniProgram = goStep({
@@ -112,13 +108,8 @@ export const flannelProgram = goStep({
   name: 'flannel',
   summary: `Flannel ${versions.flannel.version} from its Go module`,
   coldSeconds: 19,
-  programs: [
-    {
-      name: 'flanneld',
-      package: 'github.com/flannel-io/flannel',
-      set: [`github.com/flannel-io/flannel/pkg/version.Version=v${versions.flannel.version}`],
-    },
-  ],
+  programs: [{ name: 'flanneld', package: 'github.com/flannel-io/flannel' }],
+  set: [`github.com/flannel-io/flannel/pkg/version.Version=v${versions.flannel.version}`],
   // Its udp backend is written in C.
   cgo: { tags: ['netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev'] },
 })
@@ -130,90 +121,6 @@ export const crictlProgram = goStep({
   name: 'cri-tools',
   summary: `crictl ${criToolsVersion} from its Go module`,
   coldSeconds: 30,
-  programs: [
-    {
-      name: 'crictl',
-      package: 'sigs.k8s.io/cri-tools/cmd/crictl',
-      set: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
-    },
-  ],
+  programs: [{ name: 'crictl', package: 'sigs.k8s.io/cri-tools/cmd/crictl' }],
+  set: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
 })
-
-export interface GoProgram {
-  /** File name of the result. */
-  readonly name: string
-  /** Its main package; `.` for our own main in the module's folder. */
-  readonly package: string
-  /** Passed to the linker's -X, as `package.variable=value`. */
-  readonly set?: readonly string[]
-}
-
-export interface GoModule {
-  /** Folder below mirror/go whose go.mod and go.sum pin the module and its dependencies. */
-  readonly name: string
-  /** The folder beside it with our own main, if several versions share one. Run `go mod tidy -modfile` there. */
-  readonly sources?: string
-  readonly summary: string
-  readonly programs: readonly GoProgram[]
-  /** For programs that use C: linked statically, so that they run on any host and in an empty image. */
-  readonly cgo?: { readonly tags: readonly string[]; readonly debianPackages: readonly string[] }
-  /** Half of its CPU seconds. The other modules find many of their packages compiled for Kubernetes. */
-  readonly coldSeconds: number
-}
-
-/**
- * Programs of one Go module, built from the module proxy's copy. go.sum pins all downloads (`-mod=readonly` keeps it
- * and go.mod unchanged), and no other toolchain is downloaded.
- */
-function goStep(module: GoModule): MirrorStep {
-  const { name, sources = name } = module
-  const pathOf = (folder: string): string => new URL(`./go/${folder}/`, import.meta.url).pathname
-  const flags = (program?: GoProgram) => [
-    ...['-mod=readonly', '-trimpath', '-buildvcs=false', '-v'],
-    ...(sources === name ? [] : [`-modfile=../${name}/go.mod`]),
-    ...(module.cgo ? ['-tags', module.cgo.tags.join(' ')] : []),
-    '-ldflags',
-    ['-s -w', ...(module.cgo ? ['-extldflags=-static'] : []), ...(program?.set ?? []).map(set => `-X ${set}`)].join(
-      ' ',
-    ),
-  ]
-  return {
-    name: `go-${module.name.replaceAll('.', '-')}`,
-    summary: module.summary,
-    needs: [],
-    debianPackages: module.cgo?.debianPackages ?? [],
-    usesGo: true,
-    coldSeconds: module.coldSeconds,
-    inputs: async () => {
-      const files = (await readdir(pathOf(sources))).sort()
-      const read = (file: string) => readFile(join(pathOf(/^go\.(mod|sum)$/.test(file) ? name : sources), file), 'utf8')
-      const texts = await Promise.all(files.map(read))
-      return ['revision 1', ...files, ...texts, ...module.programs.flatMap(p => [p.name, p.package, ...flags(p)])]
-    },
-    build: async work => {
-      const env = { ...goEnvironment, GOTOOLCHAIN: 'local', CGO_ENABLED: module.cgo ? '1' : '0' }
-      const go = (args: readonly string[], onLine: (line: string) => void) =>
-        // Linking a large program prints nothing.
-        work.run('go', args, { cwd: pathOf(sources), env, silenceSeconds: 3600, onLine })
-      const list = ['list', ...flags(), '-deps', '-f', '{{.ImportPath}} {{.Stale}}']
-      const listing = await go([...list, ...module.programs.map(program => program.package)], line => {
-        if (line.startsWith('go: downloading')) work.progress(line.slice('go: '.length))
-      })
-      const packages = listing.trim().split('\n')
-      const stale = new Set(packages.flatMap(line => /^(\S+) true$/.exec(line)?.[1] ?? []))
-      for (const [index, program] of module.programs.entries()) {
-        const report = () =>
-          work.progress(`${program.name} (${index + 1} of ${module.programs.length})`, {
-            done: packages.length - stale.size,
-            total: packages.length,
-            unit: 'packages',
-          })
-        report()
-        // With -v, go prints the name of every package that it compiles.
-        await go(['build', ...flags(program), '-o', join(work.out, program.name), program.package], line => {
-          if (stale.delete(line)) report()
-        })
-      }
-    },
-  }
-}

@@ -132,6 +132,15 @@ async function suits(work: ChoiceWork, archive: string, version: string, texts: 
   }
 }
 
+/** Most files of the tree: other architectures, drivers for real hardware, manuals. Kconfig files are read everywhere. */
+const unread = [
+  ...['arch/[!ux]*.[chS]', 'arch/*.dts*', 'Documentation/*.rst', 'Documentation/*.yaml', 'tools/perf', 'tools/testing'],
+  ...['gpu', 'media', 'net/ethernet', 'net/wireless', 'scsi', 'staging'].map(folder => `drivers/${folder}/*.[ch]`),
+  // Other drivers keep their headers, which the core may include.
+  'drivers/[!bcint]*.c',
+  'sound/*.[ch]',
+]
+
 /** Returns the chosen tree. It is unpacked and patched under a temporary name, so an existing tree is complete. */
 export async function unpackedSource(work: StepWork): Promise<string> {
   const choice = await chosen(work.cacheFolder, await patchTexts())
@@ -141,9 +150,7 @@ export async function unpackedSource(work: StepWork): Promise<string> {
   if (await exists(tree)) return tree
   work.progress(`unpacking Linux ${version}`)
   const partial = join(work.scratch, 'unpacking')
-  // Skip the drivers for real hardware, two thirds of the tree; only their Kconfig files are read.
-  const unread = ['drivers/gpu', 'drivers/net/ethernet', 'drivers/net/wireless', 'drivers/media', 'sound']
-  const skip = unread.flatMap(folder => [`--exclude=*/${folder}/*.c`, `--exclude=*/${folder}/*.h`])
+  const skip = ['--anchored', ...unread.map(pattern => `--exclude=${packageOf(version)}/${pattern}`)]
   await unpack(work, archive, version, partial, [], skip)
   await applyPatches(work, join(partial, packageOf(version)))
   await rename(join(partial, packageOf(version)), tree)

@@ -6,9 +6,10 @@ import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 const wanted = new URL('./kernel/lab.config', import.meta.url)
+const omitted = new URL('./kernel/omitted.config', import.meta.url)
 const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
-const objects = 1370
+const objects = 1320
 
 /**
  * User Mode Linux from Debian's own source package. Debian's ready-made kernels cannot run a cluster: bookworm's uses
@@ -42,7 +43,8 @@ export const kernel: MirrorStep = {
       })
 
     await make(['defconfig'])
-    await work.run('./scripts/kconfig/merge_config.sh', ['-m', '-Q', '.config', wanted.pathname], { cwd: tree })
+    const fragments = [wanted.pathname, omitted.pathname]
+    await work.run('./scripts/kconfig/merge_config.sh', ['-m', '-Q', '.config', ...fragments], { cwd: tree })
     await make(['olddefconfig'])
     const missing = missingOptions(await readFile(wanted, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
     if (missing.length > 0) throw new Error(`the kernel's configuration did not take: ${missing.join(', ')}`)

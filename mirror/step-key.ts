@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto'
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
+import { keepReleasedKey } from '../kube/images/released-keys.ts'
 import type { MirrorStep } from './step.ts'
 
 /** Identifies the content of a step by 16 hex digits: equal inputs give equal keys. */
 export async function keyOf(step: MirrorStep, cacheFolder: string): Promise<string> {
   const needs = await Promise.all(step.needs.map(async need => `${need.name}=${await keyOf(need, cacheFolder)}`))
-  return hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs])
+  return keepReleasedKey(hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs]))
 }
 
 /** The hash includes lengths, so that different lists never give the same text. */

@@ -5,13 +5,16 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { askTool, runTool, sums } from './tool.ts'
 
+/** With these, programs that use C share their compiled packages with those that do not. */
+export const goTags = ['netgo', 'osusergo']
+
 /**
  * Environment of every Go build, of images and of the mirror: Go's cache shares a compiled package only between builds with
- * the same flags. With these tags, programs that use C share theirs, too.
+ * the same flags.
  */
 export const goEnvironment = {
   // The linker drops debug information, so the compiler need not write it.
-  GOFLAGS: '-tags=netgo,osusergo -gcflags=all=-dwarf=false',
+  GOFLAGS: `-tags=${goTags.join(',')} -gcflags=all=-dwarf=false`,
   // Compiler and linker trade memory for time.
   GOGC: '400',
   GOMEMLIMIT: '2GiB',
@@ -96,8 +99,11 @@ async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() =>
   if (found) return async () => found
   const { code, stdout, stderr } = await askTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
-  if (supply && (await supply.canFetch())) return supply.fetch
-  if (code === 0 && !isTooOld) return async () => ({})
+  const mayDo = code === 0 && !isTooOld
+  // Without a network, the installed Go may still be new enough for this module.
+  if (supply && (await supply.canFetch()))
+    return () => supply.fetch().catch(error => (mayDo ? {} : Promise.reject(error)))
+  if (mayDo) return async () => ({})
   throw new AndamioError({
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,

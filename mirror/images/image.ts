@@ -86,7 +86,7 @@ export async function packLayer(work: StepWork, content: LayerContent): Promise<
 /** Replaces an uncompressed tar archive by its layer. */
 export async function compressLayer(work: StepWork, tar: string): Promise<Layer> {
   const diffId = `sha256:${await hashOfFile(tar, 'sha256', 'hex')}`
-  await work.run('gzip', ['--no-name', '--force', tar])
+  await work.run('gzip', ['--fast', '--no-name', '--force', tar])
   const file = `${tar}.gz`
   return { file, diffId, digest: `sha256:${await hashOfFile(file, 'sha256', 'hex')}`, size: (await stat(file)).size }
 }
