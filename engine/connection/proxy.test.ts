@@ -1,4 +1,4 @@
-import { createServer } from 'node:net'
+import { createServer, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { beforeEach, expect, test } from 'vitest'
 import { makeAuthority, makeServer } from '../pki/x509.ts'
 import { redact } from '../shell/redact.ts'
@@ -81,4 +81,8 @@ test('a login is not sent on to another server', async () => {
   const url = await serve((_, response) => response.writeHead(307, { location: other }).end())
   const { body } = await httpGet(url, withTimeout(undefined, 10_000), { authorization: 'Bearer token' })
   expect(body.toString()).toBe('none')
+})
+
+test('an address of a server is not given up within the round trip of a slow line', () => {
+  expect(getDefaultAutoSelectFamilyAttemptTimeout()).toBeGreaterThan(1000)
 })

@@ -120,7 +120,6 @@ async function run(
     vars: {
       ...vars,
       upstream: {
-        ...access,
         kubernetesUrl: 'http://k8s.test',
         kubernetesKeyUrl: 'http://k8s.test/k8s.key',
         kubernetesFingerprint: Object.values(keys).flatMap(fingerprints).join(),
@@ -128,6 +127,7 @@ async function run(
         dockerKeyUrl: 'http://docker.test/docker.key',
         dockerFingerprint: fingerprints(keys.valid).join(),
         registries: { 'registry.k8s.io': cache, 'ghcr.io': cache, 'docker.io': cache },
+        ...access,
       },
     },
   }
@@ -184,6 +184,12 @@ test('doctor lists what a healthy upstream offers', async () => {
   for (const image of Object.values(images)) expect(text).toContain(`ok ${image}: arm64`)
   expect(text).toMatch(/ok docker.io\/library\/golang:\S+ arm64/)
   expect(exit).toBe(0)
+})
+
+test("hosts that would pull without this machine's proxy get a warning", async () => {
+  const warning = 'the hosts pull their images without one'
+  expect((await run('up --check', { access: { registries: {} } })).text).toContain(warning)
+  expect((await run('up --check')).text).not.toContain(warning)
 })
 
 test('what only this machine cannot reach is a warning, one for each server', async () => {

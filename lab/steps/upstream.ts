@@ -1,6 +1,6 @@
 // Checks upstream before a host is created, and reports all findings together.
 import { withTimeout } from '../../engine/connection/failures.ts'
-import { explainRequestError } from '../../engine/connection/proxy.ts'
+import { explainRequestError, findProxy } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { existingAuthority } from '../../engine/pki/authority.ts'
 import { CheckFailed } from '../../engine/play/checks.ts'
@@ -36,6 +36,7 @@ export function needUpstream(): Step {
       if (run.lab.source !== 'upstream' || (playbook !== 'doctor' && (await isBuilt(run)))) return
       if (!check) await refuseBlockers(run)
       await findPlatform(run)
+      await warnOfUnsharedProxy(run)
       const results = await runChecks(run)
       for (const text of new Set(results.flatMap(({ warning }) => warning ?? [])))
         run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
@@ -45,6 +46,18 @@ export function needUpstream(): Step {
       if (failure) run.remind(endsAtOnce(failure))
     },
   })
+}
+
+/** What this machine reaches through its proxy says nothing of hosts that share its network but not the setting. */
+async function warnOfUnsharedProxy(run: Run): Promise<void> {
+  const registry = 'registry.k8s.io'
+  if (['ec2', 'static'].includes(run.lab.provider) || !(await findProxy(new URL(`https://${registry}`)))) return
+  const accesses = run.hostsIn('cluster').map(host => readAccess(run.view(host)))
+  if (accesses.every(({ proxy, registries }) => proxy ?? registries[registry]?.mirror)) return
+  const text =
+    'This machine uses a proxy, but the hosts pull their images without one. If the network requires it, ' +
+    'set upstream.proxy in the inventory (docs/guides/network.md).'
+  run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
 }
 
 /** Static hosts exist before their lab does, whose first run creates its CA. */
