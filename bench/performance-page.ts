@@ -25,8 +25,10 @@ export function performancePage(all: readonly Results[]): string {
     nativeSection(rows.filter(({ kind }) => kind === 'native')),
     userModeSection(rows.filter(({ kind }) => kind === 'user-mode')),
     uploadSection(rows.find(({ kind }) => kind === 'upload')),
+    firstUpSection(all),
     labSection(all),
     everydaySection(all),
+    statusSection(all),
     manifestsSection(all),
     scaleSection(all),
     rows[0] && methodSection(rows[0].results),
@@ -135,16 +137,36 @@ function uploadSection(row: Row | undefined): string | undefined {
   return `## ${row.title}\n${table(['', 'time'], lines)}\n\n${conditionsOf([row])}`
 }
 
+function firstUpSection(all: readonly Results[]): string | undefined {
+  const { first, firstOfRelease, date, machine } = all.find(results => results.first) ?? {}
+  if (!first) return undefined
+  const lines = [
+    ['the first `up`, which compiles the mirror', `${Math.round(first.seconds / 60)} min`],
+    ...[first, firstOfRelease].flatMap(run =>
+      run?.mirrorCpuSeconds
+        ? [[`CPU time until the mirror of ${run.release} is built`, `${run.mirrorCpuSeconds} s`]]
+        : [],
+    ),
+  ]
+  return `## The first lab
+The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}, on ${machine?.processors}.
+
+${table(['', ''], lines)}`
+}
+
+function statusSection(all: readonly Results[]): string | undefined {
+  const results = all.find(({ cells }) => cells.some(({ cell }) => cell === 'status'))
+  const { title, samples, processors } = results?.cells.find(({ cell }) => cell === 'status') ?? {}
+  const { andamio = [], release = [] } = samples ?? {}
+  if (!results) return undefined
+  return `${title} takes ${timeOf(andamio, andamio)}, and ${timeOf(release, andamio)} with release 0.4.0. Medians of ${andamio.length} alternating runs: \`npx tsx bench/status.ts\`, ${results.date}, on ${processors ?? results.machine.processors}.`
+}
+
 function labSection(all: readonly Results[]): string | undefined {
   const { labs, date, machine } = all.find(results => results.labs) ?? {}
-  const { first, machine: firstMachine } = all.find(results => results.first) ?? {}
   const lab = labs?.at(-1)
   if (!lab) return undefined
-  const elsewhere = firstMachine?.processors === machine?.processors ? '' : `, on ${firstMachine?.processors}`
   const lines = [
-    ...(first
-      ? [[`first \`up\`, which compiles the mirror${elsewhere}`, `${Math.round(first.seconds / 60)} min`]]
-      : []),
     ['`up` with a finished mirror', `${(lab.up / 60).toFixed(1)} min`],
     ['peak memory of `up`', `${Math.round(lab.memory)} MiB`],
     ['`up --check`, median', `${lab.check.toFixed(1)} s`],
