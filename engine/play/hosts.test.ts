@@ -3,6 +3,9 @@ import { usageError } from '../errors.ts'
 import type { Provider } from '../provider/provider.ts'
 import type { Event } from '../report/events.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
+import { labLayout } from '../state/layout.ts'
+import { write } from '../testing/files.ts'
+import { writeFolder } from '../testing/scratch.ts'
 import { hosts, noHosts } from './hosts.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 import { createRun, performSteps } from './testing/runs.ts'
@@ -73,4 +76,17 @@ test('check mode reports predicted errors of the hosts beside its plan, and what
     exit: 70,
     failure: { code: 'no-room' },
   })
+})
+
+test('a host that has vanished beside others is not answered with a full restore', async () => {
+  const stateFolder = writeFolder()
+  write(labLayout(stateFolder).host('worker').knownHosts)
+  const provider: Provider = {
+    ...strictProvider({ cp: { is: 'stopped' }, worker: { is: 'absent' } }),
+    create: () => ({ shared: [], hosts: new Map([['worker', []]]) }),
+  }
+  const run = createRun({ options: { check: true }, lab: labOf(['cp', 'worker']), provider, stateFolder })
+  await run.find()
+  await hosts().perform(run)
+  expect(run.reminders).toEqual([expect.stringMatching(/worker.*also replaces the newer data.* --check$/)])
 })

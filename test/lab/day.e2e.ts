@@ -170,7 +170,8 @@ async function listFaults(): Promise<readonly Fault[]> {
 
 async function expectPulls(): Promise<void> {
   const image = await lab.kubectl(`get deployment ${onNode.name} -o jsonpath='{..containers[0].image}'`)
-  await lab.kubectl(`run pull --image ${image.trim()} --image-pull-policy Always --restart Never --command -- true`)
+  const flags = `--image-pull-policy Always --restart Never --overrides '{"spec":{"nodeName":"${onNode.host}"}}'`
+  await lab.kubectl(`run pull --image ${image.trim()} ${flags} --command -- true`)
   await lab.kubectl(`wait pod pull --for 'jsonpath={.status.phase}=Succeeded' --timeout 2m`)
   await lab.kubectl('delete pod pull')
 }
@@ -231,6 +232,14 @@ step('status names an NFS server that hangs, and its advice repairs it', async (
   expect(status.exit, 'exit status of status').toBe(70)
   figure('status while NFS hangs', status.seconds, { atMost: 20 }, 's')
   await followNext(lab, status)
+  await expectWorkingLab()
+})
+
+step("with this machine's disk nearly full, status warns, and a backup makes no copy on it", async () => {
+  await laptop.fillDisk(5e8)
+  const [status, { result }] = [await lab.run('status'), await backUp('full.tar.age').finally(laptop.freeDisk)]
+  expect(causesIn(status)).toMatchObject([{ part: 'the disk of this machine', isWarning: true }])
+  expect(warningsIn(result).join()).toContain('This machine has no room for a copy of /mnt/nfs-share')
   await expectWorkingLab()
 })
 

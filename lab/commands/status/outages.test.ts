@@ -85,7 +85,7 @@ test('every unit in the plan of the default lab is a fault when it is stopped', 
   const { stdout } = await inProcess('up', ['--inventory', file, '--check', '--json'], env)
   // kubeadm starts the kubelet, which causes.test.ts stops.
   const planned = eventsOf(stdout)
-    .filter(event => event.type === 'resource.end')
+    .flatMap(event => (event.type === 'resource.end' && event.kind === 'systemd-unit' ? [event] : []))
     .filter(({ changes }) => changes.some(({ attribute, after }) => attribute === 'running' && after === true))
     .map(({ id, host }) => `${id} on ${host}`)
   const noticed = (await listResourcesOfStatus(file, env)).flatMap(([host, { kind, id, health }]) => {
