@@ -31,25 +31,41 @@ async function* outputOf(
  */
 export const recallDelegations = 'find . -type f -exec head -qc 0 {} + 2>/dev/null || :'
 
+/** What tar says of a file that has changed, and of one that an NFS client has opened for writing. */
+const [changing, delegated] = [
+  '(file changed as we|File removed before|File shrank)',
+  'Cannot open: Resource temporarily unavailable',
+]
+
 /**
  * Packs the folder that the script `enter` changes to, as the section `name`. Files are read while they are in use;
  * `onChanged` gets those that tar saw changing.
  */
-export function packFolder(
+export async function* packFolder(
   on: HostShell,
   enter: string,
   name: string,
   onChanged: (file: string) => void = () => undefined,
 ): AsyncGenerator<Buffer> {
   const rename = `s,^[.],${name.replace(/[,&\\]/g, '\\$&')},S`
-  // The folder's own entry is repeated at the end, for `withoutEndMarker`. Status 1 means that files have changed.
-  const script = sh`${raw(enter)}
-${raw(tar)} --create --format posix --sparse --transform ${rename} . --no-recursion . || [ $? = 1 ]`
+  const skipped: string[] = []
   function onStderrLine(line: string): void {
-    const [, file] = /^tar: \.(.*): (?:file changed as we|File removed before|File shrank)/.exec(line) ?? []
-    if (file !== undefined) onChanged(file)
+    const [, file, why] = new RegExp(`^tar: \\.(.*): (${changing}|${delegated})`).exec(line) ?? []
+    if (file !== undefined && why === delegated) skipped.push(`.${file}`)
+    else if (file !== undefined) onChanged(file)
   }
-  return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
+  function pack(members: readonly string[], before: string, harmless: string): AsyncGenerator<Buffer> {
+    // The folder's own entry is repeated at the end, for `withoutEndMarker`. Status 1 means that files have changed.
+    const script = sh`${raw(before)}
+status=0
+{ errors=$(${raw(tar)} --create --format posix --sparse --transform ${rename} ${members} --no-recursion . 2>&1 >&4) || status=$?; } 4>&1
+[ -z "$errors" ] || printf '%s\n' "$errors" >&2
+[ $status -le 1 ] || { [ $status = 2 ] && ! printf '%s\n' "$errors" | grep -qvE ${`${harmless}|Exiting with failure`}; }`
+    return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
+  }
+  yield* pack(['.'], enter, `${changing}|${delegated}`)
+  // tar reads the names back as it has quoted them.
+  if (skipped.length > 0) yield* pack(skipped, `${enter}\n${recallDelegations}`, `${changing}|No such file`)
 }
 
 /** The section of an empty folder has only the folder's own entry, twice, each with an extended header. */
