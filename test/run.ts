@@ -50,7 +50,7 @@ async function prepare({ level, path }: TestFile): Promise<readonly string[]> {
   return (await import('./support/isolate.ts')).prepareIsolation()
 }
 
-/** Returns the exit status. After an interruption, it removes the test's local hosts and exits. */
+/** Returns the exit status. Removes the local hosts that a failure has left; after an interruption, it also exits. */
 async function runInterruptibly(
   words: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -66,8 +66,8 @@ async function runInterruptibly(
   for (const signal of signals) process.on(signal, interrupt)
   const [status] = await once(child, 'exit')
   const started = takeStarted(sharedFolder)
+  if (isInterrupted || status !== 0) await removeStarted(started)
   if (isInterrupted) {
-    await removeStarted(started)
     rmSync(sharedFolder, { recursive: true })
     process.exit(130)
   }
@@ -82,7 +82,7 @@ async function removeStarted(started: readonly Started[]): Promise<void> {
   for (const one of started) if ('processGroup' in one) spawnSync('kill', ['-KILL', '--', `-${one.processGroup}`])
   for (const lab of started) {
     if ('processGroup' in lab || !existsSync(labLayout(lab.stateFolder).network)) continue
-    console.error(`Interrupted: removing the lab ${lab.name}`)
+    console.error(`Removing the lab ${lab.name}, which the test has left`)
     await convergePlan((await scratchLab({ ...lab, hosts: {} })).provider.destroy(), 'hosts-first')
   }
 }
