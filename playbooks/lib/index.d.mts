@@ -2020,7 +2020,7 @@ interface BackupOptions {
   readonly key?: string | undefined;
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean;
-  /** For a backup before a change of the hosts: those that do not exist yet are left out. */
+  /** For a backup before a change of the hosts: also those that have vanished are left out. */
   readonly skipsAbsentHosts?: boolean;
   /** Stands in the output for the file's name and size, which a plan cannot predict. */
   readonly occasion?: string;

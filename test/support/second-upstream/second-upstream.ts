@@ -103,14 +103,14 @@ export async function startSecondUpstream({
     servers.push(server)
     return server
   }
-  const runScript = (name: string, ...args: readonly string[]) => [
-    ...[process.execPath, '--import', 'tsx', fileURLToPath(new URL(`./${name}.ts`, import.meta.url))],
+  const runScript = (file: URL, ...args: readonly string[]) => [
+    ...[process.execPath, '--import', 'tsx', fileURLToPath(file)],
     ...[folder, ...args],
   ]
   const portOffset = hasPoorLine ? 10_000 : 0
   async function startLine(place: string): Promise<void> {
     if (!hasPoorLine) return
-    start('poor-line', runScript('poor-line', String(portOffset), place), `${place} `)
+    start('poor-line', runScript(new URL('./poor-line.ts', import.meta.url), String(portOffset), place), `${place} `)
     await until(() => lines.includes(`${place} listening`), `the line to ${place}`, servers)
   }
   async function startRegistry(port: number, htpasswd?: string): Promise<void> {
@@ -127,7 +127,8 @@ export async function startSecondUpstream({
     await startLine(`${registryAddress}:${port}`)
   }
   const beyond = /^nameserver (\S+)$/m.exec(await hostResolver())?.[1] ?? ''
-  start('packages', runScript('server', address, String(443 + portOffset), registryAddress, beyond))
+  const server = new URL('./server.ts', import.meta.url)
+  start('packages', runScript(server, address, String(443 + portOffset), registryAddress, beyond))
   await startLine(`${address}:443`)
   await startRegistry(443)
   await until(() => lines.includes('ready'), 'the package server', servers)
