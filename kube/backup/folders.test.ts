@@ -38,8 +38,8 @@ const holdLease = 'open my $file, "+<", shift; fcntl $file, 1024, 1 or die $!; $
 test.runIf(needs('perl'))(
   'a file that gets a write delegation during the backup is packed after the others',
   async () => {
-    const folder = writeFolder({ 'tesis año 1.txt': 'chapter', other: 'text' })
-    const holder = spawn('perl', ['-e', holdLease, join(folder, 'tesis año 1.txt')])
+    const folder = writeFolder({ 'año 12:30.txt': 'chapter', other: 'text' })
+    const holder = spawn('perl', ['-e', holdLease, join(folder, 'año 12:30.txt')])
     await once(holder.stdout, 'data')
     const input = await buffer(packFolder(thisMachine, sh`cd ${folder}`, 'section'))
     expect(execFileSync('tar', ['-xO'], { input }).toString()).toBe('textchapter')

@@ -33,7 +33,7 @@ export const recallDelegations = 'find . -type f -exec head -qc 0 {} + 2>/dev/nu
 
 /** What tar says of a file that has changed, and of one that an NFS client has opened for writing. */
 const [changing, delegated] = [
-  '(file changed as we|File removed before|File shrank)',
+  '(file changed as we|File removed before|File shrank|Cannot stat: No such file)',
   'Cannot open: Resource temporarily unavailable',
 ]
 
@@ -51,7 +51,7 @@ export async function* packFolder(
   const skipped: string[] = []
   function onStderrLine(line: string): void {
     const [, file, why] = new RegExp(`^tar: \\.(.*): (${changing}|${delegated})`).exec(line) ?? []
-    if (file !== undefined && why === delegated) skipped.push(`.${file}`)
+    if (file !== undefined && why === delegated) skipped.push(`.${file.replaceAll('\\:', ':')}`)
     else if (file !== undefined) onChanged(file)
   }
   function pack(members: readonly string[], before: string, harmless: string): AsyncGenerator<Buffer> {
@@ -64,8 +64,8 @@ status=0
     return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
   }
   yield* pack(['.'], enter, `${changing}|${delegated}`)
-  // tar reads the names back as it has quoted them.
-  if (skipped.length > 0) yield* pack(skipped, `${enter}\n${recallDelegations}`, `${changing}|No such file`)
+  // tar reads the names back as it has quoted them, except for colons.
+  if (skipped.length > 0) yield* pack(skipped, `${enter}\n${recallDelegations}`, changing)
 }
 
 /** The section of an empty folder has only the folder's own entry, twice, each with an extended header. */
