@@ -49,8 +49,9 @@ export const adviseServiceSubnet = (): Step =>
   defineStep({
     title: 'Choose the Service range',
     async perform(run: Run): Promise<void> {
-      const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? chooseServiceSubnet(listTaken(run))
-      const blocker = findOverlaps(run, subnet, false).find(({ isFatal }) => isFatal)
+      const existing = await readFiltered(run, run.hostsIn('cluster'))
+      const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listTaken(run))
+      const blocker = findOverlaps(run, subnet, subnet === existing).find(({ isFatal }) => isFatal)
       if (blocker) throw new AndamioError(blocker.failure)
       if (subnet !== defaultServiceSubnet)
         run.remind(`The nodes expect Services in ${subnet}, so kubeadm init needs --service-cidr ${subnet}.`)
@@ -78,7 +79,15 @@ async function readExisting(
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.
   const nodes = run.lab.groups.get('cluster') ?? []
-  for (const host of nodes.filter(host => controlPlanes.get(host)?.is !== 'unknown')) {
+  return readFiltered(
+    run,
+    nodes.filter(host => controlPlanes.get(host)?.is !== 'unknown'),
+  )
+}
+
+/** The range that an earlier run has given to one of these nodes. */
+async function readFiltered(run: Run, nodes: readonly string[]): Promise<Cidr | undefined> {
+  for (const host of nodes) {
     const answer = await run
       .reach()
       .readOn(host, filteredSubnetScript)
