@@ -1,5 +1,6 @@
 import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
 import { stringsAt } from './references.ts'
 
 /** A volume that names its claim without a uid is never released, and is bound to the next claim of that name. */
@@ -9,11 +10,12 @@ export const reservation = { spec: { claimRef: { uid: null, resourceVersion: nul
  * Kubernetes keeps a deleted claim while a scheduled pod uses it. Returns how to get a new claim with the same files, or
  * undefined if it will go by itself. The claim of an ephemeral volume is meant to go with its pod.
  */
-export function explainHeldClaim(
+export async function explainHeldClaim(
   lab: { readonly asked?: Asked },
+  reader: ClusterReader,
   claim: AnyObject,
   pods: readonly Pod[],
-): Readonly<Record<'message' | 'cause' | 'next', string>> | undefined {
+): Promise<Readonly<Record<'message' | 'cause' | 'next', string>> | undefined> {
   const { namespace = '', name, deletionTimestamp, ownerReferences } = claim.metadata
   if (!deletionTimestamp || ownerReferences?.some(({ kind }) => kind === 'Pod')) return undefined
   const users = pods
@@ -24,11 +26,15 @@ export function explainHeldClaim(
   const [volume = '', phase] = stringsAt(claim, 'spec.volumeName', 'status.phase')
   const reserve = commandFor(lab, 'kubectl', 'patch', 'pv', volume, '--patch', JSON.stringify(reservation))
   const isBound = phase === 'Bound'
+  const volumes = isBound ? await reader.list({ apiVersion: 'v1', kind: 'PersistentVolume' }) : []
+  const isVolumeDeleted = volumes.some(({ metadata }) => metadata.name === volume && metadata.deletionTimestamp)
+  const save = `Its volume is being deleted too, so a new claim may start empty. Save the files: ${commandFor(lab, 'backup')}`
   return {
     message: `${showRef(refOf(claim))} is being deleted`,
     cause: `it goes when its pods end${isBound ? ', and its files may go with it' : ''}`,
     next: [
-      ...(isBound ? [`First keep its files for a new claim: ${reserve}`] : []),
+      ...(isVolumeDeleted ? [save] : []),
+      ...(isBound ? [`Keep its files for a new claim: ${reserve}`] : []),
       `Let the claim go: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', ...users)}`,
       `Create it again: ${commandFor(lab, 'up')}`,
     ].join('\n'),

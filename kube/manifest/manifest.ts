@@ -288,7 +288,7 @@ function endingOf(live: AnyObject): string | undefined {
 async function findHeldClaim(reader: ClusterReader, catalog: Catalog, live: AnyObject): Promise<Comparison['refusal']> {
   if (kindOf(live) !== 'PersistentVolumeClaim') return undefined
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: live.metadata.namespace })
-  const held = explainHeldClaim({ asked: { inventory: catalog.inventory } }, live, pods)
+  const held = await explainHeldClaim({ asked: { inventory: catalog.inventory } }, reader, live, pods)
   return held && { code: 'claim-terminating', ...held }
 }
 

@@ -39,9 +39,10 @@ async function readStatus(lab: Lab) {
   const session = present({ reader: api, roundTrips: () => 0 } as never)
   const answers = [...(await ask(probes, { session: async () => session }))]
   const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
+  const held = await Promise.all((await listClaims()).map(one => explainHeldClaim({}, api, one, pods)))
   return {
     outages: answers.flatMap(([{ findOutage }, is]) => (is.is !== 'unknown' && findOutage(is, 'cluster')) || []),
-    heldClaims: (await listClaims()).flatMap(one => explainHeldClaim({}, one, pods) ?? []),
+    heldClaims: held.filter(one => one !== undefined),
   }
 }
 

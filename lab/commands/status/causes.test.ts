@@ -238,7 +238,7 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
       lab.edit('Service', 'web', { metadata: { labels, managedFields }, spec: { selector: { app: 'wbe' } } })
     },
     70,
-    'Service default/web > up',
+    expect.stringMatching(/^Service default\/web > up\nIf the edit stays: .* get pods --show-labels$/),
   ],
   [
     'a wrong selector of the DNS',

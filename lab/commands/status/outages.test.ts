@@ -132,7 +132,7 @@ test('a claim that is being deleted is named while its files can be saved', asyn
   lab.edit('Pod', 'web-1', { spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } })
   expect(await exitOf(lab)).toBe(70)
   expect(lab.text).toMatch(
-    /default\/db is being deleted.*\nNEXT +First keep its files.* patch pv pvc-1 .*\n.*delete pod web-1\n/,
+    /default\/db is being deleted.*\nNEXT +Keep its files.* patch pv pvc-1 .*\n.*delete pod web-1\n/,
   )
 })
 
@@ -141,4 +141,19 @@ test('an unfinished restore is a fault, and an unfinished up a warning', async (
   expect([await exitOf(lab, folder), lab.text]).toEqual([0, expect.stringContaining('NEXT   andamio up --limit a')])
   writeFileSync(join(folder, 'unfinished-restore'), 'andamio restore monday\n')
   expect([await exitOf(lab, folder), lab.text]).toEqual([70, expect.stringContaining('NEXT   andamio restore monday')])
+})
+
+test('a backup comes first if the volume of a deleted claim is being deleted too', async () => {
+  const lab = new FakeLab()
+  const deletionTimestamp = new Date().toISOString()
+  const metadata = { namespace: 'default', name: 'db', deletionTimestamp }
+  const bound = { spec: { volumeName: 'pvc-1' }, status: { phase: 'Bound' } }
+  lab.objects.set('claim', { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, ...bound })
+  lab.objects.set('volume', {
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'pvc-1', deletionTimestamp },
+  })
+  lab.edit('Pod', 'web-1', { spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } })
+  expect([await exitOf(lab), lab.text]).toEqual([70, expect.stringMatching(/NEXT .* may start empty.*backup/)])
 })

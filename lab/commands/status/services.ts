@@ -28,11 +28,11 @@ export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' &
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
 
-/** Whether a Service of the lab's manifests has fields that were set by hand, which `up` sets back. */
-const isEditedByHand = (lab: string, service: Service): boolean =>
+/** Whether this field of a Service of the lab's manifests was set by hand. */
+const isEditedByHand = (lab: string, service: Service, field: 'selector' | 'ports'): boolean =>
   belongsTo(lab, service) &&
   (service.metadata.managedFields ?? []).some(
-    ({ manager, fieldsV1 }) => manager.startsWith('kubectl') && fieldAt(fieldsV1, ['f:spec']) !== undefined,
+    ({ manager, fieldsV1 }) => manager.startsWith('kubectl') && fieldAt(fieldsV1, ['f:spec', `f:${field}`]),
   )
 
 /** Sends no further request for a healthy lab. A Service that was written this way may wait for pods, so it only warns. */
@@ -55,8 +55,10 @@ export async function serviceCauses(
       : [await portTrouble(run, service, podsOf(service, pods)), `edit service ${name}`]
     if (text === undefined) return []
     const cause = { part, text: `${part} ${text}` }
-    if (isEditedByHand(run.lab.name, service)) return [{ ...cause, next: commandFor(run.lab, 'up') }]
     const next = kubectl(run.lab, `-n ${namespace} ${words}`)
+    // An apply keeps a field that the manifest lacks, such as an added port.
+    if (isEditedByHand(run.lab.name, service, lonely.includes(service) ? 'selector' : 'ports'))
+      return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf the edit stays: ${next}` }]
     return [{ ...cause, next, ...(part !== showRef(dnsService) && { isWarning: true as const }) }]
   })
   return (await Promise.all(causes)).flat()

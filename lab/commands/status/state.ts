@@ -173,7 +173,7 @@ async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Un
     services,
     addons: states,
     serviceCauses: await serviceCauses(run, reader, services, pods),
-    claimCauses: findDeletedClaims(run.lab, claims, pods),
+    claimCauses: await findDeletedClaims(run.lab, reader, claims, pods),
     outages: (await outages) ?? [],
   }
 }

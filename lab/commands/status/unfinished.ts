@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import type { Run } from '../../../engine/play/run.ts'
 import { readUnfinishedRun } from '../../../engine/play/unfinished-run.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { explainHeldClaim } from '../../../kube/manifest/held-claim.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import type { Cause } from './causes.ts'
@@ -21,12 +22,15 @@ export function findUnfinishedRun(run: Run): readonly Cause[] {
   return next === undefined ? [] : [{ part: 'the last run', text, next, isWarning: true }]
 }
 
-export const findDeletedClaims = (
+export async function findDeletedClaims(
   lab: Run['lab'],
+  reader: ClusterReader,
   claims: readonly AnyObject[],
   pods: readonly Pod[],
-): readonly Cause[] =>
-  claims.flatMap(claim => {
-    const held = explainHeldClaim(lab, claim, pods)
+): Promise<readonly Cause[]> {
+  const causes = claims.map(async claim => {
+    const held = await explainHeldClaim(lab, reader, claim, pods)
     return held ? [{ part: showRef(refOf(claim)), text: `${held.message}: ${held.cause}`, next: held.next }] : []
   })
+  return (await Promise.all(causes)).flat()
+}
