@@ -37,6 +37,8 @@ export async function explainHeldClaim(
       ...(isBound ? [`Keep its files for a new claim: ${reserve}`] : []),
       `Let the claim go: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', ...users)}`,
       `Create it again: ${commandFor(lab, 'up')}`,
-    ].join('\n'),
+    ]
+      .map((step, index) => `${index + 1}. ${step}`)
+      .join('\n'),
   }
 }

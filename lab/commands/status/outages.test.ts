@@ -132,7 +132,7 @@ test('a claim that is being deleted is named while its files can be saved', asyn
   lab.edit('Pod', 'web-1', { spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } })
   expect(await exitOf(lab)).toBe(70)
   expect(lab.text).toMatch(
-    /default\/db is being deleted.*\nNEXT +Keep its files.* patch pv pvc-1 .*\n.*delete pod web-1\n/,
+    /default\/db is being deleted.*\nNEXT +1\. Keep its files.* patch pv pvc-1 .*\n.*delete pod web-1\n/,
   )
 })
 
