@@ -1,88 +1,149 @@
 /**
  * The README's first command with empty caches, those of Go too, and no Go on the PATH; then `verify`. Measures the CPU
- * time of the whole machine while the mirror is built, so nothing else may run. Needs root; 25 minutes on 2 CPUs.
+ * time of the whole machine while the mirror is built, so nothing else may run. Needs root.
  *
- *   npm run bench:first-up
- *   npm run bench:first-up -- --release COMMIT   that release instead, with this machine's Go, until its mirror is built
- *   npm run bench:first-up -- --keep FOLDER      leaves the caches and the running lab there
+ * A call measures one stage, in less than 30 minutes, and says whether another follows. The caches stay in FOLDER.
+ *
+ *   npm run bench:first-up -- FOLDER                    the mirror; the lab
+ *   npm run bench:first-up -- FOLDER --release COMMIT   that release, with this machine's Go: the kernel; the other parts
  */
+import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
-import { cpus, tmpdir } from 'node:os'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { cpus } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
+import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
 import { checkOut, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { commitNow, type FirstUp, keep } from './results.ts'
 
-const { values } = parseArgs({ options: { release: { type: 'string' }, keep: { type: 'string' } } })
-const scratch = values.keep ? resolve(values.keep) : await mkdtemp(join(tmpdir(), 'andamio-bench-'))
-const checkout = values.release ? join(scratch, 'release') : project
-const withoutGo = (process.env.PATH ?? '').split(delimiter).filter(folder => !existsSync(join(folder, 'go')))
+type Progress = Extract<Event, { type: 'progress' }>
+
+interface Stage {
+  readonly name: 'kernel' | 'mirror' | 'lab'
+  /** False if it was interrupted at the time limit: the next call continues it. */
+  readonly isComplete: boolean
+  readonly seconds: number
+  readonly cpuSeconds: number
+  readonly progress: readonly Progress[]
+}
+
+const limitMinutes = 29
+
+const { values, positionals } = parseArgs({ options: { release: { type: 'string' } }, allowPositionals: true })
+const { release } = values
+if (!positionals[0]) throw new Error('name a folder for the caches: npm run bench:first-up -- FOLDER')
+const folder = resolve(positionals[0])
+const stagesFile = join(folder, 'stages.json')
+const checkout = release ? join(folder, 'release') : project
+const withoutGo = (process.env.PATH ?? '').split(delimiter).filter(entry => !existsSync(join(entry, 'go')))
 const env = {
-  XDG_STATE_HOME: join(scratch, 'state'),
-  XDG_CONFIG_HOME: join(scratch, 'config'),
-  XDG_CACHE_HOME: join(scratch, 'cache'),
-  GOCACHE: join(scratch, 'go-build'),
-  GOMODCACHE: join(scratch, 'go-modules'),
-  ...(!values.release && { PATH: withoutGo.join(delimiter) }),
+  XDG_STATE_HOME: join(folder, 'state'),
+  XDG_CONFIG_HOME: join(folder, 'config'),
+  XDG_CACHE_HOME: join(folder, 'cache'),
+  GOCACHE: join(folder, 'go-build'),
+  GOMODCACHE: join(folder, 'go-modules'),
+  ...(!release && { PATH: withoutGo.join(delimiter) }),
 }
 
-const readCpuSeconds = (): number =>
-  cpus().reduce((total, { times }) => total + times.user + times.nice + times.sys, 0) / 1000
+const sum = (numbers: readonly number[]): number => Math.round(numbers.reduce((total, one) => total + one, 0))
 
-const listParts = (events: readonly Event[]): FirstUp['parts'] =>
-  events.flatMap(event =>
-    event.type === 'progress' && event.ended === 'ok' && event.task !== 'mirror'
-      ? [{ what: event.task, seconds: event.seconds }]
-      : [],
-  )
-
-/** The minutes that the build said were left, and those that it then took. */
-function compareTimeLeft(events: readonly Event[]): NonNullable<FirstUp['timeLeft']> {
-  const reports = events.flatMap(event => (event.type === 'progress' && event.task === 'mirror' ? [event] : []))
-  const end = reports.at(-1)?.seconds ?? 0
-  const byPercent = Object.fromEntries(
-    reports.toReversed().flatMap(({ detail = '', seconds }) => {
-      const [, percent = 0, shown = 0] = /^(\d+) %, about (\d+) min/.exec(detail)?.map(Number) ?? []
-      return percent < 20 ? [] : [[percent, { percent, shown, minutes: Number(((end - seconds) / 60).toFixed(1)) }]]
-    }),
-  )
-  return Object.values(byPercent)
-}
+const readCpuSeconds = (): number => sum(cpus().map(({ times }) => (times.user + times.nice + times.sys) / 1000))
 
 function requireSuccess({ exit, stderr }: PlaybookResult): void {
   if (exit !== 0) throw new Error(`exit status ${exit}: ${stderr}`)
 }
 
-async function measure(): Promise<FirstUp> {
-  const before = readCpuSeconds()
-  const running = startPlaybook('up', [], env, ['env', '-C', checkout])
-  const isBuilt = await running.until(event => event.type === 'play.end' && event.play === 'Build the mirror')
-  const mirrorCpuSeconds = Math.round(readCpuSeconds() - before)
-  if (isBuilt && values.release) running.kill('SIGINT')
-  const up = await running.done
-  if (!isBuilt || !values.release) requireSuccess(up)
-  const figures = { seconds: Math.round(up.seconds), mirrorCpuSeconds, parts: listParts(up.events) }
-  if (values.release) return { release: values.release, ...figures }
-  requireSuccess(await runPlaybookOf(checkout, 'verify', [], env))
-  return { release: commitNow(), ...figures, timeLeft: compareTimeLeft(up.events) }
+type Outcome = Pick<Stage, 'isComplete' | 'progress'>
+
+async function buildKernel(): Promise<Outcome> {
+  const script = `const { buildMirror } = await import('./mirror/build-mirror.ts'); const { kernel } = await import('./mirror/kernel.ts')
+const emit = event => event.ended && console.log(JSON.stringify(event))
+await buildMirror({ cacheFolder: process.env.XDG_CACHE_HOME + '/andamio', emit, signal: new AbortController().signal }, [kernel])`
+  const options = { cwd: checkout, env: { ...process.env, ...env } }
+  const { stdout } = await promisify(execFile)('npx', ['tsx', '--input-type=module', '--eval', script], options)
+  return { isComplete: true, progress: JSON.parse(`[${stdout.trim().replaceAll('\n', ',')}]`) }
 }
 
-if (values.keep) await mkdir(scratch)
-if (values.release) await checkOut(values.release, checkout)
-try {
-  const measured = await measure()
+const isMirrorBuilt = (event: Event): boolean =>
+  event.type === 'resource.end' && event.kind === 'mirror' && event.outcome === 'changed'
+
+/** Runs `up`, and presses Ctrl-C when the mirror is built or the time is over. */
+async function buildMirror(): Promise<Outcome> {
+  const running = startPlaybook('up', [], env, ['env', '-C', checkout])
+  const limit = setTimeout(() => running.kill('SIGINT'), limitMinutes * 60_000)
+  const isComplete = Boolean(await running.until(isMirrorBuilt))
+  clearTimeout(limit)
+  if (isComplete) running.kill('SIGINT')
+  const up = await running.done
+  if (!isComplete && up.seconds < limitMinutes * 60) requireSuccess(up)
+  return { isComplete, progress: up.events.filter(event => event.type === 'progress') }
+}
+
+async function createLab(): Promise<Outcome> {
+  requireSuccess(await runPlaybookOf(checkout, 'up', [], env))
+  return { isComplete: true, progress: [] }
+}
+
+async function measure(name: Stage['name']): Promise<Stage> {
+  const [began, cpuBefore] = [performance.now(), readCpuSeconds()]
+  const outcome = await { kernel: buildKernel, mirror: buildMirror, lab: createLab }[name]()
+  return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: readCpuSeconds() - cpuBefore, ...outcome }
+}
+
+/** The minutes that the build said were left at each whole percent after the first fifth, and those that it then took. */
+function compareTimeLeft(stages: readonly Stage[]): NonNullable<FirstUp['timeLeft']> {
+  const builds = stages.map(({ progress }) => progress.filter(({ task }) => task === 'mirror'))
+  return builds.flatMap((reports, index) => {
+    const end = sum(builds.slice(index).map(later => later.at(-1)?.seconds ?? 0))
+    const percents = new Set<number>()
+    return reports.flatMap(({ detail = '', seconds }) => {
+      const [, percent = 0, shown = 0] = /^(\d+) %, about (\d+) min/.exec(detail)?.map(Number) ?? []
+      if (percent < 20 || percents.has(percent)) return []
+      percents.add(percent)
+      return { percent, shown, minutes: Number(((end - seconds) / 60).toFixed(1)) }
+    })
+  })
+}
+
+async function report(stages: readonly Stage[]): Promise<void> {
+  const parts = stages
+    .flatMap(({ progress }) => progress)
+    .filter(({ ended, task }) => ended === 'ok' && task !== 'mirror')
+  const measured: FirstUp = {
+    release: release ?? commitNow(),
+    seconds: sum(stages.map(({ seconds }) => seconds)),
+    mirrorCpuSeconds: sum(stages.map(({ name, cpuSeconds }) => (name === 'lab' ? 0 : cpuSeconds))),
+    parts: parts.map(({ task, seconds }) => ({ what: task, seconds })),
+    ...(!release && { timeLeft: compareTimeLeft(stages) }),
+  }
   console.table(measured.parts)
   console.table(measured.timeLeft ?? [])
   console.log(`${measured.seconds} s; the mirror took ${measured.mirrorCpuSeconds} CPU seconds`)
-  console.log(`kept in ${await keep(values.release ? { firstOfRelease: measured } : { first: measured })}`)
+  console.log(`kept in ${await keep(release ? { firstOfRelease: measured } : { first: measured })}`)
   await writePerformancePage()
-} finally {
-  if (!values.keep) {
-    await runPlaybookOf(checkout, 'down', ['--yes'], env)
-    await rm(scratch, { recursive: true, force: true })
-  }
 }
+
+async function prepareFolder(): Promise<Stage[]> {
+  if (existsSync(stagesFile)) return JSON.parse(await readFile(stagesFile, 'utf8'))
+  await mkdir(folder)
+  if (release) await checkOut(release, checkout)
+  return []
+}
+
+const order: readonly Stage['name'][] = release ? ['kernel', 'mirror'] : ['mirror', 'lab']
+const stages = await prepareFolder()
+const findNext = () => order.find(name => !stages.some(stage => stage.name === name && stage.isComplete))
+const name = findNext()
+try {
+  if (name) stages.push(await measure(name))
+  await writeFile(stagesFile, JSON.stringify(stages))
+  if (name === 'lab') requireSuccess(await runPlaybookOf(checkout, 'verify', [], env))
+} finally {
+  await runPlaybookOf(checkout, 'down', ['--yes'], env)
+}
+console.table(stages, ['name', 'isComplete', 'seconds', 'cpuSeconds'])
+if (findNext()) console.log(`next: the same command, for the ${findNext()}`)
+else await report(stages)
