@@ -40,16 +40,16 @@ mount -t cgroup -o none,name=old cgroup /sys/fs/cgroup/systemd`,
     refusal: { exit: 70, code: 'assertion-failed', names: /control groups[\s\S]*tmpfs/ },
   },
   {
-    what: 'a clock that is ten minutes ahead',
-    make: 'date -s "+10 minutes"',
-    undo: 'date -s "-10 minutes"',
-    refusal: { exit: 70, code: 'clock-differs', names: /\b(59\d|60\d) s ahead/ },
+    what: 'a clock that is two days ahead', // up to one day, a local host's clock is set
+    make: 'date -s "+48 hours"',
+    undo: 'date -s "-48 hours"',
+    refusal: { exit: 70, code: 'clock-differs', names: /\b(17279\d|17280\d) s ahead/ },
   },
   {
     what: 'a full disk',
     make: fillDisk,
     undo: 'rm -r /var/fill',
-    refusal: { exit: 70, code: 'assertion-failed', names: /free space[\s\S]*"0 MiB"[\s\S]*Make room/ },
+    refusal: { exit: 70, code: 'assertion-failed', names: /free space[\s\S]*"0 MiB"[\s\S]*Free some space/ },
   },
 ]
 
@@ -66,6 +66,13 @@ export function stateSteps(lab: LabOfOne): void {
       expect((await lab.run()).exit, 'exit status after it was fixed').toBe(0)
     })
   }
+
+  step('a clock that is ten minutes ahead is set', async () => {
+    await lab.root('date -s "+10 minutes"')
+    expect((await lab.run()).exit, 'exit status').toBe(0)
+    const seconds = Number(await lab.root('date +%s'))
+    expect(Math.abs(seconds - Date.now() / 1000), 'seconds between the clocks').toBeLessThan(30)
+  })
 
   step('if a disk is full during a write, the old file stays complete', async () => {
     await lab.root(`echo '# mine' >>/etc/hosts; ${fillDisk}`)
