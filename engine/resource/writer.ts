@@ -237,8 +237,9 @@ const lockTrySeconds = 1
 const takeLock = sh`exec 9>>${raw(lockFile)}
 if ! flock -w ${lockTrySeconds} 9; then
   for process in /proc/[0-9]*; do
-    if [ "$process/fd/9" -ef ${lockFile} ] && grep -qs ^lock: "$process/fdinfo/9"; then
-      read -r name <"$process/comm"; echo "andamio: host locked by process \${process#/proc/} ($name)" >&2; exit 75
+    if [ "$process/fd/9" -ef ${lockFile} ] && grep -qs ^lock: "$process/fdinfo/9" &&
+      read -r name 2>/dev/null <"$process/comm"; then
+      echo "andamio: host locked by process \${process#/proc/} ($name)" >&2; exit 75
     fi
   done
   echo 'andamio: host locked by a process that has just ended' >&2; exit 75

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Connection, ExecOptions, UploadFile } from '../connection/connection.ts'
 import type { HostWriter } from '../resource/host.ts'
-import { HostWriterOverSsh, LeaseRefused, type Permission, type Permit } from '../resource/writer.ts'
+import { guard, HostWriterOverSsh, LeaseRefused, type Permission, type Permit } from '../resource/writer.ts'
 import { sh } from '../shell/sh.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
@@ -179,6 +179,18 @@ it("also holds the host's lock while a file is written", async () => {
   await root().sh('touch /run/let-go')
   await Promise.all([holding, upload])
   expect(await made()).toBe('x')
+})
+
+it('takes the host for locked if the holder ends while it is being named', async () => {
+  const stdin = `mkfifo /srv/held
+(exec 9>>/run/lock/andamio; flock 9; echo >/srv/held; exec sleep 600) >/dev/null 2>&1 & holder=$!
+read -r _ </srv/held
+grep() { command grep "$@" || return; kill $holder; wait $holder || :; }
+${guard(undefined)}`
+  expect(await root().connection.exec('sh -eus', { stdin, timeoutSeconds: 60 })).toMatchObject({
+    code: 75,
+    stderr: expect.stringContaining('host locked by a process that has just ended'),
+  })
 })
 
 it("fails with the holder's name if an earlier run does not end", async () => {
