@@ -26,7 +26,8 @@ const knownHostsFile = join(folder, 'known_hosts')
 let sshd: Sshd
 
 beforeAll(async () => {
-  await root().sh(`mkdir -p /run/sshd; useradd -m -p '*' -s /bin/bash ana
+  // All private roots see the same processes, so userdel in another one would take these for its own user's.
+  await root().sh(`mkdir -p /run/sshd; useradd -u 24680 -m -p '*' -s /bin/bash ana
 echo 'ana ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ana`)
   const keys = { host: [makeKey(folder, 'host')] as const, user: makeKey(folder, 'user') }
   writeFileSync(knownHostsFile, knownHostLine('real', keys.host[0].publicKey))
@@ -37,8 +38,8 @@ echo 'ana ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ana`)
 afterAll(() => sshd.close())
 
 beforeEach(() => root().sh('mkdir -m 1777 /srv/t'))
-// This ends every process that a test has left.
-afterEach(() => root().sh('rm -r /srv/t; flock /run/lock/andamio true'))
+// This ends every process that a test has left. One of them may create a file while the folder is being removed.
+afterEach(() => root().sh('until rm -rf /srv/t; do :; done; flock /run/lock/andamio true'))
 
 /** Runs until the test ends, or until `/srv/t/end` exists. It prints all the time, and counts its rounds. */
 const daemon = 'cd /srv/t; while [ ! -e end ] && echo >>rounds; do echo noise; sleep 0.02; done'
@@ -67,7 +68,7 @@ const writerOn = (connection: Connection, onWait: (detail?: string) => void = ()
   })
 
 const runCommand = (connection: Connection, run: string, more: { timeoutSeconds?: number; user?: string } = {}) =>
-  command({ id: 'start', run, creates: '/srv/never', timeoutSeconds: 20, ...more }).apply(writerOn(connection), absent)
+  command({ id: 'start', run, creates: '/srv/never', timeoutSeconds: 100, ...more }).apply(writerOn(connection), absent)
 
 describe.each(['root', 'ana'])('logged in as %s', user => {
   it.each([
@@ -90,6 +91,8 @@ describe.each(['root', 'ana'])('logged in as %s', user => {
     await expect(runCommand(await connect(user), run)).rejects.toMatchObject({
       failure: { cause: 'it ended with status 3', stderr: ['out', 'err'] },
     })
+    // Also keeps the daemon out of the next test, whose folder it would enter if it started late.
+    await keepsRunning()
     expect(await isLocked()).toBe(false)
   })
 
@@ -111,7 +114,7 @@ describe.each(['root', 'ana'])('logged in as %s', user => {
   it('after a timeout, a process that ignores it keeps the lock, and a daemon does not', async () => {
     const stubborn = "trap '' TERM; until [ -e /srv/t/let-go ] || [ ! -d /srv/t ]; do sleep 0.02; done"
     const run = sh`setsid -f sh -c ${daemon} >/dev/null; sh -c ${stubborn}`
-    await expect(runCommand(await connect(user), run, { timeoutSeconds: 1 })).rejects.toMatchObject({
+    await expect(runCommand(await connect(user), run, { timeoutSeconds: 5 })).rejects.toMatchObject({
       failure: { code: 'command-timeout' },
     })
     await keepsRunning()

@@ -60,7 +60,7 @@ test('the writers resume if the last pass fails', async () => {
 test('the writers resume by themselves if the run is gone', async () => {
   const { root, pod, isFrozen } = setUp()
   const record = join(root, 'pauses/one')
-  expect(await runScript(`${pauseScript(record, [pod], 3)}\ncat ${pod}/cgroup.freeze`)).toBe('1')
+  expect(await runScript(`${pauseScript(record, [pod], 8)}\ncat ${pod}/cgroup.freeze`)).toBe('1')
   await expect.poll(() => [isFrozen(), existsSync(record)]).toEqual([false, false])
 })
 

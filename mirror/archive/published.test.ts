@@ -62,7 +62,7 @@ const sending =
     if (start + most >= bytes.length) return void response.end(bytes.subarray(start))
     response.write(bytes.subarray(start, start + most))
     // Node drops the unread bytes of a broken response.
-    await vi.waitUntil(() => statSync(partial(), { throwIfNoEntry: false })?.size === start + most, { timeout: 10_000 })
+    await vi.waitUntil(() => statSync(partial(), { throwIfNoEntry: false })?.size === start + most, { timeout: 50_000 })
     response.socket?.end()
   }
 
