@@ -1,3 +1,4 @@
+import pRetry from 'p-retry'
 import { AndamioError } from '../../engine/errors.ts'
 import type { BaseImage } from './dockerfile.ts'
 
@@ -13,6 +14,12 @@ const rateLimited = /toomanyrequests|too many requests/i
 const denied = /unauthorized|denied|authentication required|invalid username\/password/i
 const notFound = /manifest unknown|name unknown/i
 const otherPlatform = /no image found in (?:manifest list|image index)|does not match the expected platform/i
+
+const transient = /Internal Server Error|Bad Gateway|Service Unavailable|Gateway Time-?out|unexpected EOF/i
+
+/** buildah repeats a pull after a network error, but Debian's not if the registry is busy. */
+export const retryPull = <T>(pull: () => Promise<T>): Promise<T> =>
+  pRetry(pull, { retries: 4, shouldRetry: ({ error }) => outputOf(error).some(line => transient.test(line)) })
 
 /** Whether a pull that failed with this output may succeed after a login. */
 export const needsLogin = (output: readonly string[]): boolean =>

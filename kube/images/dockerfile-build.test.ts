@@ -1,6 +1,7 @@
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
+import { AndamioError } from '../../engine/errors.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { BuildStep } from './buildah.ts'
 import { buildDockerfile, type RunBuilder } from './dockerfile-build.ts'
@@ -12,11 +13,13 @@ beforeEach(async () => {
 })
 
 /** Builds with a builder that prints these lines and fails; returns its arguments, and the error. */
-async function failedBuild(text: string, lines: readonly string[] = []) {
+async function failedBuild(text: string, lines: readonly string[] = [], pullErrors: string[] = []) {
   const commands: string[] = []
   const steps: BuildStep[] = []
   const run: RunBuilder = async (program, args, { onLine }) => {
     commands.push([program, ...args].join(' '))
+    const stderr = args.includes('pull') ? pullErrors.splice(0, 1) : []
+    if (stderr.length > 0) throw new AndamioError({ code: 'tool-failed', message: 'buildah failed', stderr })
     if (!args.includes('bud')) return ''
     for (const line of lines) onLine?.(line)
     throw new Error('status 1')
@@ -64,6 +67,15 @@ test('an error has the line of the instruction and the end of its output, withou
     expect.stringMatching(/ pull --quiet --platform linux\/amd64 docker\.io\/library\/debian:12$/),
   ])
   expect(commands.at(-1)).toContain('--pull=never')
+})
+
+// The words of containers/image, docker/errors.go, and of the OCI distribution specification.
+test.each([
+  ['received unexpected HTTP status: 503 Service Unavailable', 2],
+  ['manifest unknown', 1],
+])('a pull that fails once with "%s" is tried %i times', async (error, times) => {
+  const { commands } = await failedBuild('FROM debian:12\n', [], [error])
+  expect(commands.filter(command => command.includes(' pull '))).toHaveLength(times)
 })
 
 test('the Dockerfile stays as it is, with our variables after each FROM', async () => {

@@ -3,7 +3,7 @@ import { readdir, readFile, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sha256 } from '../../engine/resources/content.ts'
 import { madeImage, mirrorAdvice } from './base-images.ts'
-import { outputOf, pullFailed } from './build-failures.ts'
+import { outputOf, pullFailed, retryPull } from './build-failures.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces, put } from './buildah.ts'
 import { finish, layersOf, leaveOut, refuseSecrets } from './built-layout.ts'
 import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
@@ -110,7 +110,7 @@ async function takeBase(
   const { reference } = base
   const folder = bases?.get(reference)
   if (folder === undefined) {
-    await buildah(['pull', '--quiet', '--platform', platform, reference]).catch(error => {
+    await retryPull(() => buildah(['pull', '--quiet', '--platform', platform, reference])).catch(error => {
       const alternative = mirrorAdvice(reference)
       throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
     })

@@ -11,7 +11,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
 import { hostEnvironment } from '../upstream-access.ts'
 import { copyContext } from './build.ts'
-import { hasCode, needsLogin, outputOf, pullFailed, registryOf } from './build-failures.ts'
+import { hasCode, needsLogin, outputOf, pullFailed, registryOf, retryPull } from './build-failures.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces } from './buildah.ts'
 import { buildContext, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
@@ -184,7 +184,8 @@ has() { [ "$(${buildah} inspect --type image --format '{{.OCIv1.Architecture}}' 
 has && exit
 ${buildah} pull "$@" --platform ${context.platform} ${reference}
 has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
-  const attempt = (access: Omit<Access, 'reference'>) => withAccess(on, { ...access, reference }, script)
+  const attempt = (access: Omit<Access, 'reference'>) =>
+    retryPull(() => withAccess(on, { ...access, reference }, script))
   onStep({ detail: `pulling ${base.written}` })
   try {
     await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
