@@ -1,4 +1,4 @@
-import { type FileHandle, open, stat, statfs } from 'node:fs/promises'
+import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -6,6 +6,7 @@ import { httpStream } from '../../engine/connection/http-get.ts'
 import { explainRequestError, needsSetting } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { megabytes } from '../../engine/report/text.ts'
+import { freeBytesAt } from '../../engine/state/free-space.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { manifestName } from './format.ts'
 
@@ -143,9 +144,8 @@ const sizeOf = (file: string): Promise<number> =>
   )
 
 async function requireRoom(file: string, bytes: number): Promise<void> {
-  const { bavail, bsize } = await statfs(dirname(file))
-  if (bytes > bavail * bsize)
-    throw diskFull(file, `it needs ${megabytes(bytes)}, and ${megabytes(bavail * bsize)} are free`)
+  const free = await freeBytesAt(file)
+  if (bytes > free) throw diskFull(file, `it needs ${megabytes(bytes)}, and ${megabytes(free)} are free`)
 }
 
 export const buildAdvice = 'To compile the mirror instead, remove `mirror` from the inventory.'

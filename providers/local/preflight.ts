@@ -1,9 +1,10 @@
-import { access, constants, mkdir, open, readFile, stat, statfs } from 'node:fs/promises'
-import { delimiter, dirname, join } from 'node:path'
+import { access, constants, mkdir, open, readFile, stat } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { freeBytesAt } from '../../engine/state/free-space.ts'
 import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
 import { hostRuns, memoryFolder, recordedProcess } from './host-process.ts'
@@ -137,24 +138,13 @@ export async function lackOfRoom(
   const lacking = shortOf(
     hosts.map(({ memory }) => inBytes(memory)),
     {
-      memoryFile: await freeBytes(memoryFolder),
+      memoryFile: await freeBytesAt(memoryFolder),
       memory: await availableMemory(),
-      disk: await freeBytes(stateFolder),
+      disk: await freeBytesAt(stateFolder),
     },
     hosts.filter(({ hasDisk }) => hasDisk).length,
   )
   return lacking.length > 0 ? noRoom(lacking, stateFolder) : undefined
-}
-
-/** Free space of the file system for a path that need not exist yet. */
-async function freeBytes(path: string): Promise<number> {
-  try {
-    const { bavail, bsize } = await statfs(path)
-    return bavail * bsize
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) throw error
-    return freeBytes(dirname(path))
-  }
 }
 
 async function availableMemory(): Promise<number> {

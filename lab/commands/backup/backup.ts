@@ -10,6 +10,7 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { quote } from '../../../engine/shell/quote.ts'
+import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
@@ -25,17 +26,7 @@ import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { tryRead } from '../../steps/host-data.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { defaultFile, recordBackup } from './history.ts'
-import {
-  addressOf,
-  exportOf,
-  freeBytesAt,
-  measure,
-  needSpace,
-  playTasks,
-  sectionOf,
-  type Volume,
-  volumeFolders,
-} from './parts.ts'
+import { addressOf, exportOf, measure, needSpace, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
 import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts'
 
 export interface BackupOptions {

@@ -1,7 +1,4 @@
 // What `backup` and `restore` have in common.
-import { existsSync } from 'node:fs'
-import { statfs } from 'node:fs/promises'
-import { dirname } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -51,13 +48,6 @@ export const addressOf = (run: Run, volume: Volume | undefined): string | undefi
 export async function measure(run: Run, { host, path }: Volume, since = new Date(), lagSeconds = 0): Promise<Usage> {
   const answer = await run.reach().readOn(host, usageScript(path, since, lagSeconds), 1800)
   return parseUsage(expectPresent(answer, `The size of ${path} on ${host}`))
-}
-
-/** On this machine. The path need not exist yet. */
-export async function freeBytesAt(path: string): Promise<number> {
-  if (!existsSync(path)) return freeBytesAt(dirname(path))
-  const { bavail, bsize } = await statfs(path)
-  return bavail * bsize
 }
 
 /** Throws `disk-full`. */

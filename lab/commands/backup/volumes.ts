@@ -1,10 +1,12 @@
 // Which folders a backup has, and how each gets into it.
+
 import { AndamioError } from '../../../engine/errors.ts'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { shortened } from '../../../engine/report/text.ts'
 import type { HostShell } from '../../../engine/resource/host-shell.ts'
 import { sh } from '../../../engine/shell/sh.ts'
+import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
 import { volumesOutside } from '../../../kube/backup/objects.ts'
@@ -19,7 +21,7 @@ import {
 import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
-import { addressOf, exportOf, freeBytesAt, sectionOf, type Volume } from './parts.ts'
+import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
 
 /** The inventory no longer says what these hosts store, and theirs is the data that the next `up` deletes. */
 export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {

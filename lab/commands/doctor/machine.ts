@@ -1,4 +1,4 @@
-import { access, constants, readdir, readFile, statfs } from 'node:fs/promises'
+import { access, constants, readdir, readFile } from 'node:fs/promises'
 import { release } from 'node:os'
 import { dirname, join } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
@@ -10,6 +10,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { isUnreachable } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
+import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
@@ -72,7 +73,7 @@ export const machineChecks: readonly Check[] = [
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
       if (!archive) await checkMachine()
-      const free = await freeBytes(cacheFolder())
+      const free = await freeBytesAt(cacheFolder())
       const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
       expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
@@ -139,11 +140,6 @@ async function nearest(path: string): Promise<string> {
     () => false,
   )
   return there || path === dirname(path) ? path : nearest(dirname(path))
-}
-
-async function freeBytes(path: string): Promise<number> {
-  const { bavail, bsize } = await statfs(await nearest(path))
-  return bavail * bsize
 }
 
 /** Soonest end first. */

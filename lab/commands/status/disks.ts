@@ -2,8 +2,8 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { sh } from '../../../engine/shell/sh.ts'
+import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { tryRead } from '../../steps/host-data.ts'
-import { freeBytesAt } from '../backup/parts.ts'
 import type { Cause } from './causes.ts'
 
 /** etcd allocates its log in files of this size. */
