@@ -71,6 +71,14 @@ test('cancelling stops the run', async () => {
   await expect(running).rejects.toThrow('aborted')
 })
 
+test('steps that have not started are not reported as failed', async () => {
+  const stop = new AbortController()
+  const steps = ['one', 'two', 'waits'].map(name => stepOf({ name, build: async () => stop.abort() }))
+  const options = buildOptions(cache)
+  await expect(buildSteps(steps, { ...options, signal: stop.signal })).rejects.toThrow('aborted')
+  expect(new Set(options.events.map(({ task }) => task))).toEqual(new Set(['one', 'two']))
+})
+
 const folder = useEmptyFolder()
 
 test('asks the real dpkg which packages are missing', async () => {

@@ -97,12 +97,16 @@ export async function buildSteps(steps: readonly MirrorStep[], options: BuildOpt
   const slots = pLimit(sideBySide)
   const failed = new AbortController()
   const signal = AbortSignal.any([options.signal, failed.signal])
+  const buildUnlessAborted = (step: MirrorStep): Promise<string> => {
+    signal.throwIfAborted()
+    return buildStep(step, { ...options, signal })
+  }
   const begun = new Map<MirrorStep, Promise<unknown>>()
   const begin = (step: MirrorStep): Promise<unknown> => {
     const existing = begun.get(step)
     if (existing) return existing
     const needs = step.needs.filter(need => steps.includes(need)).map(begin)
-    const build = Promise.all(needs).then(() => slots(() => buildStep(step, { ...options, signal })))
+    const build = Promise.all(needs).then(() => slots(buildUnlessAborted, step))
     build.catch(error => failed.abort(error))
     begun.set(step, build)
     return build
