@@ -114,6 +114,26 @@ describe('an inventory that names a mirror archive', () => {
     expect(await up(await publish(1))).toEqual(['mirror-needs-root'])
   })
 
+  test('stops if it cannot be read and parts are missing', async () => {
+    const lab = await publish(2)
+    await rm(join(folder, 'class.tar'))
+    expect(await up(lab)).toEqual(['mirror-archive-unreadable'])
+  })
+
+  test('only warns if it cannot be read and only images are missing', async () => {
+    vi.stubEnv('XDG_CACHE_HOME', folder)
+    const gone = { archive: join(folder, 'gone.tar'), sha256: 'a'.repeat(64) }
+    const lab: LabHosts = { ...labOf(['a'], { registry: ['a'] }), provider: 'local', source: 'mirror', mirror: gone }
+    for (const step of mirrorStepsOf(lab))
+      await mkdir(await folderOf(join(folder, 'andamio'), step), { recursive: true })
+    const provider = async () => strictProvider({ a: { is: 'absent' } })
+    const { exit, events } = await performSteps([mirror()], { lab, provider })
+    expect(exit).toBe(0)
+    expect(events).toContainEqual(
+      expect.objectContaining({ level: 'warning', text: expect.stringContaining('images are built here instead') }),
+    )
+  })
+
   test.each([
     ['ftp://example.org/class.tar', 'a'.repeat(64), 'http or https URL'],
     ['https://[/class.tar', 'a'.repeat(64), 'http or https URL'],

@@ -212,7 +212,11 @@ it('gives up on an instance that gets no address, and says so', async () => {
   simulate({}, { guest: { later: [{ state: 'Running' }] } })
   const hasty = provider({ cp: size }, {}, undefined, { limit: 0.05, every: 0.01 })
   await expect(convergeHere(hasty.create())).rejects.toMatchObject({
-    failure: { code: 'instance-did-not-run', cause: 'it runs, but Multipass shows no address of it' },
+    failure: {
+      code: 'instance-did-not-run',
+      cause: 'it runs, but Multipass shows no address of it',
+      next: expect.stringMatching(/firewall or VPN.*bootpd/),
+    },
   })
 })
 

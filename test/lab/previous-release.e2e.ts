@@ -51,6 +51,9 @@ async function client(release: string, cwd: string, ...words: readonly string[])
 const exec = (namespace: string, pod: string, ...command: readonly string[]): Promise<string> =>
   lab.kubectl(`-n ${namespace} exec ${pod} -- ${command.map(quote).join(' ')}`)
 
+const listBoots = () =>
+  Promise.all(['cp', 'worker1', 'nfs'].map(host => lab.on(host, 'cat /proc/sys/kernel/random/boot_id')))
+
 const marker = `written-by-${commit}`
 const raft = (...words: readonly string[]) => exec('default', 'cliente', 'cliente', ...words)
 const notebook = (request: RequestInit) =>
@@ -137,9 +140,13 @@ step('this release applies a plan of that release', async () => {
 step('up changes the lab as it predicts, and a second one changes nothing', async () => {
   const predicted = changedIds(await now('up', '--check'))
   for (const id of predicted) say(`  predicted: ${id}`)
+  const boots = await listBoots()
   const first = await now('up', '--yes')
   expect(first.exit, 'exit status').toBe(0)
   expect(changedIds(first), 'actual and predicted changes').toEqual(predicted)
+  expect(await listBoots(), 'no host has restarted').toEqual(boots)
+  // The parts of earlier releases have other versions.
+  if (commit === '118efce7') expect(predicted.join('\n')).not.toContain('mirror kernel, packages and images')
   figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
 })
 

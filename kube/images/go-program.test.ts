@@ -1,0 +1,35 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { writeProgram } from '../../engine/testing/files.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import { goProgram } from './go-program.ts'
+import type { GoSupply } from './program.ts'
+import { onlyPrograms } from './testing/only-programs.ts'
+
+const program = onlyPrograms()
+
+/** Prints its version as `go version` of Go 1.26 does. */
+const fakeGo = (version: string) =>
+  `if [ "$1" = version ]; then echo go version go${version} linux/amd64; else echo ${version} >built-by; fi`
+
+/** Returns the version that has compiled the program. */
+async function build(installed: string, fetch: GoSupply['fetch']): Promise<string> {
+  program('go', fakeGo(installed))
+  const folder = writeFolder({ 'go.mod': 'module hello\n' })
+  const supply = { find: async () => undefined, canFetch: async () => true, fetch }
+  await goProgram.build({ name: 'hello', folder, platform: 'linux/amd64' }, folder, supply)
+  return readFileSync(join(folder, 'built-by'), 'utf8').trim()
+}
+
+test('a downloaded Go replaces one that is too old', async () => {
+  const PATH = writeFolder()
+  writeProgram(PATH, 'go', fakeGo('1.26.12'))
+  expect(await build('1.26.3', async () => ({ PATH }))).toBe('1.26.12')
+})
+
+test('after a failed download, the installed Go is tried if it can fetch a toolchain', async () => {
+  const offline = () => Promise.reject(new Error('offline'))
+  expect(await build('1.26.3', offline)).toBe('1.26.3')
+  await expect(build('1.18.1', offline)).rejects.toThrow('offline')
+})
