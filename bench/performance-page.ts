@@ -8,6 +8,7 @@ import {
   keptResults,
   type Measured,
   median,
+  medianCpuSeconds,
   medianSeconds,
   type Results,
   roundsOf,
@@ -26,6 +27,7 @@ export function performancePage(all: readonly Results[]): string {
     userModeSection(rows.filter(({ kind }) => kind === 'user-mode')),
     uploadSection(rows.find(({ kind }) => kind === 'upload')),
     firstUpSection(all),
+    newLabSection(all),
     labSection(all),
     everydaySection(all),
     statusSection(all),
@@ -152,6 +154,14 @@ function firstUpSection(all: readonly Results[]): string | undefined {
 The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}, on ${machine?.processors}.
 
 ${table(['', ''], lines)}`
+}
+
+function newLabSection(all: readonly Results[]): string | undefined {
+  const results = all.find(({ cells }) => cells.some(({ cell }) => cell === 'new-lab'))
+  const { title, samples } = results?.cells.find(({ cell }) => cell === 'new-lab') ?? {}
+  if (!results || !samples) return undefined
+  const [ours, theirs] = [samples.andamio, samples.release].map(runs => Math.round(medianCpuSeconds(runs)))
+  return `${title} takes ${ours} CPU seconds on that mirror, and ${theirs} on that of release 0.4.0. Medians of ${samples.andamio?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${results.date}.`
 }
 
 function statusSection(all: readonly Results[]): string | undefined {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 /** One run of one contender. */
 export interface Sample {
   readonly seconds: number
-  /** Processor time on the operator's machine, without the hosts. */
+  /** Processor time on the operator's machine; without the hosts, except in the cell `new-lab`. */
   readonly cpuSeconds?: number
   /** Processor time of all hosts. */
   readonly hostCpuSeconds?: number
@@ -196,3 +196,6 @@ export function median(figures: readonly number[]): number {
 
 /** Median of the elapsed seconds; NaN without runs. */
 export const medianSeconds = (runs: readonly Sample[] = []): number => median(runs.map(({ seconds }) => seconds))
+
+export const medianCpuSeconds = (runs: readonly Sample[] = []): number =>
+  median(runs.map(({ cpuSeconds = Number.NaN }) => cpuSeconds))
