@@ -14,8 +14,10 @@ import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { firstUp } from '../support/lab-fixture.ts'
+import { nameOfThisRun } from '../support/lab-name.ts'
 import { figure, say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
+import { recordStarted } from '../support/started.ts'
 import { step } from '../support/step.ts'
 
 const folder = await mkdtemp(join(tmpdir(), 'andamio-mirror-archive-'))
@@ -24,6 +26,8 @@ const inventory = join(folder, 'class.yaml')
 const cli = join(project, 'playbooks/lib/cli.mjs')
 const teacher = { XDG_STATE_HOME: join(folder, 'state'), XDG_CONFIG_HOME: join(folder, 'config') }
 const student = { ...teacher, XDG_CACHE_HOME: join(folder, 'cache'), PATH: join(folder, 'bin') }
+const labName = nameOfThisRun('class')
+recordStarted(labName, { name: labName, stateFolder: join(teacher.XDG_STATE_HOME, 'andamio', labName) })
 const buildTools =
   /^(.*-)?(go|gcc|g\+\+|cc|c\+\+|clang|ld|make|buildah|podman|docker|mmdebstrap|micromamba|apt-get)(-[\d.]+)?$/
 
@@ -76,7 +80,8 @@ step(
   async () => {
     const url = await serve((_, response) => createReadStream(archive).pipe(response))
     const named = `mirror: { archive: '${url}/class.tar', sha256: ${await hashOfFile(archive, 'sha256', 'hex')} }`
-    await writeFile(inventory, `${await readFile(join(project, 'inventory/local.yaml'), 'utf8')}\n${named}\n`)
+    const shipped = await readFile(join(project, 'inventory/local.yaml'), 'utf8')
+    await writeFile(inventory, `${shipped.replace(/^lab: lab$/m, `lab: ${labName}`)}\n${named}\n`)
     await rm(student.XDG_CACHE_HOME, { recursive: true })
     hasLab = true
     const built = await run(0, teacher, 'up')

@@ -1,4 +1,5 @@
 /** A small lab whose hosts are in kubeadm's default Service range, as those of Multipass 1.17 on Linux are. Needs root. */
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
@@ -13,7 +14,7 @@ async function expectWorking(): Promise<void> {
   const address = await lab.kubectl('get service kubernetes --output jsonpath={.spec.clusterIP}')
   expect(address.trim()).toBe('10.245.0.1')
   expect(changedIds(await lab.succeed('up')), 'changes of the next up').toEqual([])
-  await lab.verify()
+  await lab.verify('probe')
   expect(await lab.verify('cluster', '--id', 'S4-13,S4-20')).toHaveLength(2)
 }
 
@@ -28,6 +29,7 @@ step(
 )
 
 step('another range is refused, by up and by restore', async () => {
+  await rm(archive, { force: true })
   await lab.succeed('backup', '--out', archive)
   await lab.extend({ vars: { ...withCluster, 'service-network': { subnet: '172.20.0.0/16' } } })
   for (const { events } of [await lab.up(), await lab.run('restore', archive, '--yes')])

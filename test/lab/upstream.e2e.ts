@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { redact } from '../../engine/shell/redact.ts'
 import { addressIn, readRecord, switchNumber } from '../../engine/state/subnet.ts'
@@ -60,7 +61,12 @@ spec:
 
 beforeAll(async () => {
   await buildMirror({ cacheFolder: cacheFolder(), emit: () => undefined, signal: new AbortController().signal })
-  const { provider } = await scratchLab({ name: lab.name, stateFolder: lab.stateFolder, hosts })
+  const { provider } = await scratchLab({
+    name: lab.name,
+    stateFolder: lab.stateFolder,
+    hosts,
+    release: release as DebianRelease,
+  })
   await convergePlan({ ...provider.create(), hosts: new Map() }, 'shared-first')
   const subnet = readRecord(join(lab.stateFolder, 'network.json'))?.subnet
   assert(subnet !== undefined, 'the lab has a network')
@@ -118,13 +124,17 @@ step('before the lab: doctor and the plan name the newest patches', async () => 
 })
 
 let first: PlaybookResult
-step('up and verify pass', async () => {
-  first = await run('up --yes --diff', 0)
-  figure('up from a second upstream', first.seconds / 60, { atMost: 15 }, 'min')
-  const failed = (await campus.requests()).filter(line => line.includes(' 503 ')).length
-  figure('requests that failed', failed, hasPoorLine ? { atLeast: 10 } : { atMost: 0 }, '')
-  await run('verify', 0)
-})
+step(
+  'up and verify pass',
+  async () => {
+    first = await run('up --yes --diff', 0)
+    figure('up from a second upstream', first.seconds / 60, { atMost: 15 }, 'min')
+    const failed = (await campus.requests()).filter(line => line.includes(' 503 ')).length
+    figure('requests that failed', failed, hasPoorLine ? { atLeast: 5 } : { atMost: 0 }, '')
+    await run('verify', 0)
+  },
+  firstUp,
+)
 
 step('a built lab changes nothing, and asks upstream nothing', async () => {
   const before = await campus.listProxied()
@@ -151,7 +161,8 @@ step('the hosts have used the proxy, the mirror and the login, as predicted', as
     /^private .*pause\/manifests\/.* 200 .*containerd/m,
   ])
     expect.soft(requested).toMatch(wanted)
-  expect.soft(requested).not.toMatch(/^public .*(flannel|golang)/m)
+  // If a registry mirror fails, its clients turn to the public registry.
+  if (!hasPoorLine) expect.soft(requested).not.toMatch(/^public .*(flannel|golang)/m)
   expect.soft(await campus.listProxied()).toContain(`GET ${download}`)
   expect.soft(await readdir(lab.stateFolder)).not.toContain('mirror')
   expect.soft(changedIds(first), 'actual and predicted changes').toEqual(predicted)

@@ -8,9 +8,9 @@
  */
 import { readFile } from 'node:fs/promises'
 import { Agent, createServer, request } from 'node:https'
-import { createServer as createTcpServer } from 'node:net'
+import { connect, createServer as createTcpServer } from 'node:net'
 import { join } from 'node:path'
-import { Duplex, pipeline, Transform } from 'node:stream'
+import { pipeline, Transform } from 'node:stream'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
 
 const [folder = '', offset = '', ...places] = process.argv.slice(2)
@@ -40,13 +40,15 @@ for (const place of places) {
     const passed = request({ host, port: Number(port) + Number(offset), method, path, headers, agent }, answer =>
       pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), ignoreErrors),
     )
-    pipeline(asked, passed, error => error && response.destroy())
+    passed.on('error', () => response.destroy())
+    pipeline(asked, passed, ignoreErrors)
   })
-  const line = createTcpServer(socket => {
-    const [inward, outward] = [delay(), delay()]
-    pipeline(socket, inward, ignoreErrors)
-    pipeline(outward, socket, ignoreErrors)
-    front.emit('connection', Duplex.from({ readable: inward, writable: outward }))
+  front.keepAliveTimeout = 0
+  const frontPort = await bindPort(front)
+  const line = createTcpServer({ allowHalfOpen: true }, socket => {
+    const inner = connect({ host: '127.0.0.1', port: frontPort, allowHalfOpen: true })
+    pipeline(socket, delay(), inner, ignoreErrors)
+    pipeline(inner, delay(), socket, ignoreErrors)
   })
   await bindPort(line, Number(port), host)
 }
