@@ -14,11 +14,13 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { apt } from '../../mirror/apt.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
+import { hostImages } from '../../mirror/host-image.ts'
 import { registry } from '../../mirror/registry.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { runHere } from '../../providers/local/command.ts'
 import { killWithin, Lengths, type Moment, mirrorStep, resource, wholePlay } from '../support/kill.ts'
+import { smallHosts } from '../support/lab.ts'
 import { useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { randomFrom } from '../support/random.ts'
@@ -31,7 +33,9 @@ const seed = Number(values.seed ?? Date.now() % 100_000)
 const random = randomFrom(seed)
 const pick = <T>(choices: readonly [T, ...T[]]): T => choices[Math.floor(random() * choices.length)] ?? choices[0]
 
-const lab = useNewLab({ name: 'e2e-kills', ownCache: true })
+/** The default disk image of a node has its packages already, so apt would never run. */
+const hosts = { ...smallHosts, worker1: { ...smallHosts.worker1, image: 'base' } }
+const lab = useNewLab({ name: 'e2e-kills', ownCache: true, inventory: { hosts } })
 const scratchCache = join(lab.cacheHome, 'andamio')
 const killedStep = pick([apt, registry])
 const packages = pick(['containerd.io', 'kubeadm kubelet kubectl kubernetes-cni', 'nfs-common'])
@@ -101,9 +105,10 @@ async function learn(shown: readonly Moment[]): Promise<PlaybookResult> {
 beforeAll(async () => {
   const signal = new AbortController().signal
   const emit = () => undefined
+  const steps = [...mirrorSteps, hostImages.bookworm.base]
 
-  await buildMirror({ cacheFolder: cacheFolder(), emit, signal })
-  for (const built of mirrorSteps) {
+  await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, steps)
+  for (const built of steps) {
     if (await isBuilt(scratchCache, built)) continue
     const [from, to] = [await folderOf(cacheFolder(), built), await folderOf(scratchCache, built)]
     await runHere(`linking ${built.name}`, sh`mkdir -p ${dirname(to)}; cp -al ${from} ${to}`, { timeoutSeconds: 120 })
