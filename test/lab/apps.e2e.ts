@@ -219,7 +219,12 @@ describe('loop', () => {
       })
       ratios.push(ours / (await timeEdit('manual', (source, mark) => byHand.deploy(source, mark))))
     }
-    figure(`time of an edit, as a ratio to that by hand (median of ${pairs} pairs)`, median(ratios), { atMost: 1 }, '')
+    figure(
+      `time of an edit, as a ratio to that by hand (median of ${pairs} pairs)`,
+      median(ratios),
+      { atMost: 1 },
+      'times that',
+    )
   })
 
   step('--watch outlives a mistake, and ends at an interrupt', async () => {
