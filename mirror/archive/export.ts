@@ -30,6 +30,7 @@ export function writeArchive(file: string, { steps, addImages }: Contents, optio
       checksums: {},
       kernelChoice: readJson(choiceFile(cacheFolder)),
     }
+    for (const step of steps) manifest.steps[step.name] = await keyOf(step, cacheFolder)
     const members = [...steps.map(({ name }) => name), imagesMember]
     await forEachMember('Packing the mirror', members, options, async member => {
       const step = steps.find(({ name }) => name === member)
@@ -38,7 +39,6 @@ export function writeArchive(file: string, { steps, addImages }: Contents, optio
       // Much of it is compressed already, so higher levels gain little.
       await runTar(['--sparse', '--hard-dereference', '-I', 'gzip -1', '-cf', packed, '-C', folder, '.'], signal)
       manifest.checksums[member] = await hashOfFile(packed, 'sha256', 'hex')
-      if (step) manifest.steps[member] = await keyOf(step, cacheFolder)
     })
     await writeFile(join(staging, manifestName), `${JSON.stringify(manifest, undefined, 2)}\n`)
     const partial = `${file}.partial`
