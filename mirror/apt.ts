@@ -21,7 +21,7 @@ export const aptKeys: MirrorStep = {
   summary: 'Signing keys of the package repositories',
   needs: [],
   debianPackages: ['gnupg'],
-  coldSeconds: 2,
+  coldSeconds: 1,
   inputs: async () => ['revision 1', ...vendors],
   build: async work => {
     const fingerprints: Record<string, string> = {}
@@ -67,7 +67,7 @@ export const aptWith = (name: string, kubernetes: ReadonlyMap<string, MirrorStep
   summary: `Package repositories: Kubernetes ${[...kubernetes.keys()].join(' and ')}, containerd ${versions.containerd.version}`,
   needs: [aptKeys, ...kubernetes.values(), containerdPrograms, runcProgram, cniPluginPrograms],
   debianPackages: ['gnupg', 'dpkg'],
-  coldSeconds: 20 * kubernetes.size,
+  coldSeconds: 3 * kubernetes.size,
   // Includes the sources that packages are made of: unit files, scripts, control fields.
   inputs: async () => ['revision 1', ...codenames, ...(await Promise.all(sources.map(textsIn))).flat()],
   build: async work => {

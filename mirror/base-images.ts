@@ -49,7 +49,7 @@ function stepFor(image: MadeImage, below: MirrorStep | undefined): MirrorStep {
     needs: below ? [below] : [],
     debianPackages: below ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
     usesGo: image.kind === 'golang',
-    coldSeconds: below ? 60 : 45,
+    coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image)],
     build: work => (image.on && below ? buildOn(image, image.on, work.of(below), work) : bootstrap(image, work)),
   }

@@ -19,7 +19,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
   return goStep({
     name: folderFor('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
-    coldSeconds: 460,
+    coldSeconds: 400,
     set,
     programs: [
       'kubelet',
@@ -38,7 +38,7 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
     name: folderFor('etcd', version),
     summary: `etcd ${version} from its Go modules`,
     // In the module graph of Kubernetes, etcd finds gRPC and its own client compiled.
-    ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 13 } : { coldSeconds: 36 }),
+    ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 8 } : { coldSeconds: 36 }),
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },
       { name: 'etcdctl', package: 'go.etcd.io/etcd/etcdctl/v3' },
@@ -50,7 +50,7 @@ export const corednsProgramOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('coredns', version),
     summary: `CoreDNS ${version} with the plugins of a cluster's DNS`,
-    coldSeconds: 15,
+    coldSeconds: 14,
     programs: [{ name: 'coredns', package: '.' }],
     sources: 'coredns',
   })
@@ -64,7 +64,7 @@ const containerd = 'github.com/containerd/containerd/v2'
 export const containerdPrograms = goStep({
   name: 'containerd',
   summary: `containerd ${versions.containerd.version} from its Go module`,
-  coldSeconds: 64,
+  coldSeconds: 52,
   programs: ['containerd', 'containerd-shim-runc-v2', 'ctr'].map(name => ({
     name,
     package: `${containerd}/cmd/${name}`,
@@ -77,7 +77,7 @@ export const containerdPrograms = goStep({
 export const runcProgram = goStep({
   name: 'runc',
   summary: `runc ${versions.runc.version} from its Go module`,
-  coldSeconds: 13,
+  coldSeconds: 12,
   programs: [{ name: 'runc', package: 'github.com/opencontainers/runc' }],
   // Without seccomp (a C library) every pod fails: the kubelet's default profile needs it.
   cgo: { tags: ['seccomp', 'netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev', 'libseccomp-dev', 'pkg-config'] },
@@ -88,7 +88,7 @@ const plugins = 'github.com/containernetworking/plugins/plugins'
 export const cniPluginPrograms = goStep({
   name: 'cni-plugins',
   summary: `CNI plugins ${versions.cniPlugins.version} from their Go module`,
-  coldSeconds: 10,
+  coldSeconds: 8,
   programs: [
     ...['main/bridge', 'main/loopback', 'main/ptp', 'main/host-device', 'main/ipvlan', 'main/macvlan'],
     ...['ipam/host-local', 'ipam/dhcp', 'ipam/static'],
@@ -100,14 +100,14 @@ export const cniPluginPrograms = goStep({
 export const flannelCniProgram = goStep({
   name: 'cni-flannel',
   summary: "Flannel's CNI plugin from its Go module",
-  coldSeconds: 3,
+  coldSeconds: 1,
   programs: [{ name: 'flannel', package: `${plugins}/meta/flannel` }],
 })
 
 export const flannelProgram = goStep({
   name: 'flannel',
   summary: `Flannel ${versions.flannel.version} from its Go module`,
-  coldSeconds: 19,
+  coldSeconds: 15,
   programs: [{ name: 'flanneld', package: 'github.com/flannel-io/flannel' }],
   set: [`github.com/flannel-io/flannel/pkg/version.Version=v${versions.flannel.version}`],
   // Its udp backend is written in C.

@@ -11,7 +11,7 @@ const stepFor = (release: DebianRelease): MirrorStep => ({
   summary: `HAProxy of Debian ${debianReleases[release]}, with its dependencies`,
   needs: [],
   debianPackages: [],
-  coldSeconds: 5,
+  coldSeconds: 3,
   inputs: async () => ['revision 1'],
   async build(work) {
     const suite = await openSuite(work, release)

@@ -10,9 +10,9 @@ const folderOf = (name: string): string => fileURLToPath(new URL(`./${name}-imag
 
 /** What each flavour has in addition to the base image: `cloud` and `lab` by a folder of their own. */
 const flavours = {
-  base: { has: 'a cloud user', coldSeconds: 45 },
-  cloud: { has: 'cloud-init', coldSeconds: 60 },
-  lab: { has: 'the packages of a cluster', coldSeconds: 60 },
+  base: { has: 'a cloud user', coldSeconds: 40 },
+  cloud: { has: 'cloud-init', coldSeconds: 50 },
+  lab: { has: 'the packages of a cluster', coldSeconds: 50 },
 } as const
 
 /**

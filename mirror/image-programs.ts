@@ -17,7 +17,7 @@ export const imagePrograms: MirrorStep = {
   summary: 'iptables, nft and cp for images, with just their libraries',
   needs: [],
   debianPackages: ['binutils', 'debian-archive-keyring'],
-  coldSeconds: 10,
+  coldSeconds: 3,
   inputs: async () => ['revision 1'],
   build: async work => {
     const packages = ['iptables', 'nftables', 'coreutils', 'netbase']
@@ -87,7 +87,7 @@ export const registryProgram: MirrorStep = {
   summary: "Debian's docker-registry",
   needs: [],
   debianPackages: ['debian-archive-keyring'],
-  coldSeconds: 5,
+  coldSeconds: 2,
   inputs: async () => ['revision 1'],
   build: async work => {
     const tree = join(work.scratch, 'tree')

@@ -15,7 +15,7 @@ export const registry: MirrorStep = {
     ...[pauseProgram, imagePrograms, registryProgram],
   ],
   debianPackages: [],
-  coldSeconds: 25,
+  coldSeconds: 8,
   inputs: async () => ['revision 1', JSON.stringify(images)],
   build: work => pushImages(work, imagesFrom(work)),
 }

@@ -16,7 +16,7 @@ export interface MirrorStep {
   readonly debianPackages: readonly string[]
   /** Whether `build` runs `go`. */
   readonly usesGo?: boolean
-  /** Seconds of a first build on 2 cores, for the time left; the longest steps start first. */
+  /** Its share of a first build on 2 cores, in seconds, for the time left; the longest steps start first. */
   readonly coldSeconds: number
   /**
    * For a step with a source that its publisher offers for a limited time: takes the current one, and records the
