@@ -1,3 +1,3 @@
-/* The headers that nearly every file of the kernel includes. */
+/* The headers that most files of the kernel include. */
 #include "prologue.h"
 #include "epilogue.h"

@@ -19,3 +19,8 @@
 #include <linux/interrupt.h>
 #include <linux/cgroup.h>
 #include <linux/memcontrol.h>
+#include <linux/pagemap.h>
+#include <linux/security.h>
+#include <linux/bpf.h>
+#include <linux/blkdev.h>
+#include <linux/syscalls.h>
