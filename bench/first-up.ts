@@ -14,7 +14,7 @@ import { cpus } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
-import { checkOut, runPlaybookOf } from '../test/support/release.ts'
+import { installRelease, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { commitNow, type FirstUp, keep } from './results.ts'
@@ -129,7 +129,7 @@ async function report(stages: readonly Stage[]): Promise<void> {
 async function prepareFolder(): Promise<Stage[]> {
   if (existsSync(stagesFile)) return JSON.parse(await readFile(stagesFile, 'utf8'))
   await mkdir(folder)
-  if (release) await checkOut(release, checkout)
+  if (release) await installRelease(release, checkout)
   return []
 }
 

@@ -9,11 +9,16 @@ import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
 
 const run = promisify(execFile)
 
-/** Checks out another commit of this project into a new folder, ready to run. */
-export async function checkOut(commit: string, folder: string): Promise<void> {
+/** Checks out another commit of this project into a new folder, with its dependencies. */
+export async function installRelease(commit: string, folder: string): Promise<void> {
   await mkdir(folder)
   await run('sh', ['-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', project, commit, folder])
   await run('npm', ['ci'], { cwd: folder })
+}
+
+/** The same, with a kernel in the cache. */
+export async function checkOut(commit: string, folder: string): Promise<void> {
+  await installRelease(commit, folder)
   await provideKernel(commit, folder)
 }
 
