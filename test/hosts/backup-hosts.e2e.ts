@@ -328,18 +328,23 @@ for name in ${ours.join(' ')}; do mkdir $name; echo ${clusterUid} >$name/etcd.db
   })
 })
 
-step('a backup of the release 3b60f18 is restored over another cluster', async () => {
-  const fixture = (name: string): string => join(project, 'playbooks/fixtures/releases/3b60f18', name)
-  await writeInventory({ vars: { kubernetes: { version: '1.36.3' } } })
-  await writeFile(at('release.key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
-  await etcdctl('put day sunday')
-  const { events } = await restore('--file', fixture('backup.tar.age'), '--key', at('release.key'))
-  expect(JSON.stringify(events)).toContain('with 2,001 files')
-  expect(await day()).toBe('monday')
-  expect(await etcdctl('get ca --print-value-only')).toBe(await cp.sh('cat /etc/kubernetes/pki/ca.crt'))
-  expect(await cp.sh(`cat /srv/volumes/db/rows ${ourKeyFile}`)).toBe(`row\n${configOf('key1')}`)
-  expect(await nfs.sh('grep -r . /mnt/nfs-share')).toBe('/mnt/nfs-share/thesis.txt:chapter 1')
-})
+for (const { release, chapter, replaced } of [
+  { release: '3b60f18', chapter: 1, replaced: 'with 2,001 files' },
+  { release: '118efce7', chapter: 2, replaced: 'with 1 file' },
+])
+  step(`a backup of the release ${release} is restored over another cluster`, async () => {
+    const fixture = (name: string): string => join(project, 'playbooks/fixtures/releases', release, name)
+    await writeInventory({ vars: { kubernetes: { version: '1.36.3' } } })
+    await writeFile(at('release.key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
+    await etcdctl('put day sunday')
+    await cp.sh('rm -f /srv/volumes/db/rows')
+    const { events } = await restore('--file', fixture('backup.tar.age'), '--key', at('release.key'))
+    expect(JSON.stringify(events)).toContain(replaced)
+    expect(await day()).toBe('monday')
+    expect(await etcdctl('get ca --print-value-only')).toBe(await cp.sh('cat /etc/kubernetes/pki/ca.crt'))
+    expect(await cp.sh(`cat /srv/volumes/db/rows ${ourKeyFile}`)).toBe(`row\n${configOf('key1')}`)
+    expect(await nfs.sh('grep -r . /mnt/nfs-share')).toBe(`/mnt/nfs-share/thesis.txt:chapter ${chapter}`)
+  })
 
 step('an export of 1 GiB is streamed', async () => {
   await nfs.sh('head -c 1024M /dev/urandom >/mnt/nfs-share/large')

@@ -1,4 +1,4 @@
-// The fixture was written by `backup` of 3b60f185, from the hosts of test/hosts/backup-hosts.e2e.ts, which restores it.
+// Each fixture was written by its release's `backup`, from the hosts of test/hosts/backup-hosts.e2e.ts, which restores it.
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,10 +12,12 @@ import { keysOf } from '../../../kube/backup/stored-snapshots.ts'
 import { sharedFiles } from '../../../kube/control-plane/shared-files.ts'
 import { sectionOf } from './parts.ts'
 
-const fixture = (name: string): string =>
-  fileURLToPath(new URL(`../../../playbooks/fixtures/releases/3b60f18/${name}`, import.meta.url))
-
-it('a backup of the release 3b60f18 opens whole', async () => {
+it.each([
+  { release: '3b60f18', chapter: 1 },
+  { release: '118efce7', chapter: 2 },
+])('a backup of the release $release opens whole', async ({ release, chapter }) => {
+  const fixture = (name: string): string =>
+    fileURLToPath(new URL(`../../../playbooks/fixtures/releases/${release}/${name}`, import.meta.url))
   // git does not keep the mode that a key must have.
   const folder = writeFolder()
   await writeFile(join(folder, 'key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
@@ -40,5 +42,5 @@ it('a backup of the release 3b60f18 opens whole', async () => {
     expect(new X509Certificate(read(`${ca}.crt`)).checkPrivateKey(createPrivateKey(read(`${ca}.key`)))).toBe(true)
   expect(keysOf(backup.encryption?.reveal() ?? '')).toEqual(['key1 (secretbox)'])
   expect(read('volumes/cp/srv/volumes/db/rows').toString()).toBe('row\n')
-  expect(read('volumes/nfs/mnt/nfs-share/thesis.txt').toString()).toBe('chapter 1\n')
+  expect(read('volumes/nfs/mnt/nfs-share/thesis.txt').toString()).toBe(`chapter ${chapter}\n`)
 })
