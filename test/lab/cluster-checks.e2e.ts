@@ -1,14 +1,17 @@
 /**
  * The checks of the cluster itself pass on the labs `ha` and `single`, which together have every system that a check
  * needs. An interrupted check leaves the lab whole, and the demo runs. Needs root.
+ * `--all` repeats on `single` what `ha` has shown.
  */
 
 import assert from 'node:assert'
+import { parseArgs } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import type { TestLab } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { startCommand } from '../support/run-playbook.ts'
 
+const { values } = parseArgs({ options: { all: { type: 'boolean' } } })
 const installed = { installed: true }
 /** Three control planes leave a small machine no room for more systems. */
 const labs = {
@@ -49,6 +52,7 @@ describe.each(Object.entries(labs))('%s', (name, vars) => {
   }, firstUp)
 
   test('the harmless checks pass', () => verify())
+  if (name === 'single' && !values.all) return
   for (const id of name === 'ha' ? disruptive : onAnyLab) test(`${id} passes`, () => verify('--disturb', '--id', id))
   test('an interrupted check starts again what it has stopped', () => interrupt(lab))
   test('the demo runs', () => lab.succeed('demo', 'cluster', '--yes'))

@@ -2,9 +2,9 @@
  * Every drill is injected, `status` names its cause, the judge refuses it, and after the undo nothing differs and no
  * data is lost. Needs root.
  *
- * npm run e2e -- drills  [--inventory NAME] [--drift-at-end]
+ * npm run e2e -- drills  [--inventory NAME] [--drift-each]
  * It builds the lab of inventory/ha.yaml, unless `--inventory` names one that is up.
- * Nothing repairs a difference between the drills, so one `drift` at the end finds it too, but not which drill left it.
+ * Nothing repairs a difference between the drills, so one `drift` at the end finds it; `--drift-each` also finds its drill.
  */
 
 import assert from 'node:assert'
@@ -22,7 +22,7 @@ import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, startCommand } from '../support/run-playbook.ts'
 
-const { values } = parseArgs({ options: { inventory: { type: 'string' }, 'drift-at-end': { type: 'boolean' } } })
+const { values } = parseArgs({ options: { inventory: { type: 'string' }, 'drift-each': { type: 'boolean' } } })
 
 /** What `status` must say of each drill, and in its next command. */
 const expected: Readonly<Record<string, RegExp>> = {
@@ -95,7 +95,7 @@ async function nothingDiffers(): Promise<void> {
   )
 }
 
-const afterUndo = async () => (values['drift-at-end'] ? undefined : nothingDiffers())
+const afterUndo = async () => (values['drift-each'] ? nothingDiffers() : undefined)
 
 /** On a busy lab, a pod may take two minutes to start, and `status` one. */
 const patienceSeconds = 180
@@ -196,7 +196,7 @@ for (const { name, summary } of drills)
 test('the judge accepts the repair that status names', repairByStatus)
 test('a drill needs an answer and a healthy lab', badInput)
 test('a drill that was killed is undone', killAndUndo)
-if (values['drift-at-end']) test('nothing differs, and no data is lost', nothingDiffers)
+test('nothing differs, and no data is lost', nothingDiffers)
 
 afterEach(({ task }) => task.result?.state === 'fail' && succeed('drill', 'undo'))
 if (!own) afterAll(removeData)

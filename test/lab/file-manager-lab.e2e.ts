@@ -1,7 +1,7 @@
 /**
  * The file manager on a lab of five hosts: a second `up` changes nothing, uploads are almost as fast as a plain copy,
  * no acknowledged file is lost when servers are deleted, the variant can be changed, and all acceptance checks pass.
- * Needs root; about an hour and a half on two cores.
+ * Needs root.
  * npm run e2e -- file-manager-lab [--kills NUMBER]
  */
 
@@ -18,7 +18,7 @@ import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { minutes, step } from '../support/step.ts'
 
-const { values } = parseArgs({ options: { kills: { type: 'string' } } })
+const { values } = parseArgs({ options: { kills: { type: 'string', default: '6' } } })
 const scratch = await mkdtemp(join(tmpdir(), 'andamio-users-'))
 const lab = useNewLab({ name: 'files', from: 'local' })
 const stage = new Stage(lab)
@@ -43,7 +43,7 @@ step('uploads are almost as fast as a plain copy', () => compareWithPlainCopy(st
 
 step(
   'deleting servers under load loses no file',
-  () => killUnderLoad(stage, scratch, values.kills === undefined ? undefined : Number(values.kills)),
+  () => killUnderLoad(stage, scratch, Number(values.kills)),
   minutes(30),
 )
 

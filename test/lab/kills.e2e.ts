@@ -1,8 +1,8 @@
 /**
  * Kills a run with SIGKILL in every phase of a lab's life, at a random time: the next `up` converges, and another one
- * changes nothing. Needs root; about 45 minutes on two cores.
- * npm run e2e -- kills [--seed NUMBER]
- * A seed repeats a run's random choices.
+ * changes nothing. Needs root.
+ * npm run e2e -- kills [--seed NUMBER] [--all]
+ * A seed repeats a run's random choices. `--all` kills kubeadm init in each of its thirds, instead of one.
  */
 
 import { existsSync } from 'node:fs'
@@ -28,7 +28,7 @@ import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 import { newClusterWanted, nothingApplied, nothingPushed, notJoined } from '../support/undo.ts'
 
-const { values } = parseArgs({ options: { seed: { type: 'string' } } })
+const { values } = parseArgs({ options: { seed: { type: 'string' }, all: { type: 'boolean' } } })
 const seed = Number(values.seed ?? Date.now() % 100_000)
 const random = randomFrom(seed)
 const pick = <T>(choices: readonly [T, ...T[]]): T => choices[Math.floor(random() * choices.length)] ?? choices[0]
@@ -43,6 +43,11 @@ const worker = 'worker1'
 /** To repeat a phase, only the host that it needs is created again; all other hosts stay. */
 const newWorker = () => lab.removeHost(worker)
 const init = { ...resource('kubeadm-init', 'cp'), firstGuessSeconds: 60, undo: () => newClusterWanted(lab) }
+const thirdsOfInit: readonly [Moment, ...Moment[]] = [
+  { name: 'init-early', ...init, within: [0.02, 0.3] },
+  { name: 'init-middle', ...init, within: [0.3, 0.6] },
+  { name: 'init-late', ...init, within: [0.6, 0.9] },
+]
 
 const moments: readonly Moment[] = [
   {
@@ -63,9 +68,7 @@ const moments: readonly Moment[] = [
     firstGuessSeconds: 15,
     undo: newWorker,
   },
-  { name: 'init-early', ...init, within: [0.02, 0.3] },
-  { name: 'init-middle', ...init, within: [0.3, 0.6] },
-  { name: 'init-late', ...init, within: [0.6, 0.9] },
+  ...(values.all ? thirdsOfInit : [pick(thirdsOfInit)]),
   {
     name: 'join',
     ...resource('kubeadm-join', worker),

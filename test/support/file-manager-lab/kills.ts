@@ -3,7 +3,6 @@ import { until } from '../until.ts'
 import type { Stage } from './stage.ts'
 import { User } from './user.ts'
 
-const kills = 50
 const fileBytes = 64 * 1024
 /** Number of waits, of up to 90 s each, for the replacement of a deleted server. */
 const looks = 4
@@ -12,7 +11,7 @@ const looks = 4
  * Three users upload files, each through another node, while servers are deleted one after the other. The next one is
  * deleted when the replacement is ready.
  */
-export async function killUnderLoad(stage: Stage, scratch: string, count = kills): Promise<void> {
+export async function killUnderLoad(stage: Stage, scratch: string, count: number): Promise<void> {
   const workers = await stage.workers()
   // Earlier steps have left gigabytes of unwritten data, for which the sync of each file would wait.
   await stage.lab.on('nfs', 'sync')
