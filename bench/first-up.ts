@@ -10,13 +10,13 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { cpus } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
 import { installRelease, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
+import { machineSeconds } from './processor.ts'
 import { commitNow, type FirstUp, keep } from './results.ts'
 
 type Progress = Extract<Event, { type: 'progress' }>
@@ -49,8 +49,6 @@ const env = {
 }
 
 const sum = (numbers: readonly number[]): number => Math.round(numbers.reduce((total, one) => total + one, 0))
-
-const readCpuSeconds = (): number => sum(cpus().map(({ times }) => (times.user + times.nice + times.sys) / 1000))
 
 function requireSuccess({ exit, stderr }: PlaybookResult): void {
   if (exit !== 0) throw new Error(`exit status ${exit}: ${stderr}`)
@@ -88,9 +86,9 @@ async function createLab(): Promise<Outcome> {
 }
 
 async function measure(name: Stage['name']): Promise<Stage> {
-  const [began, cpuBefore] = [performance.now(), readCpuSeconds()]
+  const [began, cpuBefore] = [performance.now(), machineSeconds()]
   const outcome = await { kernel: buildKernel, mirror: buildMirror, lab: createLab }[name]()
-  return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: readCpuSeconds() - cpuBefore, ...outcome }
+  return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: machineSeconds() - cpuBefore, ...outcome }
 }
 
 /** The minutes that the build said were left at each whole percent after the first fifth, and those that it then took. */

@@ -150,6 +150,13 @@ function firstUpSection(all: readonly Results[]): string | undefined {
         : [],
     ),
   ]
+  // The time left is shown in whole minutes, so the last ones would only measure the rounding.
+  const ratios = first.timeLeft?.flatMap(({ shown, minutes }) => (minutes >= 2 ? shown / minutes : [])) ?? []
+  if (ratios.length > 0)
+    lines.push([
+      'time left as shown, relative to the real one, from 20 % until the last 2 minutes',
+      `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`,
+    ])
   return `## The first lab
 The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}, on ${machine?.processors}.
 
