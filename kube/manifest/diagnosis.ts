@@ -130,8 +130,12 @@ export function faultOf(pod: Pod): Fault | undefined {
   return ready ? undefined : faults.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
 }
 
-/** Matches events about something missing that no container's state shows: a volume, a ServiceAccount, a quota. */
-export const obstacle = /MountVolume.* not found|is forbidden(?!.*"default" not found)|ProvisioningFailed/
+/**
+ * Matches events about something missing that no container's state shows: a volume, a ServiceAccount, a quota. Not those
+ * that pass within seconds: a new namespace's ServiceAccount, and a node authorizer that has not seen the pod yet.
+ */
+export const obstacle =
+  /MountVolume.* not found|is forbidden(?![^;]*("default" not found|no relationship found))|ProvisioningFailed/
 
 const shownEvents = 3
 const shownLogLines = 10
