@@ -130,7 +130,7 @@ step(
     first = await run('up --yes --diff', 0)
     figure('up from a second upstream', first.seconds / 60, { atMost: 15 }, 'min')
     const failed = (await campus.requests()).filter(line => line.includes(' 503 ')).length
-    figure('requests that failed', failed, hasPoorLine ? { atLeast: 5 } : { atMost: 0 }, '')
+    figure('requests that failed', failed, hasPoorLine ? { atLeast: 10 } : { atMost: 0 }, '')
     await run('verify', 0)
   },
   firstUp,
