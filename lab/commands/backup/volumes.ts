@@ -1,5 +1,4 @@
 // Which folders a backup has, and how each gets into it.
-
 import { AndamioError } from '../../../engine/errors.ts'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
