@@ -415,7 +415,7 @@ function reachOf(run: Run): Reach {
       await run.lease?.permit()
     },
     consent: losses => run.consent(losses),
-    notify: (level, text) => run.emit({ type: 'notice', level, text }),
+    notify: (level, text, options) => run.emit({ type: 'notice', level, text, ...options }),
     waiting: (host, what, limitSeconds, detail) =>
       run.emit({ type: 'wait', host, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) }),
     signal: run.signal,

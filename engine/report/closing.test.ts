@@ -65,3 +65,16 @@ it.each([
     '  http://10.0.0.5:30080',
   ])
 })
+
+it.each([
+  [0, 1],
+  [70, 2],
+])('a run with exit status %i shows the warning of a wait %i times', (exit, times) => {
+  const events = runs.sideBySide().map(event => (event.type === 'run.end' ? { ...event, exit } : event))
+  const text = 'pod web-0: CrashLoopBackOff'
+  const warning: Event = { type: 'notice', at: events[0]?.at ?? '', level: 'warning', text, transient: true }
+  const stream = new Sink(80)
+  const reporter = prettyReporter({ stream, tty: false, diff: false, verbose: true })
+  for (const event of events.toSpliced(1, 0, warning)) reporter.on(event)
+  expect(stream.text.split('\n').filter(line => line.includes(text))).toHaveLength(times)
+})

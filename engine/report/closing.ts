@@ -47,7 +47,9 @@ export function closing(event: RunEnd, tally: Tally, look: Look): readonly strin
 
 /** The warnings that plays have scrolled away, unless the user has interrupted the run. */
 const listRepeated = ({ exit }: RunEnd, { notices, hasPlayed }: Tally): readonly UnsentNotice[] =>
-  notices.filter(({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)))
+  notices
+    .filter(({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)))
+    .filter(({ transient }) => !transient || exit !== 0)
 
 const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
 const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]

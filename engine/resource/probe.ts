@@ -132,7 +132,7 @@ export interface Reach {
   /** Reports what `target` is waiting for, the time limit, and the current state. */
   waiting(target: string, what: string, limitSeconds: number, detail?: string): void
   /** Prints a text that stays in the output, unlike the state of a wait. */
-  notify?(level: 'info' | 'warning', text: string): void
+  notify?(level: 'info' | 'warning', text: string, options?: { readonly transient: true }): void
   /** Aborted when the run is interrupted: waits end. */
   readonly signal: AbortSignal
 }

@@ -14,7 +14,7 @@ import { applyTimeoutSeconds, ClusterReader, fieldManager } from './reader.ts'
 export type Waiting = (what: string, limitSeconds: number, detail?: string) => void
 
 /** Prints a text that stays in the output. */
-type Notify = (level: 'info' | 'warning', text: string) => void
+type Notify = (level: 'info' | 'warning', text: string, options?: { readonly transient: true }) => void
 
 type ReadOnHost = (script: string) => Promise<Answer<string>>
 const noHost: ReadOnHost = async () => absent

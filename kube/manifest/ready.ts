@@ -133,7 +133,7 @@ class Rollout {
       ...current.slice(-1).map(pod => readClaimWarnings(this.#on, pod)),
     ])
     const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
-    if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#on.notify('warning', reason)
+    if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#warn(reason)
     return reason
   }
 
@@ -150,10 +150,11 @@ class Rollout {
       await this.#wait.makeRoom(this.#on)
     }
     if (performance.now() - since >= (fault.quietSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
-      this.#on.notify(
-        'warning',
-        [`${declared.id}: ${why}`, ...(await readEvidence(this.#on, pod)), fault.next].join('\n'),
-      )
+      this.#warn([`${declared.id}: ${why}`, ...(await readEvidence(this.#on, pod)), fault.next].join('\n'))
+  }
+
+  #warn(text: string): void {
+    this.#on.notify('warning', text, { transient: true })
   }
 
   #isNew({ id }: Declared, pattern: RegExp): boolean {
