@@ -16,3 +16,12 @@ test("a provider learns MetalLB's limit from the inventory alone", () => {
   const limits = usesOf({ 'load-balancers': { installed: true } }).flatMap(use => use.unsupportedOn?.ec2 ?? [])
   expect(limits).toMatchObject([{ code: 'ec2-no-metallb' }])
 })
+
+test("a system's hint runs kubectl on this lab, also on a machine that has none", () => {
+  const installed = { installed: true }
+  const vars = { helm: installed, lessons: installed, metrics: installed, rollouts: installed }
+  const hints = usesOf({ ...vars, raft: { replicas: 3 }, site: { replicas: 1 } })
+    .flatMap(use => use.next?.('10.0.0.5', (...words) => `andamio ${words.join(' ')}`) ?? [])
+    .flatMap(hint => hint.match(/`[^`]*kubectl/g) ?? [])
+  expect(hints).toEqual(Array(6).fill('`andamio kubectl'))
+})

@@ -15,7 +15,7 @@ export default defineSystem({
       manifests: ['helm'],
       data: { stacks },
       shows: 'The demo installs a web page in the namespace dev, and removes it.',
-      next: () => '`kubectl -n default exec -it deploy/helm -- bash` for Helm',
+      next: (_, commandFor) => `\`${commandFor('kubectl')} -n default exec -it deploy/helm -- bash\` for Helm`,
     }
   },
   checks,

@@ -16,7 +16,8 @@ export default defineSystem({
           storage: { shared: 'lessons' },
           needs: { workers: 1, storage: true },
           shows: 'The demo tries each lesson in a namespace of its own.',
-          next: () => '`kubectl -n lessons get all` for the lessons of docs/systems/lessons.md',
+          next: (_, commandFor) =>
+            `\`${commandFor('kubectl')} -n lessons get all\` for the lessons of docs/systems/lessons.md`,
         }
       : undefined,
   checks,

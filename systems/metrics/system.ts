@@ -13,7 +13,7 @@ export default defineSystem({
           credentials: { certificate: ['metrics-server.kube-system.svc'], tokens: [] },
           // The stacks show their own autoscalers.
           ...(installed && { shows: 'The demo sends load to a Deployment of its own until it grows.' }),
-          next: () => '`kubectl top nodes` for CPU and memory usage',
+          next: (_, commandFor) => `\`${commandFor('kubectl')} top nodes\` for CPU and memory usage`,
         }
       : undefined,
   checks: () => [usage, ...autoscaling()],

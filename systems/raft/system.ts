@@ -26,7 +26,7 @@ export default defineSystem({
       needs: { workers: Math.min(replicas, 3) },
       disturbs: 'This deletes replicas of the Raft store, most of them at once, and stops the worker of its leader.',
       shows: 'The demo deletes the leader of the Raft store, then most of its replicas.',
-      next: () => '`kubectl exec -it cliente -- cliente` for the key/value store',
+      next: (_, commandFor) => `\`${commandFor('kubectl')} exec -it cliente -- cliente\` for the key/value store`,
     }
   },
   checks,

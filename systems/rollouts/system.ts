@@ -13,7 +13,7 @@ export default defineSystem({
           manifests: ['rollouts'],
           disturbs: 'This replaces pods of the examples in the namespace rollouts.',
           shows: 'The demo replaces pods of the examples in the namespace rollouts.',
-          next: () => '`kubectl -n rollouts get pods` for the examples of rollouts',
+          next: (_, commandFor) => `\`${commandFor('kubectl')} -n rollouts get pods\` for the examples of rollouts`,
         }
       : undefined,
   checks,

@@ -24,8 +24,8 @@ export default defineSystem({
       disturbs:
         "This deletes the site's database pod, cuts the power of its worker and restarts the load balancer, while entries are written.",
       shows: 'The demo deletes the database pod of the site while it writes entries.',
-      next: () =>
-        `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`:\n\`kubectl -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
+      next: (_, commandFor) =>
+        `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`:\n\`${commandFor('kubectl')} -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
     }
   },
   checks: lab => [...checks(lab), ...chartChecks(lab)],
