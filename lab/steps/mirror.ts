@@ -190,6 +190,8 @@ function builtMirror(
   archive: MirrorArchive | undefined,
 ): Resource<readonly string[], undefined> {
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
+  // Which parts the archive lacks is known only after its download.
+  const after = archive ? 'imported or built' : 'built'
   let isOutOfReach = false
   const isNeeded = async () => !isOutOfReach && (await findArchiveToImport(run)) !== undefined
   /** A complete mirror builds the images by itself, also offline. */
@@ -207,7 +209,7 @@ function builtMirror(
       const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
       return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
     }),
-    diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: 'built' })),
+    diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after })),
     async apply() {
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }

@@ -31,8 +31,14 @@ export const exportMirror = (file: string): Step =>
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {
-      for (const context of images)
+      const began = performance.now()
+      const progress = () =>
+        ({ type: 'progress', task: 'Building images', seconds: (performance.now() - began) / 1000 }) as const
+      for (const [done, context] of images.entries()) {
+        run.emit({ ...progress(), detail: context.name, done, total: images.length, unit: 'images' })
         await withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run))
+      }
+      run.emit({ ...progress(), ended: 'ok' })
       return images.map(({ name, tag }) => ({ name, tag }))
     }
     await writeArchive(file, { steps, addImages }, options)
