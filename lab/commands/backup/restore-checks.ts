@@ -163,7 +163,8 @@ export async function findLosses(run: Run, plan: Restore): Promise<readonly Host
     if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
     const { newerFiles, diskBytes } = await measure(run, volume, since, lagOf(host))
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
-    return diskBytes === undefined ? [] : [{ ...loss, detail }]
+    const hasNoFiles = diskBytes === undefined || (isAnother && newerFiles === 0)
+    return hasNoFiles ? [] : [{ ...loss, detail }]
   })
   const origin = isAnother ? 'another cluster' : 'an empty etcd'
   const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
