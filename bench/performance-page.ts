@@ -163,20 +163,26 @@ The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}
 ${table(['', ''], lines)}`
 }
 
+/** The newest results that have this cell, and the cell. */
+function findCell(all: readonly Results[], name: string) {
+  return all.flatMap(results => results.cells.filter(({ cell }) => cell === name).map(cell => ({ results, cell })))[0]
+}
+
 function newLabSection(all: readonly Results[]): string | undefined {
-  const results = all.find(({ cells }) => cells.some(({ cell }) => cell === 'new-lab'))
-  const { title, samples } = results?.cells.find(({ cell }) => cell === 'new-lab') ?? {}
-  if (!results || !samples) return undefined
+  const found = findCell(all, 'new-lab')
+  if (!found) return undefined
+  const { title, samples } = found.cell
   const [ours, theirs] = [samples.andamio, samples.release].map(runs => Math.round(medianCpuSeconds(runs)))
-  return `${title} takes ${ours} CPU seconds on that mirror, and ${theirs} on that of release 0.4.0. Medians of ${samples.andamio?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${results.date}.`
+  return `${title} takes ${ours} CPU seconds on that mirror, and ${theirs} on that of release 0.4.0. Medians of ${samples.andamio?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${found.results.date}.`
 }
 
 function statusSection(all: readonly Results[]): string | undefined {
-  const results = all.find(({ cells }) => cells.some(({ cell }) => cell === 'status'))
-  const { title, samples, processors } = results?.cells.find(({ cell }) => cell === 'status') ?? {}
-  const { andamio = [], release = [] } = samples ?? {}
-  if (!results) return undefined
-  return `${title} takes ${timeOf(andamio, andamio)}, and ${timeOf(release, andamio)} with release 0.4.0. Medians of ${andamio.length} alternating runs: \`npx tsx bench/status.ts\`, ${results.date}, on ${processors ?? results.machine.processors}.`
+  const found = findCell(all, 'status')
+  if (!found) return undefined
+  const { date, machine } = found.results
+  const { title, samples, processors = machine.processors } = found.cell
+  const { andamio = [], release = [] } = samples
+  return `${title} takes ${timeOf(andamio, andamio)}, and ${timeOf(release, andamio)} with release 0.4.0. Medians of ${andamio.length} alternating runs: \`npx tsx bench/status.ts\`, ${date}, on ${processors}.`
 }
 
 function labSection(all: readonly Results[]): string | undefined {
