@@ -43,6 +43,12 @@ test('a folder that is made earlier keeps its owner and mode (ansible#68929)', a
   expect(await listing()).toBe('tool 750 bin\ntool/bin 755 root\ntool/bin/tool 755 root')
 })
 
+test('the folders above a selected file get the owner too', async () => {
+  await clean()
+  await runAsPredicted(root(), await packed(tar, { only: ['bin/tool'], owner: 'daemon' }))
+  expect(await listing()).toBe('tool 755 daemon\ntool/bin 755 daemon\ntool/bin/tool 755 daemon')
+})
+
 test('a modified file is restored; a new version removes its old files and no others', async () => {
   await clean()
   const first = await packed(tar)

@@ -1,3 +1,4 @@
+import { dirname } from 'node:path/posix'
 import { keepAttributes } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import { known } from '../resource/late.ts'
@@ -107,6 +108,10 @@ const unpackers: Readonly<Record<string, string>> = { zip: 'unzip', xz: 'xz', tx
 
 const memberPath = (member: string): string => `.${checkPath(`/${member.replace(/^\.\/|\/$/g, '')}`)}`
 
+/** `./a/b/c` has `./a` and `./a/b`. */
+const parentsOf = (member: string): readonly string[] =>
+  dirname(member) === '.' ? [] : [...parentsOf(dirname(member)), dirname(member)]
+
 /** `record` is a folder on the host with the lists `files` and `folders`, and the `state`. */
 function identify(path: string, name: string | undefined): { readonly id: string; readonly record: string } {
   const id = checkPath(path) + (name === undefined ? '' : ` (${checkName('name', name, /^[\w.-]+$/)})`)
@@ -138,6 +143,7 @@ if [ -s "$record/state" ]; then cat "$record/state" && ${raw(sumFiles)}; fi`,
  */
 function unpackScript({ strip, only, exclude }: Required<Pick<ArchiveOptions, 'strip' | 'only' | 'exclude'>>): string {
   const pruned = exclude.flatMap(member => ['-path', member, '-prune', '-o'])
+  const parents = [...new Set(only.flatMap(parentsOf))]
   return sh`refuse() { printf '%s\n' "$*"; exit 0; }
 selected() { find ${only.length > 0 ? only : '.'} ${pruned} "$@"; }
 is_zip() { [ "$(head -c 4 "$file")" = "$(printf 'PK\3\4')" ]; }
@@ -162,7 +168,7 @@ done' sh {} +)
 [ -z "$name" ] || refuse "its link $name leaves the folder"
 name=$(selected ! -type d ! -type f ! -type l -print -quit)
 [ -z "$name" ] || refuse "$name is a device or a pipe"
-selected -type d -print0 >"$stage/folders"
+{ for name in ${parents}; do printf '%s\0' "$name"; done; selected -type d -print0; } >"$stage/folders"
 selected ! -type d -print0 | sort -zu >"$stage/files"`
 }
 
