@@ -41,7 +41,7 @@ test('a tree into which the run writes is unknown in check mode, and is read aga
 
 test('a new owner warns of the setuid and setgid bits that chown clears, unless the mode is declared', async () => {
   await root().sh(
-    'mkdir -m 2755 /srv/bin; cd /srv/bin; touch plain; for m in 4755 2755; do install -m $m plain $m; done',
+    'mkdir /srv/bin; cd /srv/bin; chmod 2755 .; touch plain; for m in 4755 2755; do install -m $m plain $m; done',
   )
   const warningsOf = async (options: PermissionsOptions) =>
     (await runList(root(), [permissions(options)], true)).warnings
