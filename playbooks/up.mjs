@@ -43,7 +43,7 @@ export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster
     play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
   ),
   play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
-  phases.finish(),
+  phases.finish(), // the inventory's own roles, and a check of the control plane
 ]
 
 /** @type {import('../lab/program/about.ts').About} */
@@ -65,4 +65,5 @@ const about = {
   ],
 }
 
+// upSteps adds the closing hints, and has the shorter lists for --app and for labs without a cluster.
 await playbook('up', about, upSteps(buildLab))

@@ -1,16 +1,24 @@
 // @ts-check
 // The plays of up.mjs, for the playbooks that share them.
-import { importPlaybook } from './playbook.mjs'
+import { beforeSteps, importPlaybook } from './playbook.mjs'
 import { labSteps } from './up-variants.mjs'
 
-/** @type {{ buildLab: import('../../lab/program/steps.ts').NestedSteps }} */
-const { buildLab } = await importPlaybook(new URL('../up.mjs', import.meta.url))
+/** @type {import('../../lab/program/steps.ts').NestedSteps} */
+let buildLab
+
+/** Not awaited at the top level: up.mjs may import a role that imports 'andamio', which would wait for this module. */
+async function importUp() {
+  buildLab ??= (await importPlaybook(new URL('../up.mjs', import.meta.url))).buildLab
+}
+beforeSteps.push(importUp)
 
 /**
- * The plays that build the lab, in order: `up` applies them, `drift` checks them.
+ * The plays that build the lab, in order: `up` applies them, `drift` checks them. A promise only if this module was
+ * imported after the playbook had begun.
  * @type {import('../../lab/program/steps.ts').Steps}
  */
-export const labPlays = words => labSteps(buildLab, words)
+export const labPlays = words =>
+  buildLab ? labSteps(buildLab, words) : importUp().then(() => labSteps(buildLab, words))
 
 /**
  * The same for a restore, which puts a backup's data on the hosts before the cluster starts.

@@ -10,6 +10,12 @@ import { loadProgram } from './program.mjs'
 let isImporting = false
 
 /**
+ * What `playbook` awaits before it asks for the steps, when all modules of the program have been evaluated.
+ * @type {(() => Promise<unknown>)[]}
+ */
+export const beforeSteps = []
+
+/**
  * Returns the exports of a playbook's file without running it. The query makes it a module of its own: that file may be
  * the program, and waiting for the end of its run.
  * @param {URL} file
@@ -39,6 +45,7 @@ export async function playbook(name, about, steps) {
     return
   }
   const { asProgram } = await loadProgram('playbook')
+  for (const prepare of beforeSteps) await prepare()
   performance.mark('andamio loaded')
   await asProgram(name, about, read, steps)
 }

@@ -55,7 +55,9 @@ export async function loadProgram(part) {
 
 async function prepare() {
   const program = { name: 'program', entries: Object.values(entries) }
-  const folder = installed || isPlain(programIn().file) ? await bundleOf(program) : undefined
+  // Other playbooks import up.mjs at run time, for its plays.
+  const playbooks = [programIn().file, join(here, '../up.mjs')]
+  const folder = installed || playbooks.every(file => isPlain(file)) ? await bundleOf(program) : undefined
   watchEndOfStart(process.cpuUsage())
   return folder
 }

@@ -1,6 +1,16 @@
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -104,6 +114,21 @@ describe('the program', () => {
     expect(await run(status)).toEqual(expected)
     expect(cache().manifest.inputs.length).toBe(manifest.inputs.length)
   })
+
+  it("runs with a role in up.mjs that imports 'andamio'", async () => {
+    const copy = join(folder, 'checkout')
+    cpSync(playbooks, join(copy, 'playbooks'), { recursive: true })
+    cpSync(join(playbooks, '../package.json'), join(copy, 'package.json'))
+    symlinkSync(join(playbooks, '../engine'), join(copy, 'engine'))
+    const role = "defineRole({ name: 'mine', summary: 'Nothing.', resources: () => [] })"
+    written('checkout/mine.mjs', `import { defineRole } from 'andamio'\nexport const mine = ${role}\n`)
+    const plays = readFileSync(join(playbooks, 'up.mjs'), 'utf8').replace('[roles.base]', '[roles.base, mine]')
+    const up = written('checkout/playbooks/up.mjs', `${plays}\nimport { mine } from '../mine.mjs'\n`)
+    expect(execFileSync(process.execPath, [up, '--help'], { env: home, encoding: 'utf8' })).toContain('--check')
+    const [edited, shipped] = [await run(join(copy, 'playbooks/status.mjs')), await run(status)]
+    expect([edited.status, edited.output.includes('"run.end"')]).toEqual([shipped.status, true])
+  })
+
   it('runs from its sources if the cache cannot be used, and reports it', async () => {
     const expected = { ...(await run(status)), slow: expect.stringContaining('in /dev/null') }
     expect(await run(status, { ...home, XDG_CACHE_HOME: '/dev/null' })).toEqual(expected)
