@@ -259,6 +259,13 @@ it('plays in order beside another play, and begins no further play after a failu
   expect([exit, played]).toEqual([70, ['one', 'other']])
 })
 
+it('takes lists of steps, as the phases are, in parallel and inOrder', async () => {
+  const playOf = (name: string) => play(name, { on: 'all', roles: [role(name, made(name))] })
+  const { exit, events } = await run([parallel([playOf('a'), inOrder([playOf('b')], playOf('c'))])])
+  const played = events.flatMap(event => (event.type === 'play.start' || event.type === 'play.end' ? event.play : []))
+  expect([exit, played.join('')]).toEqual([0, 'aabbcc'])
+})
+
 describe('the next step', () => {
   const refusal = new AndamioError({ code: 'usage', message: 'refused', next: 'Do something else first.' })
   const refusing = (before: () => void = () => undefined): Step => ({

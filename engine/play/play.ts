@@ -137,18 +137,22 @@ export function needsOf(on: PlayOptions['on'], roles: readonly AnyRole[]): reado
   return ofRoles.map(group => ({ on: api, group }))
 }
 
-/** Runs plays in parallel. A host that is in several of them plays them one after the other. */
-export const parallel = (...steps: readonly Step[]): Step =>
-  together(steps, async run => {
-    const ends = await Promise.allSettled(steps.map(step => step.perform(run)))
+type StepOrList = Step | readonly Step[]
+
+/** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
+export function parallel(...steps: readonly StepOrList[]): Step {
+  const branches = steps.map(step => ('perform' in step ? step : inOrder(step)))
+  return together(branches, async run => {
+    const ends = await Promise.allSettled(branches.map(step => step.perform(run)))
     const failed = ends.find(end => end.status === 'rejected')
     if (failed) throw failed.reason
   })
+}
 
 /** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
-export const inOrder = (...steps: readonly Step[]): Step =>
-  together(steps, async run => {
-    for (const step of steps) {
+export const inOrder = (...steps: readonly StepOrList[]): Step =>
+  together(steps.flat(), async run => {
+    for (const step of steps.flat()) {
       stopIfFailed(run)
       await step.perform(run)
     }
@@ -158,11 +162,11 @@ export const inOrder = (...steps: readonly Step[]): Step =>
  * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
  * one play after the other. The titles of the plays must differ.
  */
-export const readingAhead = (...steps: readonly (Step | readonly Step[])[]): readonly Step[] => [
+export const readingAhead = (...steps: readonly StepOrList[]): readonly Step[] => [
   defineStep({
     title: 'Read ahead',
     async perform(run: Run): Promise<void> {
-      if (!run.isPartial) inOrder(...steps.flat()).readAhead?.(run)
+      if (!run.isPartial) inOrder(...steps).readAhead?.(run)
     },
   }),
   ...steps.flat(),

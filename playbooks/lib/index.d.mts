@@ -736,7 +736,7 @@ interface Step {
   /** Hosts that must exist for it, even if `--limit` excludes them. */
   readonly needs?: readonly Need[];
   /** Facts that it provides to the roles of later plays; in check mode they may stay late. */
-  readonly tells?: readonly string[];
+  readonly provides?: readonly string[];
   /** Titles of its plays, including those that may find nothing to do. */
   readonly plays?: readonly string[];
   /** It only asks the user and needs no host: the lab is locked after the answer. */
@@ -869,15 +869,16 @@ interface PlayOptions {
  * have finished. For an API, `--limit` decides by the host that it runs on.
  */
 declare function play(title: string, options: PlayOptions): Step;
-/** Runs plays in parallel. A host that is in several of them plays them one after the other. */
-declare const parallel: (...steps: readonly Step[]) => Step;
+type StepOrList = Step | readonly Step[];
+/** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
+declare function parallel(...steps: readonly StepOrList[]): Step;
 /** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
-declare const inOrder: (...steps: readonly Step[]) => Step;
+declare const inOrder: (...steps: readonly StepOrList[]) => Step;
 /**
  * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
  * one play after the other. The titles of the plays must differ.
  */
-declare const readingAhead: (...steps: readonly (Step | readonly Step[])[]) => readonly Step[];
+declare const readingAhead: (...steps: readonly StepOrList[]) => readonly Step[];
 /** Trusted shell text that is inserted unquoted. */
 declare class Raw {
   readonly text: string;
@@ -2253,7 +2254,8 @@ declare const phases: Phases;
  */
 type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly Step[] | Promise<readonly Step[]>;
 /**
- * The plays that build the lab, in order: `up` applies them, `drift` checks them.
+ * The plays that build the lab, in order: `up` applies them, `drift` checks them. A promise only if this module was
+ * imported after the playbook had begun.
  * @type {import('../../lab/program/steps.ts').Steps}
  */
 declare const labPlays: Steps;
