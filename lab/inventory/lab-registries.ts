@@ -28,9 +28,9 @@ import { repositoryOf, systemImages } from '../../kube/systems/images.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { originsFrom, upstreamOrigins, vendors } from '../../kube/upstream.ts'
 import { readAccess, type UpstreamAccess } from '../../kube/upstream-access.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
 import { platformOf } from '../../roles/images/role.ts'
 import { type AppImageUse, namesOf } from './lab-images.ts'
+import { findPlatform } from './platform.ts'
 
 /** For all requests together. */
 const limitSeconds = 5

@@ -19,7 +19,7 @@ import {
   systemsOf,
   type UsedSystem,
 } from '../../kube/systems/system.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
+import { findPlatform } from './platform.ts'
 import * as all from './systems.ts'
 
 /** The systems of this project. */

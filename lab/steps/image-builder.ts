@@ -10,8 +10,8 @@ import type { ImageContext } from '../../kube/images/context.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { installHere } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
+import { findPlatform } from '../inventory/platform.ts'
 import { buildEnvironmentOf, findArchiveToImport, imagesToBuild, registryHost } from './mirror.ts'
 
 /** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */

@@ -30,7 +30,7 @@ import {
   stopMirror,
 } from '../../mirror/serve.ts'
 import { folderOf } from '../../mirror/step-key.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
+import { findPlatform } from '../inventory/platform.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
 import { readUpstream, renewKeys } from './upstream.ts'
 import { describeUnread } from './upstream-checks.ts'

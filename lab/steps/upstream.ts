@@ -13,7 +13,7 @@ import type { Source } from '../../kube/source.ts'
 import { originsFrom, upstreamSource, vendors } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { expiresWithin, renewalDays } from '../../kube/upstream-keys.ts'
-import { findPlatform } from '../../roles/images/platform.ts'
+import { findPlatform } from '../inventory/platform.ts'
 import { listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
 
 /** For requests without which a run can go on. Those for the keys of a new lab have only the limits of `httpGet`. */

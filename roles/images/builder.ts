@@ -14,9 +14,9 @@ import { withProgress } from '../../kube/images/buildah.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import type { Destination } from '../../kube/images/host-build.ts'
 import { imagePlace, imageReference } from '../../kube/images/image.ts'
+import { platformFor } from '../../kube/images/platform.ts'
 import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
 import { type OutsideRegistry, outsideAccess } from '../../kube/registry/outside.ts'
-import { platformFor } from './platform.ts'
 
 export const builderGroup = 'builder'
 

@@ -6,11 +6,11 @@ import type { Run } from '../../engine/play/run.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
+import { platformFact } from '../../kube/images/platform.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
 import { officialImages } from '../../kube/versions.ts'
 import { builderFact } from './builder.ts'
-import { platformFact } from './platform.ts'
 
 export const images = defineRole({
   name: 'images',

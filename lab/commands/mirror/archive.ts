@@ -19,8 +19,8 @@ import { importArchive } from '../../../mirror/archive/import.ts'
 import { buildMirror, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import type { BuildOptions } from '../../../mirror/build-step.ts'
 import { everyStep } from '../../../mirror/steps.ts'
-import { findPlatform } from '../../../roles/images/platform.ts'
 import { allImages } from '../../../roles/images/role.ts'
+import { findPlatform } from '../../inventory/platform.ts'
 import { buildEnvironmentOf, mirrorStepsFor, spareStepsOf } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */

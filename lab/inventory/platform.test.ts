@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
+import { platformOf } from '../../roles/images/role.ts'
 import { findPlatform } from './platform.ts'
-import { platformOf } from './role.ts'
 
 /** The platform of a lab with the nodes `cp` and `worker`, and the warnings about it. */
 async function find(

@@ -3,19 +3,13 @@
 import { machine } from 'node:os'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { usageError } from '../../engine/errors.ts'
-import { defineFact } from '../../engine/play/fact.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-
-export const platformFact = defineFact<string>('platform')
+import { platformFact, platformFor } from '../../kube/images/platform.ts'
 
 const amd64 = 'linux/amd64'
 const supported = [amd64, 'linux/arm64']
-const goNames: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' }
-
-/** `aarch64` -> `linux/arm64`. */
-export const platformFor = (architecture: string): string => `linux/${goNames[architecture] ?? architecture}`
 
 /**
  * Provides the fact `platform`: the one in the inventory, else that of the nodes. Works before they exist. Throws
