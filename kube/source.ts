@@ -1,5 +1,5 @@
 import { AndamioError } from '../engine/errors.ts'
-import { defineFact, type Fact } from '../engine/play/fact.ts'
+import { addressesFact, defineFact, type Fact, osFact } from '../engine/play/fact.ts'
 import type { RoleView } from '../engine/play/role.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import { type Eventual, Late } from '../engine/resource/late.ts'
@@ -111,11 +111,11 @@ export function packageOf(view: RoleView, product: keyof PackageVersions, name: 
 }
 
 /** Operating system of the host, known once it answers: Docker has a repository for each distribution. */
-export const osOf = (view: RoleView): Late<HostFacts['os']> => view.lab.fact(`os of ${view.host}`)
+export const osOf = (view: RoleView): Late<HostFacts['os']> => view.lab.fact(osFact(view.host))
 
 /** IPv4 addresses of the host, known once it answers. */
 export const ownAddressesOf = (view: Pick<RoleView, 'host' | 'lab'>): Late<readonly string[]> =>
-  view.lab.fact(`addresses of ${view.host}`)
+  view.lab.fact(addressesFact(view.host))
 
 /** Combines two late values. */
 export function both<A, B, C>(a: Late<A>, b: Late<B>, make: (a: A, b: B) => C): Late<C> {

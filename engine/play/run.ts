@@ -3,7 +3,7 @@ import { AndamioError, type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
 import type { Found, Provider, Words } from '../provider/provider.ts'
 import type { Emit, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
-import { type RoleFacts, roleFacts } from '../resource/facts.ts'
+import { roleFacts } from '../resource/facts.ts'
 import type { HostFacts, HostWriter } from '../resource/host.ts'
 import { Late } from '../resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
@@ -11,7 +11,7 @@ import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
 import { didYouMean } from '../suggest.ts'
-import { defineFact, type Fact } from './fact.ts'
+import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
@@ -166,10 +166,10 @@ export class Run implements RunCore {
 
   #readFacts(host: string, connection: Connection): HostSession {
     const firstBoot = factsAfterFirstBoot(connection, this).then(found => {
-      this.setFact(`facts of ${host}`, roleFacts(found.facts))
-      this.setFact(`os of ${host}`, found.facts.os)
+      this.setFact(hostFact(host), roleFacts(found.facts))
+      this.setFact(osFact(host), found.facts.os)
       this.setFact(
-        `addresses of ${host}`,
+        addressesFact(host),
         found.facts.addresses.map(({ address }) => address),
       )
       return found
@@ -276,7 +276,7 @@ export class Run implements RunCore {
     const view: RoleView = {
       host,
       groups: inventoryHost?.groups ?? [],
-      facts: new Late(`facts of ${host}`, () => view.lab.fact<RoleFacts>(`facts of ${host}`).value),
+      facts: new Late(hostFact(host), () => view.lab.fact(hostFact(host)).value),
       asked: {
         limited: this.#leavesHostsOut,
         takeOver: this.options.takeOver?.includes(host) ?? false,
