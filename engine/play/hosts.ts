@@ -49,7 +49,7 @@ export const hasVanished = (run: Run, host: string): boolean =>
 /** The data is gone already, so there is nothing to consent to. */
 async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<void> {
   const vanished = hosts.filter(host => hasVanished(run, host))
-  if (vanished.length === 0 || run.options.playbook === 'restore') return
+  if (vanished.length === 0 || run.gate.isRestoring) return
   const restore = adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')
   const advice = hasHosts(run)
     ? `A restore also replaces the newer data of the other hosts, so see first what it would cost. ${restore} --check`

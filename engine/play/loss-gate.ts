@@ -38,6 +38,8 @@ export class LossGate {
   isConfirmed = false
   /** Set by a command that stores the inventory's `protect`, which then counts at once, also in check mode. */
   storesProtection = false
+  /** Set by a command that puts a backup's data on the hosts, which then need no advice to restore one. */
+  isRestoring = false
   /** The backup that the user asks for is in no saved plan. */
   isBackingUp = false
 

@@ -61,6 +61,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
   return {
     begin: step([titles.state], async run => {
       run.gate.storesProtection = true
+      run.gate.isRestoring = true
       plan = await openRestore(run, options)
       await checkSkippedVolumes(run, plan)
       await checkHosts(run, plan)
