@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
-import { setTimeout as pause } from 'node:timers/promises'
+import { again, poll } from '../process/poll.ts'
 import { unlessAborted } from './failures.ts'
 
 /** Tries once whether an SSH server sends its banner within `limitMs`. */
@@ -31,11 +31,10 @@ export interface AnswerWait {
 /** Waits for the banner of an SSH server. Returns false after the time limit. */
 export async function waitForSsh(wait: AnswerWait): Promise<boolean> {
   const { address, port, limitSeconds, throwIfHostFailed, signal } = wait
-  const deadline = performance.now() + limitSeconds * 1000
-  while (performance.now() < deadline) {
+  return poll({ limitSeconds, everySeconds: 0.1 }, async isLate => {
+    if (isLate()) return false
     if (await unlessAborted(signal, sshAnswers(address, port, 2000), () => undefined)) return true
     await throwIfHostFailed()
-    await pause(100)
-  }
-  return false
+    return again
+  })
 }

@@ -1,8 +1,8 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { again, poll } from '../../engine/process/poll.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
@@ -141,18 +141,21 @@ const stillStopping = /could not kill|did not receive an exit event|removal of c
 
 /** Docker reports an error if a killed container does not exit within 10 s. A busy host needs longer. */
 async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' | 'host' | 'emit'>, name: string) {
-  const deadline = performance.now() + removalLimitSeconds * 1000
-  do {
+  const exists = async () => (await client.containers(true)).some(container => container.name === name)
+  let isStopping = false
+  await poll({ limitSeconds: removalLimitSeconds, everySeconds: 1 }, async isLate => {
+    if (isStopping && !(await exists())) return
     try {
       await client.act(['rm', '--force', name])
       return
     } catch (error) {
       const { cause = '' } = error instanceof AndamioError ? error.failure : {}
-      if (!stillStopping.test(cause) || performance.now() > deadline) throw error
+      if (!stillStopping.test(cause) || isLate()) throw error
     }
+    isStopping = true
     emit({ type: 'wait', host, what: 'its processes to end', limitSeconds: removalLimitSeconds, seconds: 0 })
-    await sleep(1000)
-  } while ((await client.containers(true)).some(container => container.name === name))
+    return again
+  })
 }
 
 /** State of a host, from the container list or the listing error. */
