@@ -83,6 +83,12 @@ async function removeStarted(started: readonly Started[]): Promise<void> {
   for (const lab of started) {
     if ('processGroup' in lab || !existsSync(labLayout(lab.stateFolder).network)) continue
     console.error(`Removing the lab ${lab.name}, which the test has left`)
+    if (lab.down) {
+      const words = ['playbooks/lib/cli.mjs', 'down', '--yes', '--inventory', lab.down.inventory]
+      if (spawnSync(process.execPath, words, { cwd: project, env: { ...process.env, ...lab.down.env } }).status === 0)
+        continue
+    }
+    // The test may have left an inventory that `down` refuses.
     await convergePlan((await scratchLab({ ...lab, hosts: {} })).provider.destroy(), 'hosts-first')
   }
 }

@@ -80,12 +80,13 @@ export class TestLab {
     this.inventory = at('lab.yaml')
     this.name = existsSync(this.inventory) ? read(this.inventory).lab : nameOfThisRun(name)
     this.stateFolder = at(`state/andamio/${this.name}`)
-    if (!process.env.KEEP_LAB) recordStarted(this.name, { name: this.name, stateFolder: this.stateFolder })
     this.cacheHome = at('cache')
     // Go's cache is still the user's, so that image programs are not compiled again with all their packages.
     const GOCACHE = process.env.GOCACHE ?? join(dirname(cacheFolder()), 'go-build')
     const cache = ownCache ? { XDG_CACHE_HOME: this.cacheHome, GOCACHE } : {}
     this.env = { ...cache, XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config'), XDG_DATA_HOME: at('data') }
+    const down = { inventory: this.inventory, env: this.env }
+    if (!process.env.KEEP_LAB) recordStarted(this.name, { name: this.name, stateFolder: this.stateFolder, down })
     this.#original = { ...(from ? read(join(project, `inventory/${from}.yaml`)) : small), ...inventory, lab: this.name }
     writeFileSync(this.inventory, stringify(this.#original))
   }

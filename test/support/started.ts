@@ -2,7 +2,14 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-export type Started = { readonly name: string; readonly stateFolder: string } | { readonly processGroup: number }
+interface StartedLab {
+  readonly name: string
+  readonly stateFolder: string
+  /** For a lab with an inventory, whose `down` also stops the mirror's servers. */
+  readonly down?: { readonly inventory: string; readonly env: Readonly<Record<string, string>> }
+}
+
+export type Started = StartedLab | { readonly processGroup: number }
 
 /** Returns a function that deletes the record. Benchmarks have no folder for records. */
 export function recordStarted(id: string | number, started: Started): () => void {
