@@ -198,10 +198,10 @@ describe('a connection that fails', () => {
     const wire = await startFaultyWire(host.port)
     const connection = await connectSsh('fake', endpoint(wire.port))
     wire.fallSilent()
-    const began = performance.now()
+    // A timer gives up a message that cannot be sent. With that timer stopped, a wait for an answer would never end.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     await connection.close()
-    // If it cannot be sent, it is given up after a second.
-    expect(performance.now() - began).toBeLessThan(900)
+    vi.useRealTimers()
     await vi.waitUntil(() => wire.swallowed > 0, { timeout: 30_000, interval: 5 })
     await wire.close()
     await host.close()

@@ -83,6 +83,7 @@ step('an fsync is fast under network load', async () => {
     const { worst, count, bytes } = await round(guest)
     assert(bytes > 50_000_000, `data was transferred (${(bytes / 1e6).toFixed(0)} MB)`)
     assert(count > 100, `the disk was written (${count} times)`)
+    assert(worst < 10, `no fsync hangs (${worst} s)`)
     figure(`longest fsync in round ${number} (${(bytes / 1e6).toFixed(0)} MB transferred)`, worst, { atMost: 2 }, 's')
   }
 })

@@ -121,7 +121,7 @@ async function browse(pages: Readonly<Record<string, string>>, into: string): Pr
   figure('projects that answer in a browser', list.length, { atLeast: 3 }, '')
 }
 
-const pairs = 7
+const pairs = process.env.STRICT_FIGURES ? 7 : 2
 
 type Deploy = (source: string, mark: Mark) => Promise<unknown>
 

@@ -42,7 +42,7 @@ async function describe(): Promise<string> {
   const columns =
     'KIND:.kind,NAME:.metadata.name,UID:.metadata.uid,DAY:.data.day,PASSWORD:.data.password,RACK:.metadata.labels.rack'
   const objects = await lab.kubectl(`get ${kinds} -A --no-headers -o custom-columns=${columns}`)
-  const lasting = objects.split('\n').filter(line => !/^Pod +(?!probe)|bootstrap-token/.test(line))
+  const lasting = objects.split('\n').filter(line => !/^Pod +(?! |probe)|bootstrap-token/.test(line))
   const files = [
     await lab.on('nfs', 'cd /mnt/nfs-share; grep -r . data'),
     await lab.on('worker1', 'grep -r . /srv/volumes'),

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -170,11 +170,12 @@ describe('exit status', () => {
 })
 
 test('--help lists commands, options and exit codes, and is fast because it loads no TypeScript', () => {
-  const began = performance.now()
-  const help = execFileSync(process.execPath, [clientSources, '--help'], { encoding: 'utf8' })
-  const took = performance.now() - began
+  const env = { ...process.env, NODE_DEBUG: 'esm' }
+  const { stdout: help, stderr: loaded } = spawnSync(process.execPath, [clientSources, '--help'], {
+    encoding: 'utf8',
+    env,
+  })
   for (const word of ['lls', 'upload', 'download', '--json', 'Examples:', 'Exit codes:']) expect(help).toContain(word)
-  const bare = performance.now()
-  execFileSync(process.execPath, ['-e', '0'])
-  expect(took).toBeLessThan(10 * (performance.now() - bare))
+  expect(loaded).toContain('clienteFileManager.mjs')
+  expect(loaded).not.toMatch(/\.ts\b|\/tsx\/|\/esbuild\//)
 })

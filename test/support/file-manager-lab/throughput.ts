@@ -10,7 +10,8 @@ import { User } from './user.ts'
 
 const MiB = 2 ** 20
 const fileBytes = 128 * MiB
-const rounds = 7
+/** One for each worker shows that uploads work; a median that counts needs more. */
+const rounds = process.env.STRICT_FIGURES ? 7 : 3
 const nodePort = 32010
 const name = 'plain-copy'
 
@@ -136,7 +137,7 @@ export async function compareWithPlainCopy(stage: Stage, scratch: string): Promi
       say(`  by ${address} to ${node}: ${uploaded.toFixed(0)} MiB/s, plain ${copied.toFixed(0)} MiB/s`)
     }
     const median = ratios.sort((a, b) => a - b)[Math.floor(ratios.length / 2)] ?? 0
-    figure('speed of an upload through a NodePort, relative to a plain copy', median, { atLeast: 0.8 }, '')
+    figure('speed of an upload through a NodePort, relative to a plain copy', median, { atLeast: 0.8 }, 'times that')
   } finally {
     await Promise.all(users.map(user => user.end()))
     await stage.kubectl(`delete daemonset/${name} service/${name} --ignore-not-found`)
