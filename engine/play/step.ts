@@ -28,7 +28,7 @@ export interface Step {
   /** Hosts that must exist for it, even if `--limit` excludes them. */
   readonly needs?: readonly Need[]
   /** Facts that it provides to the roles of later plays; in check mode they may stay late. */
-  readonly tells?: readonly string[]
+  readonly provides?: readonly string[]
   /** Titles of its plays, including those that may find nothing to do. */
   readonly plays?: readonly string[]
   /** It only asks the user and needs no host: the lab is locked after the answer. */

@@ -131,8 +131,8 @@ export class Folding<T extends Foldable> {
       const heads = [...this.#queues.values()].map(([head]) => head as T).sort((a, b) => a.at - b.at)
       const [oldest] = heads
       if (oldest === undefined) return groups
-      const ripe = this.#flushDue(heads)
-      const group = until === Infinity ? ripe[0] : ripe.find(each => isWhole(each, everyone))
+      const due = this.#flushDue(heads)
+      const group = until === Infinity ? due[0] : due.find(each => isWhole(each, everyone))
       if (group === undefined && oldest.at > until) return groups
       groups.push(this.#shift(group ?? heads.filter(({ key }) => key === oldest.key)))
     }

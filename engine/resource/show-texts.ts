@@ -11,7 +11,7 @@ type Read = (asked: readonly Asked[]) => Promise<ReadonlyMap<Asked, Answer<Json>
 export type Explain = (resource: AnyResource, changes: readonly Change[]) => readonly Change[]
 
 const nothing = { change: () => false }
-const isShown = (wished: unknown): boolean => wished !== undefined && !(wished instanceof Secret)
+const isShown = (wanted: unknown): boolean => wanted !== undefined && !(wanted instanceof Secret)
 
 /**
  * Reads the texts that will change, in one round trip, before anything changes. Without such texts, nothing is read.
@@ -54,10 +54,10 @@ function difference(
   read: Answer<TextState> | undefined,
   unifiedDiff: Compare,
 ): Pick<Change, 'text' | 'noText'> {
-  const wished = known(after)
-  if (wished === undefined) return { noText: `${(after as Late<unknown>).what} is known after create` }
-  if (wished instanceof Secret) return { noText: 'a secret' }
-  const [old, young] = [textBefore(before, read), shownText(Buffer.from(wished))]
+  const wanted = known(after)
+  if (wanted === undefined) return { noText: `${(after as Late<unknown>).what} is known after create` }
+  if (wanted instanceof Secret) return { noText: 'a secret' }
+  const [old, young] = [textBefore(before, read), shownText(Buffer.from(wanted))]
   if ('hidden' in old) return { noText: old.hidden }
   if ('hidden' in young) return { noText: young.hidden }
   const text = unifiedDiff(name, old.text, young.text)

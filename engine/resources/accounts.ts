@@ -4,7 +4,7 @@ import { type Absent, absent, type Present, present, type Resource } from '../re
 import { asUser } from '../shell/as-user.ts'
 import type { Secret } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { compare, removal, type Wish } from './content.ts'
+import { compare, type DesiredState, removal } from './content.ts'
 import { checkName, checkPath } from './names.ts'
 import type { Lack } from './obstacles.ts'
 import { hashedPassword, type Password, plainPassword } from './password.ts'
@@ -225,7 +225,7 @@ export function user(options: UserOptions): Resource<UserState> {
           ...('namesakeGid' in is && { group: name }),
           ...fixed,
           ...(groups.length > 0 && { groups }),
-        } as Wish,
+        } as DesiredState,
         {},
       )
     const missing = groups.filter(group => !is.state.groups.includes(group))

@@ -103,9 +103,9 @@ export function aptPackages(
 
 const checkVersion = (version: string): string => checkName('package version', version, /^[A-Za-z0-9.+:~-]+\*?$/)
 
-function packageChange(wish: AptPackage, found: PackageState | undefined): readonly Change[] {
-  if (found?.status === 'installed' && stays(found.version, wish)) return []
-  const { name, version } = wish
+function packageChange(desired: AptPackage, found: PackageState | undefined): readonly Change[] {
+  if (found?.status === 'installed' && stays(found.version, desired)) return []
+  const { name, version } = desired
   const before = found ? (found.status === 'installed' ? found.version : `${found.version}, ${found.status}`) : null
   const known = version instanceof Late ? version.value : (version ?? 'installed')
   const after = known === undefined ? { late: (version as Late<string>).what } : withoutWildcard(known)
@@ -115,33 +115,33 @@ function packageChange(wish: AptPackage, found: PackageState | undefined): reado
 /** Whether the installed version may stay. */
 function stays(found: string, { version, keeps }: AptPackage): boolean {
   if (keeps !== undefined && fits(found, keeps)) return true
-  const wished = version instanceof Late ? version.value : version
-  return version === undefined || (wished !== undefined && fits(found, wished))
+  const wanted = version instanceof Late ? version.value : version
+  return version === undefined || (wanted !== undefined && fits(found, wanted))
 }
 
-const fits = (found: string, wish: string): boolean =>
-  found === wish || (wish.endsWith('*') && found.startsWith(wish.slice(0, -1)))
+const fits = (found: string, desired: string): boolean =>
+  found === desired || (desired.endsWith('*') && found.startsWith(desired.slice(0, -1)))
 
 /** Returns a version without its wildcard, for messages. */
 const withoutWildcard = (version: string): string => version.replace(/[-+~.]?\*$/, '')
 
 /** Returns why apt will not replace the installed version, which someone has chosen, with the desired one. */
-function refusal(wish: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
-  const { name, version, keeps } = wish
-  if (version === undefined || found?.status !== 'installed' || stays(found.version, wish)) return undefined
-  const wished = withoutWildcard((version instanceof Late ? version.value : version) ?? keeps ?? '')
-  if (!downgrade && compareVersions(found.version, wished) > 0) {
+function refusal(desired: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
+  const { name, version, keeps } = desired
+  if (version === undefined || found?.status !== 'installed' || stays(found.version, desired)) return undefined
+  const wanted = withoutWildcard((version instanceof Late ? version.value : version) ?? keeps ?? '')
+  if (!downgrade && compareVersions(found.version, wanted) > 0) {
     return {
       code: 'package-newer',
-      message: `${name} is installed in version ${found.version}, which is newer than ${wished}`,
-      next: `andamio downgrades only with the option downgrade of aptPackages. To get ${wished}, remove the newer one by hand: apt-get remove ${name}.`,
+      message: `${name} is installed in version ${found.version}, which is newer than ${wanted}`,
+      next: `andamio downgrades only with the option downgrade of aptPackages. To get ${wanted}, remove the newer one by hand: apt-get remove ${name}.`,
     }
   }
   if (!found.held) return undefined
   return {
     code: 'package-held',
-    message: `${name} is held at version ${found.version}, but ${wished} is needed`,
-    next: `andamio does not change held packages. To get ${wished}, release it by hand: apt-mark unhold ${name}.`,
+    message: `${name} is held at version ${found.version}, but ${wanted} is needed`,
+    next: `andamio does not change held packages. To get ${wanted}, release it by hand: apt-mark unhold ${name}.`,
   }
 }
 
@@ -272,14 +272,14 @@ export const aptHoldAbsent = (names: readonly string[]): Resource<PackagesState>
 
 function hold(names: readonly string[], held: boolean): Resource<PackagesState> {
   names.forEach(checkPackage)
-  const wish = Object.fromEntries(names.map(name => [name, held]))
+  const desired = Object.fromEntries(names.map(name => [name, held]))
   return {
     kind: 'apt-hold',
     id: names.join(' '),
     probe: dpkgProbe(names),
     diff: is => {
       const found = names.map(name => [name, is.is === 'present' && (is.state[name]?.held ?? false)])
-      return compare(wish, Object.fromEntries(found))
+      return compare(desired, Object.fromEntries(found))
     },
     apply: async on => {
       const verb = held ? 'hold' : 'unhold'

@@ -79,9 +79,9 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
     probe: repositoryProbe(name),
     diff: is => {
       const state = is.is === 'present' ? is.state : undefined
-      const wish = { lists: list }
+      const desired = { lists: list }
       const fetched = state?.lists.find(found => found === known(list))
-      return [...files(state).flatMap(({ changes }) => changes), ...compare(wish, { lists: fetched ?? null })]
+      return [...files(state).flatMap(({ changes }) => changes), ...compare(desired, { lists: fetched ?? null })]
     },
     refuse: (is, will) => {
       const all = files(is.is === 'present' ? is.state : undefined)

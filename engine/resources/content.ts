@@ -43,14 +43,14 @@ export function hasLine(content: Content, line: string, unknown: boolean): boole
   return value === undefined ? unknown : Buffer.from(reveal(value)).toString().split('\n').includes(line)
 }
 
-export type Wish = Readonly<Record<string, Json | Late<Json>>>
+export type DesiredState = Readonly<Record<string, Json | Late<Json>>>
 
 /** Returns one change for each attribute that differs from the desired state. A missing attribute counts as null. */
-export function compare(wish: Wish, found: Readonly<Record<string, Json>>): readonly Change[] {
-  return Object.entries(wish).flatMap(([attribute, wished]) => {
+export function compare(desired: DesiredState, found: Readonly<Record<string, Json>>): readonly Change[] {
+  return Object.entries(desired).flatMap(([attribute, wanted]) => {
     const before = found[attribute] ?? null
-    const after = wished instanceof Late ? wished.value : wished
-    if (after === undefined) return [{ attribute, before, after: { late: (wished as Late<Json>).what } }]
+    const after = wanted instanceof Late ? wanted.value : wanted
+    if (after === undefined) return [{ attribute, before, after: { late: (wanted as Late<Json>).what } }]
     return isDeepStrictEqual(before, after) ? [] : [{ attribute, before, after }]
   })
 }

@@ -23,15 +23,15 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
   const { path, owner = 'root', mode = '0755', follow } = options
   checkPath(path)
   const entry = { path, mode: checkMode(mode), owner: ownerPair(owner) }
-  const wish = { type: 'directory', mode: entry.mode, owner: entry.owner }
+  const desired = { type: 'directory', mode: entry.mode, owner: entry.owner }
   return {
     kind: 'directory',
     id: path,
     probe: pathProbe(path, entry.owner, followKeys(path, follow)),
     diff: is => {
-      if (is.is === 'absent') return compare(wish, {})
+      if (is.is === 'absent') return compare(desired, {})
       const { type, mode } = is.state
-      return compare(wish, type === 'directory' ? { type, mode, owner: ownerAs(wish.owner, is.state) } : { type })
+      return compare(desired, type === 'directory' ? { type, mode, owner: ownerAs(desired.owner, is.state) } : { type })
     },
     refuse: (is, will) => {
       const found = stateOf(is)

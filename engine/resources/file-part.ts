@@ -44,9 +44,9 @@ export const rootFile = (path: string, content: Content, mode = '0644'): FilePar
 })
 
 /** Returns the current owner in the notation of the desired one: by number if that has a number. */
-export function ownerAs(wish: string, found: PathState): string {
+export function ownerAs(desired: string, found: PathState): string {
   const [names, ids] = [found.names.split(':'), found.ids.split(':')]
-  return wish
+  return desired
     .split(':')
     .map((part, index) => (/^\d+$/.test(part) ? ids : names)[index])
     .join(':')
@@ -149,16 +149,16 @@ done`,
  */
 export function occupied(
   path: string,
-  wished: 'file' | 'link' | 'directory',
+  wanted: 'file' | 'link' | 'directory',
   found: PathState | null,
 ): Failure | undefined {
-  if (!found || (wished === 'directory') === (found.type === 'directory')) return undefined
+  if (!found || (wanted === 'directory') === (found.type === 'directory')) return undefined
   const is = { file: 'file', directory: 'directory', symlink: 'symbolic link', other: 'pipe, socket or device' }[
     found.type
   ]
   return {
     code: 'path-occupied',
-    message: `${path} must be a ${wished}, but is a ${is}`,
+    message: `${path} must be a ${wanted}, but is a ${is}`,
     next:
       found.type === 'symlink'
         ? `It leads to ${found.target}. Declare that path, or give directory() the option follow.`

@@ -23,7 +23,7 @@ type Lines = { readonly lines: readonly string[]; readonly writable: boolean }
  * may not write the file, nothing changes.
  */
 export function hostNames({ lab, names, addresses, keep, path = hostsFile }: HostNames): Resource<Lines, undefined> {
-  const wish = (found: readonly string[]): Late<readonly string[]> => {
+  const desired = (found: readonly string[]): Late<readonly string[]> => {
     const kept = keep ? found.flatMap(line => line.split(' ').slice(1)) : []
     const sorted = [...new Set([...kept, ...names])].sort()
     // No names means no lines, which check mode knows before the hosts have addresses.
@@ -36,9 +36,9 @@ export function hostNames({ lab, names, addresses, keep, path = hostsFile }: Hos
     probe: onOperator(async () => present(await read(path, lab))),
     diff(is) {
       const { lines, writable } = is.is === 'present' ? is.state : { lines: [], writable: true }
-      return writable ? compare({ lines: wish(lines) }, { lines }) : []
+      return writable ? compare({ lines: desired(lines) }, { lines }) : []
     },
-    apply: async (_, is) => write(path, lab, wish(is.is === 'present' ? is.state.lines : []).now()),
+    apply: async (_, is) => write(path, lab, desired(is.is === 'present' ? is.state.lines : []).now()),
   }
 }
 

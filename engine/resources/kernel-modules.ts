@@ -21,7 +21,7 @@ const confFile = (name: string): string =>
 /** Modules that are loaded now, and at boot through /etc/modules-load.d/NAME.conf. Built-in modules count as loaded. */
 export function kernelModules(modules: readonly string[], { name }: { readonly name: string }): Resource<ModulesState> {
   const file = rootFile(confFile(name), `${modules.map(checkModule).join('\n')}\n`)
-  const wish = Object.fromEntries(modules.map(module => [module, 'loaded']))
+  const desired = Object.fromEntries(modules.map(module => [module, 'loaded']))
   return {
     kind: 'kernel-modules',
     id: name,
@@ -44,7 +44,7 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
     diff: is => {
       const loaded = is.is === 'present' ? is.state.loaded : []
       return [
-        ...compare(wish, Object.fromEntries(loaded.map(module => [module, 'loaded']))),
+        ...compare(desired, Object.fromEntries(loaded.map(module => [module, 'loaded']))),
         ...partChanges('at boot', file, is.is === 'present' ? is.state.file : null),
       ]
     },

@@ -42,7 +42,7 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
   }
   const unit = mountUnit(where)
   const file = rootFile(`/etc/systemd/system/${unit}`, what instanceof Late ? what.map(text) : text(what))
-  const wish: UnitSpec = { unit, inputs: [], enabled: true, running: true, file }
+  const desired: UnitSpec = { unit, inputs: [], enabled: true, running: true, file }
   /** Reported only if something else is mounted there; without any mount, `running` differs. */
   const wrong = (mounted: Mounted) => compare({ source: what }, { source: mounted.source })
   return {
@@ -50,13 +50,13 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
     id: where,
     probe: unitProbe({ unit, inputs: [], file: file.path, where }),
     diff: (is, will) => [
-      ...unitChanges(wish, is, will),
+      ...unitChanges(desired, is, will),
       ...(is.is === 'present' && is.state.mounted ? wrong(is.state.mounted) : []),
     ],
     refuse: partBlocker(file),
     warnings: partWarnings(file),
     texts: is => [partText('file', file, is.is === 'present' ? is.state.file : null)],
-    apply: (on, is) => applyUnit(on, wish, mountedBySomeoneElse(is, wrong) ? restarted(is) : is),
+    apply: (on, is) => applyUnit(on, desired, mountedBySomeoneElse(is, wrong) ? restarted(is) : is),
   }
 }
 

@@ -69,7 +69,7 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     ...clients,
     ...sorted(Object.keys(exported).filter(client => !clients.includes(client))),
   ]
-  const wished = (is: Found): Eventual<readonly string[]> => {
+  const wanted = (is: Found): Eventual<readonly string[]> => {
     if (known(others) !== 'kept') return to
     const all = (clients: readonly string[]) => withOthers(clients, found(is).exported)
     return to instanceof Late ? to.map(all) : all(to)
@@ -81,7 +81,7 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     health: exportHealth(path, to),
     diff: is => {
       const { exported, file } = found(is)
-      const clients = known(wished(is))
+      const clients = known(wanted(is))
       if (known(others) === 'kept until now') {
         // Clients that leave are predicted from the state after that list; if addresses are not known yet, none is
         // predicted.
@@ -91,24 +91,24 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
         const listOf = (some: readonly string[]) => ({ clients: sorted(some), file: sha256(text(some)) })
         return compare(listOf(clients), listOf(kept))
       }
-      const wish =
+      const desired =
         clients === undefined && to instanceof Late
           ? new Late<readonly string[]>(to.what, () => undefined)
           : sorted(clients ?? [])
-      const changes = compare({ clients: wish }, { clients: sorted(Object.keys(exported)) })
+      const changes = compare({ clients: desired }, { clients: sorted(Object.keys(exported)) })
       // Changed options are reported for existing clients only.
       const served = (clients ?? []).filter(client => exported[client])
       const wanting = served.find(client => !options.every(option => exported[client]?.includes(option)))
       const left =
         wanting === undefined ? [] : [{ attribute: 'options', before: exported[wanting] ?? null, after: options }]
-      return [...changes, ...left, ...partChanges('file', fileFor(wished(is)), file)]
+      return [...changes, ...left, ...partChanges('file', fileFor(wanted(is)), file)]
     },
     refuse: (is, will) => findNameClash(path, found(is)) ?? partBlocker(file)(is, will),
-    warnings: is => partWarnings(fileFor(wished(is)))(is),
-    texts: is => [partText('file', fileFor(wished(is)), found(is).file)],
+    warnings: is => partWarnings(fileFor(wanted(is)))(is),
+    texts: is => [partText('file', fileFor(wanted(is)), found(is).file)],
     apply: async (on, is) => {
       await on.run('(umask 022; mkdir -p /etc/exports.d)', { what: 'make /etc/exports.d' })
-      await on.run('exportfs -ra', { what: `export ${path}`, ...withFile(fileFor(wished(is)), found(is).file) })
+      await on.run('exportfs -ra', { what: `export ${path}`, ...withFile(fileFor(wanted(is)), found(is).file) })
     },
   }
 }

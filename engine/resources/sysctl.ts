@@ -48,10 +48,10 @@ export function sysctl(
 ): Resource<SysctlState> {
   for (const [setting, value] of Object.entries(values))
     if (value === undefined || Number.isNaN(value)) throw new TypeError(`sysctl: ${setting} is ${value}`)
-  const wish = Object.fromEntries(Object.entries(values).map(([setting, value]) => [setting, normal(String(value))]))
-  for (const value of Object.values(wish)) checkName('sysctl value', value, /^[\x20-\x7e]+$/)
-  const paths = new Map(Object.keys(wish).map(setting => [setting, procPath(setting)]))
-  const lines = Object.entries(wish).map(([setting, value]) => `${setting} = ${value}\n`)
+  const desired = Object.fromEntries(Object.entries(values).map(([setting, value]) => [setting, normal(String(value))]))
+  for (const value of Object.values(desired)) checkName('sysctl value', value, /^[\x20-\x7e]+$/)
+  const paths = new Map(Object.keys(desired).map(setting => [setting, procPath(setting)]))
+  const lines = Object.entries(desired).map(([setting, value]) => `${setting} = ${value}\n`)
   const file = rootFile(confFile(name), lines.join(''))
   return {
     kind: 'sysctl',
@@ -67,7 +67,7 @@ export function sysctl(
           const value = found.get(path)
           return value === undefined ? [] : [[setting, normal(value)]]
         })
-        const overridden = overriding(section(output, 'boot'), file.path, wish)
+        const overridden = overriding(section(output, 'boot'), file.path, desired)
         return present({
           live: Object.fromEntries(live),
           file: readPath(section(output, 'files'), file.path),
@@ -80,13 +80,13 @@ export function sysctl(
       const atBoot = Object.entries(overridden).map(([setting, by]) => ({
         attribute: `${setting} at boot`,
         before: by,
-        after: wish[setting] ?? null,
+        after: desired[setting] ?? null,
       }))
-      return [...compare(wish, live), ...partChanges('at boot', file, found), ...atBoot]
+      return [...compare(desired, live), ...partChanges('at boot', file, found), ...atBoot]
     },
     refuse: (is, will) => {
-      const live = is.is === 'present' ? is.state.live : wish
-      const missing = Object.keys(wish).filter(setting => live[setting] === undefined)
+      const live = is.is === 'present' ? is.state.live : desired
+      const missing = Object.keys(desired).filter(setting => live[setting] === undefined)
       const lacks = missing.map(id => ({ kind: 'kernel-setting', id }))
       return partBlocker(file)(is, will) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
     },
@@ -94,10 +94,10 @@ export function sysctl(
     texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
     apply: async (on, is) => {
       const state = is.is === 'present' ? is.state : undefined
-      const differing = compare(wish, state?.live ?? {}).map(({ attribute }) => attribute)
-      const set = differing.map(setting => sh`printf '%s\n' ${wish[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
+      const differing = compare(desired, state?.live ?? {}).map(({ attribute }) => attribute)
+      const set = differing.map(setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
       const overridden = Object.keys(state?.overridden ?? {})
-      const again = overridden.map(setting => `${setting} = ${wish[setting]}\n`)
+      const again = overridden.map(setting => `${setting} = ${desired[setting]}\n`)
       if (again.length > 0) set.push(sh`printf %s ${again.join('')} >>${lastFile(name)}`)
       if (set.length === 0) return putFile(on, file)
       await on.run(set.join('\n'), {
@@ -142,12 +142,12 @@ for folder in ${bootFolders}; do for file in "$folder"/*.conf; do if [ -e "$file
 const bootFolders = ['/etc/sysctl.d', '/run/sysctl.d', '/usr/local/lib/sysctl.d', '/usr/lib/sysctl.d']
 
 /** Returns the declared settings that a later file sets to another value: `0 in /etc/sysctl.d/99-hardened.conf`. */
-function overriding(output: string, ours: string, wish: Readonly<Record<string, string>>): Record<string, string> {
+function overriding(output: string, ours: string, desired: Readonly<Record<string, string>>): Record<string, string> {
   const lines = output.split('\n').map(splitAtColon)
   const files = new Map<string, string>()
   for (const [file] of lines) if (!files.has(basename(file))) files.set(basename(file), file)
   const later = [...files.keys()].filter(name => name > basename(ours)).sort()
-  const settings = new Map(Object.keys(wish).map(setting => [procPath(setting), setting]))
+  const settings = new Map(Object.keys(desired).map(setting => [procPath(setting), setting]))
   const last = new Map<string, { readonly value: string; readonly file: string }>()
   for (const file of later.map(name => files.get(name)))
     for (const [, line] of lines.filter(([path]) => path === file)) {
@@ -157,7 +157,7 @@ function overriding(output: string, ours: string, wish: Readonly<Record<string, 
     }
   return Object.fromEntries(
     [...last].flatMap(([setting, { value, file }]) =>
-      value === wish[setting] ? [] : [[setting, `${value} in ${file}`]],
+      value === desired[setting] ? [] : [[setting, `${value} in ${file}`]],
     ),
   )
 }

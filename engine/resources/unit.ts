@@ -4,7 +4,7 @@ import type { HostWriter } from '../resource/host.ts'
 import type { Absent, Present, Ref, Resource, WillChange } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { type Content, compare, hasLine, removal, type Wish } from './content.ts'
+import { type Content, compare, type DesiredState, hasLine, removal } from './content.ts'
 import {
   type FilePart,
   partBlocker,
@@ -54,28 +54,32 @@ const goesWithItsFile = (enabled: string, { content }: FilePart): boolean =>
   ofAnotherFile.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
 const enabledAtAll = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
 
-export function unitChanges(wish: UnitSpec, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
+export function unitChanges(desired: UnitSpec, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
   const state = is.is === 'present' ? is.state : undefined
-  const file = wish.file ? partChanges('file', wish.file, state?.file ?? null) : []
+  const file = desired.file ? partChanges('file', desired.file, state?.file ?? null) : []
   const attributes: Record<string, boolean> = {}
-  if (wish.enabled !== undefined) attributes.enabled = wish.enabled
-  if (wish.running !== undefined) attributes.running = wish.running
+  if (desired.enabled !== undefined) attributes.enabled = desired.enabled
+  if (desired.running !== undefined) attributes.running = desired.running
   const found = {
-    enabled: wish.enabled ? isEnough(state?.enabled ?? '', wish.file) : enabledAtAll.has(state?.enabled ?? ''),
+    enabled: desired.enabled ? isEnough(state?.enabled ?? '', desired.file) : enabledAtAll.has(state?.enabled ?? ''),
     // A unit in a restart loop has neither started nor stopped.
-    running: running(state) || (wish.running === false && /activating$/.test(state?.active ?? '')),
+    running: running(state) || (desired.running === false && /activating$/.test(state?.active ?? '')),
   }
-  return [...file, ...compare(attributes as Wish, found), ...staleChanges(wish, state, will, file.length > 0)]
+  return [
+    ...file,
+    ...compare(attributes as DesiredState, found),
+    ...staleChanges(desired, state, will, file.length > 0),
+  ]
 }
 
 /** A unit that still runs with older files must be restarted; the change names those files. */
 function staleChanges(
-  { running: wished, inputs, file }: UnitSpec,
+  { running: wanted, inputs, file }: UnitSpec,
   state: UnitState | undefined,
   will: WillChange,
   fileChanges: boolean,
 ): readonly Change[] {
-  if (!wished || !state || !running(state)) return []
+  if (!wanted || !state || !running(state)) return []
   const changing = inputs.filter(path => will.change({ kind: 'file', id: path }))
   const stale = new Set([...state.stale, ...changing, ...(fileChanges && file ? [file.path] : [])])
   if (stale.size === 0) return []
@@ -85,31 +89,31 @@ function staleChanges(
 /** Changes only what differs; a running unit is restarted only if it is stale. */
 export async function applyUnit(
   on: HostWriter,
-  wish: UnitSpec,
+  desired: UnitSpec,
   is: Present<UnitState> | Absent,
   unseen: WillChange = { change: () => false },
 ): Promise<void> {
   const state = is.is === 'present' ? is.state : undefined
-  const changes = unitChanges(wish, is, unseen)
+  const changes = unitChanges(desired, is, unseen)
   const differs = (attribute: string) => changes.some(change => change.attribute.split(' ')[0] === attribute)
   // systemctl does not enable an alias, and removes one when it disables its unit.
-  const unit = wish.file ? wish.unit : (state?.id ?? wish.unit)
+  const unit = desired.file ? desired.unit : (state?.id ?? desired.unit)
   const steps = ['export LC_ALL=C']
   // A permanent mask and one until the next boot are independent, and both may exist.
-  if (state?.load === 'masked' && (wish.enabled || wish.running))
+  if (state?.load === 'masked' && (desired.enabled || desired.running))
     steps.push(sh`systemctl unmask --no-reload -- ${unit}; systemctl unmask --runtime -- ${unit}`)
-  if (wish.enabled && enabledAtAll.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
+  if (desired.enabled && enabledAtAll.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
     steps.push(sh`[ -z "$(${raw(missingLinksScript([unit]))})" ] || systemctl reenable --no-reload -- ${unit}`)
-  const unread = wish.running === true && isUnread(state)
-  if (differs('enabled') && !wish.enabled) steps.push(sh`systemctl disable --runtime --no-reload -- ${unit}`)
+  const unread = desired.running === true && isUnread(state)
+  if (differs('enabled') && !desired.enabled) steps.push(sh`systemctl disable --runtime --no-reload -- ${unit}`)
   if (differs('enabled'))
-    steps.push(sh`systemctl ${wish.enabled ? 'enable' : 'disable'} ${unread ? ['--no-reload'] : []} -- ${unit}`)
-  if (!differs('enabled') || unread) steps.push(reloadWhereNeeded(wish, state))
-  if (differs('running') && !wish.running) steps.push(sh`systemctl stop -- ${unit}`)
-  if (wish.running && (differs('running') || differs('has')))
-    steps.push(...validation(wish), ...start(wish, { verb: startVerb(wish, state), unread }))
+    steps.push(sh`systemctl ${desired.enabled ? 'enable' : 'disable'} ${unread ? ['--no-reload'] : []} -- ${unit}`)
+  if (!differs('enabled') || unread) steps.push(reloadWhereNeeded(desired, state))
+  if (differs('running') && !desired.running) steps.push(sh`systemctl stop -- ${unit}`)
+  if (desired.running && (differs('running') || differs('has')))
+    steps.push(...validation(desired), ...start(desired, { verb: startVerb(desired, state), unread }))
   const what = `apply the declared state of ${unit}`
-  await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(wish.file, state?.file ?? null) })
+  await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(desired.file, state?.file ?? null) })
 }
 
 function validation({ unit, validate }: UnitSpec): readonly string[] {
@@ -224,7 +228,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
   const file: FilePart | undefined =
     options.unitFile === undefined ? undefined : rootFile(ownFile(unit), options.unitFile)
   const { enabled, running, reload, validate } = options
-  const wish = {
+  const desired = {
     unit,
     inputs,
     ...(enabled !== undefined && { enabled }),
@@ -241,7 +245,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
     ...(running && { health: unitHealth(unit) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
-    diff: (is, will) => unitChanges(wish, is, will),
+    diff: (is, will) => unitChanges(desired, is, will),
     refuse: (is, will) =>
       file
         ? partBlocker(file)(is, will)
@@ -250,7 +254,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
           : undefined,
     ...(file && { warnings: partWarnings(file) }),
     texts: is => (file ? [partText('file', file, is.is === 'present' ? is.state.file : null)] : []),
-    apply: (on, is, unseen) => applyUnit(on, wish, is, unseen),
+    apply: (on, is, unseen) => applyUnit(on, desired, is, unseen),
     adviseOn: left => (running && left.some(({ attribute }) => attribute === 'running') ? afterEnd(unit) : undefined),
   }
 }

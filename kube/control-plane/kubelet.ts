@@ -49,9 +49,9 @@ const servingCertificate = 'pki/kubelet.crt'
  * The kubelet's configuration, flags, kubeconfig and certificates, as kubeadm writes them for the inventory. A host that
  * has not joined has none to compare: its join writes them.
  */
-export function kubeletSettings(wish: Kubelet, paths = nodePaths()): Resource<State, NodesWriter> {
-  const { host } = wish.settings
-  const settings = resolveSettings(wish.settings)
+export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource<State, NodesWriter> {
+  const { host } = desired.settings
+  const settings = resolveSettings(desired.settings)
   let rendering: Rendering | undefined
   const render = (): Rendering => (rendering ??= new Rendering('kubelet', settings.now(), paths))
   return {
@@ -62,12 +62,12 @@ export function kubeletSettings(wish: Kubelet, paths = nodePaths()): Resource<St
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       const isRecorded = settings.value !== undefined && render().isRecorded(files)
-      if (files.has(paths.kubeletConf) && wish.ca.is === 'unknown') return wish.ca
-      if (!isOurs(wish, files, paths)) return present({ changes: [], isRecorded })
-      if (!settings.value || !wish.server.value) return unknown(`until ${settings.what} are known`)
+      if (files.has(paths.kubeletConf) && desired.ca.is === 'unknown') return desired.ca
+      if (!isOurs(desired, files, paths)) return present({ changes: [], isRecorded })
+      if (!settings.value || !desired.server.value) return unknown(`until ${settings.what} are known`)
       const rendered = await render().read(nodes, files)
       if (rendered.is !== 'present') return rendered
-      return present({ changes: compareKubelet(files, rendered.state, wish, paths), isRecorded })
+      return present({ changes: compareKubelet(files, rendered.state, desired, paths), isRecorded })
     }),
     diff: is => (is.is === 'present' ? is.state.changes : []),
     async apply(nodes, is) {
@@ -77,8 +77,8 @@ export function kubeletSettings(wish: Kubelet, paths = nodePaths()): Resource<St
       const files = new Map(
         [...(await render().files(nodes))].map(([name, text]) => [`${paths.kubelet}/${name}`, text]),
       )
-      files.set(paths.kubeletConf, kubeconfigOf(wish, paths))
-      const stdin = differs(clientCertificate) ? await signClient(nodes, wish, paths) : ''
+      files.set(paths.kubeletConf, kubeconfigOf(desired, paths))
+      const stdin = differs(clientCertificate) ? await signClient(nodes, desired, paths) : ''
       const script = restartScript(files, settings.now(), differs(servingCertificate), paths)
       await nodes.inTurn(host, async () => {
         await on.run(script, { what: 'restart the kubelet', stdin, timeoutSeconds: 420 }).catch(error => {
@@ -114,7 +114,7 @@ function isOurs({ ca, isControlPlane }: Kubelet, files: Files, paths: NodePaths)
 export function compareKubelet(
   files: Files,
   rendered: Files,
-  wish: Kubelet,
+  desired: Kubelet,
   paths: NodePaths,
   now = new Date(),
 ): readonly Difference[] {
@@ -124,13 +124,13 @@ export function compareKubelet(
   return [
     ...compareYaml('config.yaml', files.get(paths.kubeletConfig), rendered.get('config.yaml') ?? ''),
     ...compareFields(flagsFile, flagsOf(files.get(`${paths.kubelet}/${flagsFile}`)), flagsOf(rendered.get(flagsFile))),
-    ...compareServer('kubelet.conf', files.get(paths.kubeletConf), wish.server.now()),
+    ...compareServer('kubelet.conf', files.get(paths.kubeletConf), desired.server.now()),
     // The kubelet rotates its client certificate until that has expired, and never the one that it serves with.
     ...(client ? [] : [{ attribute: clientCertificate, before: null, after: 'issued' }]),
     ...(client && new Date(client.validTo) < now ? [renewal(clientCertificate, client)] : []),
     ...(serving && isDue(serving, now) ? [renewal(servingCertificate, serving)] : []),
     // On a worker, the join reports this.
-    ...(wish.isControlPlane && !isRunning(files, 'kubelet')
+    ...(desired.isControlPlane && !isRunning(files, 'kubelet')
       ? [{ attribute: 'kubelet running', before: false, after: true }]
       : []),
   ]

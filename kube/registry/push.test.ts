@@ -37,11 +37,9 @@ async function push(mayWrite: () => Promise<void>): Promise<void> {
     stateFolder: folder,
     hostsOf: () => ['nfs'],
     addressOf: () => address,
-    ...{
-      readOn: async () => present('there\n'),
-      ...noOtherTargets,
-      mayWrite,
-    },
+    readOn: async () => present('there\n'),
+    ...noOtherTargets,
+    mayWrite,
   })
   if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
   await pushed(session.state.writerFor('registry'), { name: 'probe', tag: 'x' }, image).finally(() =>

@@ -165,10 +165,10 @@ export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly st
 export async function confirmLab(
   identity: Identity,
   lab: LabHosts,
-  doubts: readonly string[],
+  warnings: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
   const question = `Continue with the lab ${describeLab(identity)} as ${lab.file} describes it? (yes/no) `
-  if (isYes(await ask([...doubts, question].join('\n'), signal))) return
-  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', next: doubts.join('\n') })
+  if (isYes(await ask([...warnings, question].join('\n'), signal))) return
+  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', next: warnings.join('\n') })
 }

@@ -164,10 +164,10 @@ function checkSystems({ lab, known, app }: Files): {
   return { catalog, mistakes: [...catalog.mistakes, ...ofImages] }
 }
 
-const listWarnings = (apps: readonly App[], doubts: readonly Note[]): readonly UnsentNotice[] =>
+const listWarnings = (apps: readonly App[], notes: readonly Note[]): readonly UnsentNotice[] =>
   [
     ...apps.flatMap(({ system, warnings }) => [...new Set(warnings)].map(text => `${system.name}: ${text}`)),
-    ...doubts.map(({ place, message }) => `${place}: ${message}`),
+    ...notes.map(({ place, message }) => `${place}: ${message}`),
   ].map(toAdvice)
 
 const toAdvice = (text: string): UnsentNotice => ({ type: 'notice', level: 'warning', finding: 'advice', text })

@@ -28,7 +28,7 @@ import * as roles from './roles.ts'
 export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
   const played = new Set(steps.flatMap(step => step.roles).map(({ name }) => name))
   const onHosts = new Set(steps.filter(({ groups }) => groups.length > 0).flatMap(step => step.roles))
-  const surveys = steps.some(step => step.tells?.includes(surveyFact))
+  const surveys = steps.some(step => step.provides?.includes(surveyFact))
   return (lab, refuse) => {
     for (const role of onHosts) if (ours.has(role)) validateValues(role, known, lab, refuse)
     const inGroup = (group: string) => lab.groups.get(group) ?? []

@@ -78,11 +78,11 @@ export async function loadLab(
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
   const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
-  const doubts: string[] = []
+  const inventoryWarnings: string[] = []
   const load = (known: readonly AnySystem[]) => {
-    doubts.length = 0
+    inventoryWarnings.length = 0
     return loadInventory(options.inventory, {
-      warn: text => doubts.push(text),
+      warn: text => inventoryWarnings.push(text),
       cwd: process.cwd(),
       builtinFolder,
       namedBy: planFile && `--plan ${planFile}`,
@@ -117,7 +117,7 @@ export async function loadLab(
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
-  const warnings = [...new Set(doubts), ...supportWarnings(lab)]
+  const warnings = [...new Set(inventoryWarnings), ...supportWarnings(lab)]
   return {
     lab,
     steps: checked,

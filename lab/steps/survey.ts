@@ -52,7 +52,7 @@ export const surveyControlPlane = (): Step =>
   defineStep({
     title,
     plays: [title],
-    tells: [surveyFact],
+    provides: [surveyFact],
     async perform(run: Run): Promise<void> {
       const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
       await withPlay(run, title, hosts, () => publishSurvey(run, hosts))

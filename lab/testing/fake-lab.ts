@@ -53,11 +53,9 @@ function application(namespace: string, name: string, labels: Record<string, str
       status: { phase: 'Running', podIP: '10.244.1.2', conditions: ready },
     },
     {
-      ...{
-        apiVersion: 'apps/v1',
-        kind: 'Deployment',
-        metadata: { namespace, name: name.replace('kube-dns', 'coredns') },
-      },
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata: { namespace, name: name.replace('kube-dns', 'coredns') },
       spec: { replicas: 1, template: { metadata: { labels }, spec: { containers } } },
       status: { observedGeneration: 1, replicas: 1, updatedReplicas: 1, readyReplicas: 1, availableReplicas: 1 },
     },
@@ -174,11 +172,9 @@ export class FakeLab {
     const reminders: string[] = []
     const changed = new Set<string>()
     const run = {
-      ...{
-        lab: labOf([...this.found.keys()], this.#groups),
-        found: this.found,
-        stateFolder: join(this.folder, 'state'),
-      },
+      lab: labOf([...this.found.keys()], this.#groups),
+      found: this.found,
+      stateFolder: join(this.folder, 'state'),
       options: { yes: true, check: false, ...options },
       provider: {},
       signal: this.interrupt.signal,

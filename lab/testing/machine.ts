@@ -47,7 +47,7 @@ export const readTree = (folder: string): Record<string, string> =>
   )
 
 interface More extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check' | 'yes' | 'pruneData'>> {
-  readonly doubts?: readonly string[]
+  readonly ignored?: readonly string[]
   readonly recover?: Recover
   onEvent?(): void
 }
@@ -90,7 +90,7 @@ export class TestMachine {
   }
 
   async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
-    const { check = false, yes = true, pruneData = false, onEvent, doubts, recover, ...context } = more
+    const { check = false, yes = true, pruneData = false, onEvent, ignored, recover, ...context } = more
     const purpose = purposeOf(name, steps)
     let folder = ''
     const noteFolder = stepOf(run => {
@@ -99,7 +99,7 @@ export class TestMachine {
     const { exit, events } = await performSteps([noteFolder, ...steps], {
       exclusive: true,
       build: buildOf({ playbook: name, steps, command: more.command ?? name, asked: {}, skipsRoles: false }),
-      locate: search => locateLab(search, { ...purpose, yes, ignored: doubts, recover }),
+      locate: search => locateLab(search, { ...purpose, yes, ignored, recover }),
       lab,
       options: { playbook: name, check, yes, pruneData },
       command: name,

@@ -44,11 +44,11 @@ export const containerd = defineRole({
     const config = file({ path: configFile, content: containerdConfig(version) })
     // Docker's package starts with a configuration that disables what the kubelet needs. For `replaces`, see
     // debian/control of docker/containerd-packaging.
-    const wish = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
-    const packages = aptPackages([wish], { starts: ['containerd'] })
+    const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
+    const packages = aptPackages([desired], { starts: ['containerd'] })
     const unit = systemdUnit({ name: 'containerd', enabled: true, running: true, freshAfter: [config] })
     // With upstream as the source, any patch version is accepted.
-    const exact = wish.keeps === undefined
+    const exact = desired.keeps === undefined
     return [
       packages,
       aptHold(['containerd.io']),

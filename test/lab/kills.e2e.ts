@@ -52,12 +52,10 @@ const thirdsOfInit: readonly [Moment, ...Moment[]] = [
 const moments: readonly Moment[] = [
   {
     // Starts without a lab, so that the next `up` also builds the lab for the other phases.
-    ...{
-      name: 'mirror',
-      ...mirrorStep(killedStep.name),
-      within: [0.02, 0.6],
-      firstGuessSeconds: killedStep.coldSeconds / 2,
-    },
+    name: 'mirror',
+    ...mirrorStep(killedStep.name),
+    within: [0.02, 0.6],
+    firstGuessSeconds: killedStep.coldSeconds / 2,
     undo: async () => rm(await folderOf(scratchCache, killedStep), { recursive: true, force: true }),
   },
   { name: 'boot', ...resource('local-host', worker), within: [0, 0.7], firstGuessSeconds: 5, undo: newWorker },

@@ -29,14 +29,12 @@ test('sums up the hosts of a lab, and separates labs with the same name', () => 
   const labs = billByLab({ hosts, disks: [] }, now)
   expect(labs).toEqual([
     {
-      ...{
-        lab: 'lab',
-        id: 'aa',
-        hosts: ['cp', 'worker1'],
-        stopped: [],
-        leftDisks: [],
-        since: '2026-11-21T08:00:00.000Z',
-      },
+      lab: 'lab',
+      id: 'aa',
+      hosts: ['cp', 'worker1'],
+      stopped: [],
+      leftDisks: [],
+      since: '2026-11-21T08:00:00.000Z',
       expires: '2026-11-21T11:00:00.000Z',
       usdPerHour: 1.5,
       usdSoFar: 5,
@@ -44,15 +42,13 @@ test('sums up the hosts of a lab, and separates labs with the same name', () => 
       unpriced: [],
     },
     {
-      ...{
-        lab: 'lab',
-        id: 'bb',
-        hosts: ['cp', 'nfs'],
-        stopped: [],
-        leftDisks: [],
-        since: '2026-11-21T10:00:00.000Z',
-        expires: null,
-      },
+      lab: 'lab',
+      id: 'bb',
+      hosts: ['cp', 'nfs'],
+      stopped: [],
+      leftDisks: [],
+      since: '2026-11-21T10:00:00.000Z',
+      expires: null,
       usdPerHour: null,
       usdSoFar: null,
       usdPerHourKnown: 0.5,

@@ -52,14 +52,14 @@ test("down --yes asks a terminal before it removes another lab than the project'
   const { folder } = await machine.up(lab)
   const files = readTree(folder)
   typeAnswers('no')
-  expect((await machine.down(lab, { doubts: ['../andamio.yaml is not used'] })).failure?.code).toBe('not-confirmed')
+  expect((await machine.down(lab, { ignored: ['../andamio.yaml is not used'] })).failure?.code).toBe('not-confirmed')
   expect(readTree(folder)).toEqual(files)
 })
 
 test('a script is only warned of that', async () => {
-  const [lab, doubts] = [machine.lab('local'), ['../andamio.yaml is not used']]
+  const [lab, ignored] = [machine.lab('local'), ['../andamio.yaml is not used']]
   await machine.up(lab)
-  expect(await machine.down(lab, { doubts })).toMatchObject({ exit: 0, warnings: doubts })
+  expect(await machine.down(lab, { ignored })).toMatchObject({ exit: 0, warnings: ignored })
 })
 
 describe('a storage host that has vanished', () => {

@@ -46,7 +46,7 @@ export const needLaterVersion = (): Step =>
 export const prepareUpgrade = (): Step =>
   defineStep({
     title: 'Prepare the upgrade',
-    tells: [upgradeFact],
+    provides: [upgradeFact],
     async perform(run: Run): Promise<void> {
       const view = run.view(sharedTarget)
       const version = pinnedVersion(view)

@@ -144,11 +144,9 @@ async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<
     lab: run.lab.name,
     time: new Date().toISOString(),
     ...identity,
-    ...{
-      volumes: [],
-      state: new Map(),
-      sections: new Map([[controlPlaneSection, () => packControlPlane(on, member)]]),
-    },
+    volumes: [],
+    state: new Map(),
+    sections: new Map([[controlPlaneSection, () => packControlPlane(on, member)]]),
   })
   return readBackup(file, key)
 }
