@@ -56,6 +56,15 @@ it('a failed connection to a host is tried again', async () => {
   await expect(run.session('cp')).rejects.toThrow('refused 2')
 })
 
+it('opens no connection after its end, which would keep the process alive', async () => {
+  const connect = vi.fn(() => Promise.reject(new Error('refused')))
+  const run = runWith(connect)
+  await run.find()
+  await run.close()
+  await expect(run.session('cp')).rejects.toThrow('the run has ended')
+  expect(connect).not.toHaveBeenCalled()
+})
+
 const root = usePrivateRoot()
 const folder = useEmptyFolder()
 beforeEach(async () => {

@@ -69,6 +69,7 @@ export class Run implements RunCore {
   readonly #factNames: readonly string[] | undefined
   readonly #counters: (() => number)[] = []
   readonly #turns = new Map<string, Promise<unknown>>()
+  #isClosed = false
 
   constructor(parts: RunParts) {
     this.options = parts.options
@@ -143,6 +144,8 @@ export class Run implements RunCore {
   }
 
   async #open(host: string): Promise<HostSession> {
+    // A request that nobody awaits may still try the next host. Its connection would keep the process alive.
+    if (this.#isClosed) throw new Error('the run has ended')
     const found = this.found.get(host) ?? { is: 'absent' }
     if (found.is !== 'running') throw notRunning(host, found, byUp(this, 'Start it'))
     const began = performance.now()
@@ -353,6 +356,7 @@ export class Run implements RunCore {
 
   async close(): Promise<void> {
     await this.ahead.settled
+    this.#isClosed = true
     this.ports.close()
     await this.disconnect()
   }
