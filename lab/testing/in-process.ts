@@ -49,6 +49,7 @@ async function written(playbook: string): Promise<Written> {
   vi.doMock('../../playbooks/lib/playbook.mjs', async original => ({ ...(await original<object>()), playbook: begin }))
   try {
     await import(`../../playbooks/${playbook}.mjs`)
+    for (const prepare of (await import('../../playbooks/lib/playbook.mjs')).beforeSteps) await prepare()
   } finally {
     vi.doUnmock('../../playbooks/lib/playbook.mjs')
   }
