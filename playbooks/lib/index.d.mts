@@ -737,6 +737,8 @@ interface Step {
   readonly needs?: readonly Need[];
   /** Facts that it provides to the roles of later plays; in check mode they may stay late. */
   readonly provides?: readonly string[];
+  /** The name of `provides` up to 0.4.0. */
+  readonly tells?: readonly string[];
   /** Titles of its plays, including those that may find nothing to do. */
   readonly plays?: readonly string[];
   /** It only asks the user and needs no host: the lab is locked after the answer. */
