@@ -340,6 +340,7 @@ for (const { release, chapter, replaced } of [
     await cp.sh('rm -f /srv/volumes/db/rows')
     const { events } = await restore('--file', fixture('backup.tar.age'), '--key', at('release.key'))
     expect(JSON.stringify(events)).toContain(replaced)
+    expect(JSON.stringify(events), 'the loss of an empty folder').not.toContain('with 0 files')
     expect(await day()).toBe('monday')
     expect(await etcdctl('get ca --print-value-only')).toBe(await cp.sh('cat /etc/kubernetes/pki/ca.crt'))
     expect(await cp.sh(`cat /srv/volumes/db/rows ${ourKeyFile}`)).toBe(`row\n${configOf('key1')}`)
