@@ -1,10 +1,10 @@
 // A mirror archive is a plain tar file: `mirror.json`, then one `NAME.tar.gz` for each step and one for the images.
 // GNU tar does the work, because it keeps the holes of disk images.
-import pLimit from 'p-limit'
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
 import { askTool, type ToolAnswer } from '../../kube/images/tool.ts'
 import type { BuildOptions } from '../build-step.ts'
+import { forEachWithProgress } from './progress.ts'
 
 export const manifestName = 'mirror.json'
 /** The member with an `ImageCache`. */
@@ -49,24 +49,10 @@ const tarFailed = ({ stderr }: ToolAnswer): AndamioError =>
     next: 'Check that GNU tar and gzip are installed and that the disk has room, then run the same command again.',
   })
 
-/** Calls `work` for two members at a time, since gzip uses one CPU. After a failure, waits for the other, and throws. */
-export async function forEachMember(
+/** Calls `work` for two members at a time, since gzip uses one CPU. */
+export const forEachMember = (
   task: string,
   members: readonly string[],
-  { emit }: BuildOptions,
+  options: BuildOptions,
   work: (member: string) => Promise<void>,
-): Promise<void> {
-  const began = performance.now()
-  const progress = () => ({ type: 'progress', task, seconds: (performance.now() - began) / 1000 }) as const
-  const slots = pLimit(2)
-  const errors: unknown[] = []
-  let done = 0
-  await slots.map(members, async member => {
-    if (errors.length > 0) return
-    emit({ ...progress(), detail: member, done, total: members.length, unit: 'parts' })
-    await work(member).catch(error => errors.push(error))
-    done++
-  })
-  emit({ ...progress(), ended: errors.length > 0 ? 'failed' : 'ok' })
-  if (errors.length > 0) throw errors[0]
-}
+): Promise<void> => forEachWithProgress({ task, unit: 'parts', concurrency: 2 }, members, options, work)

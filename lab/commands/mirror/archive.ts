@@ -16,6 +16,7 @@ import type { ImageContext } from '../../../kube/images/context.ts'
 import type { ImageCache } from '../../../kube/images/image-cache.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
 import { importArchive } from '../../../mirror/archive/import.ts'
+import { forEachWithProgress } from '../../../mirror/archive/progress.ts'
 import { buildMirror, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import type { BuildOptions } from '../../../mirror/build-step.ts'
 import { everyStep } from '../../../mirror/steps.ts'
@@ -31,14 +32,9 @@ export const exportMirror = (file: string): Step =>
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {
-      const began = performance.now()
-      const progress = () =>
-        ({ type: 'progress', task: 'Building images', seconds: (performance.now() - began) / 1000 }) as const
-      for (const [done, context] of images.entries()) {
-        run.emit({ ...progress(), detail: context.name, done, total: images.length, unit: 'images' })
-        await withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run))
-      }
-      run.emit({ ...progress(), ended: 'ok' })
+      await forEachWithProgress({ task: 'Building images', unit: 'images', concurrency: 1 }, images, options, context =>
+        withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run)),
+      )
       return images.map(({ name, tag }) => ({ name, tag }))
     }
     await writeArchive(file, { steps, addImages }, options)
