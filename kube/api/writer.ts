@@ -2,8 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
-import type { Reach } from '../../engine/resource/probe.ts'
-import { type Answer, absent } from '../../engine/resource/probe.ts'
+import { type Answer, absent, type Reach } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
 import { lookingOn } from './control-plane-trouble.ts'
 import { ApiRefusal, isAlreadyThere, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
@@ -13,8 +12,7 @@ import { applyTimeoutSeconds, ClusterReader, fieldManager } from './reader.ts'
 
 export type Waiting = (what: string, limitSeconds: number, detail?: string) => void
 
-/** Prints a text that stays in the output. */
-type Notify = (level: 'info' | 'warning', text: string, options?: { readonly transient: true }) => void
+type Notify = NonNullable<Reach['notify']>
 
 type ReadOnHost = (script: string) => Promise<Answer<string>>
 const noHost: ReadOnHost = async () => absent
