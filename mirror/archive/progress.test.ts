@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { forEachWithProgress } from './progress.ts'
 
-function start(work) {
-  const events = []
+function start(work: () => Promise<unknown>) {
+  const events: object[] = []
   const task = { task: 'Building images', unit: 'images', concurrency: 1 }
   const images = [{ name: 'web' }, { name: 'api' }]
-  return { events, done: forEachWithProgress(task, images, { emit: event => events.push(event) }, work) }
+  return { events, done: forEachWithProgress(task, images, { emit: event => void events.push(event) }, work) }
 }
 
 test('each item is named before its work', async () => {

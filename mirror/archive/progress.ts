@@ -12,7 +12,7 @@ interface Task {
 export async function forEachWithProgress<Item extends string | { readonly name: string }>(
   { task, unit, concurrency }: Task,
   items: readonly Item[],
-  { emit }: BuildOptions,
+  { emit }: Pick<BuildOptions, 'emit'>,
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
   const began = performance.now()
