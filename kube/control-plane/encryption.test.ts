@@ -9,6 +9,7 @@ import { recordedEtcd } from './testing/recorded.ts'
 
 const { encryption } = nodePaths()
 const keyOf = (name: string): Key => (name === identity ? { name } : { name, secret: new Secret(`value-of-${name}`) })
+const manifest = '{ kind: Pod, spec: { containers: [{}] } }'
 const killed = new Error('killed')
 /** Parsing YAML at every step would take most of the time. */
 const parsed = new Map<string, readonly string[]>()
@@ -58,7 +59,7 @@ class Servers {
   #nodes(): NodesWriter {
     const read = async (host: string, script: string) => {
       if (script.includes('member list')) return present(recordedEtcd('healthy'))
-      if (script.includes('kube-apiserver.yaml')) return present('{ kind: Pod, spec: { containers: [{}] } }')
+      if (script.includes('kube-apiserver.yaml')) return present(manifest)
       return present((this.files.get(host) ?? '').trimEnd().replace(/^/gm, `${encryption}:`))
     }
     const run =
@@ -66,6 +67,7 @@ class Servers {
       async (script: string, { stdin }: { stdin?: string }) => {
         this.scripts.push(script)
         if (stdin) this.#step(() => this.files.set(host, stdin))
+        if (script.includes('--leader-elect=false')) return this.files.size === 1 ? manifest : ''
         if (!script.includes('/registry/secrets/')) return 'yes'
         return String([...this.stored.values()].filter(key => key !== this.keysOf(host)[0]).length)
       }

@@ -10,7 +10,7 @@ import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type Component, components } from '../kubeadm/config.ts'
 import { type NodesWriter, turns } from '../nodes/target.ts'
-import { restartComponents } from './restart.ts'
+import { restartAnnotation, restartComponents } from './restart.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 suiteNeeds('linux')
@@ -95,6 +95,18 @@ test('ends when the new processes run, and leaves no copies', async () => {
   await restart({ etcd: '--new', 'kube-scheduler': '--new' })
   expect(flagsInEffect()).toBe('--new --old --old --new')
   expect(existsSync(`${root}/etc/kubernetes/tmp/andamio`)).toBe(false)
+})
+
+test.each([
+  ['kube-apiserver', '--leader-elect=false', true],
+  ['kube-apiserver', '--leader-elect=true', false],
+  ['kube-scheduler', '--leader-elect=false', false],
+] as const)('with %s, a controller manager that has %s restarts too: %s', async (name, flag, restarts) => {
+  const files = filesOf('kube-controller-manager')
+  for (const file of files) write(file, manifestOf('kube-controller-manager', flag))
+  await restart({ [name]: '--new' })
+  expect(files.map(file => readFileSync(file, 'utf8').includes(restartAnnotation))).toEqual([restarts, restarts])
+  expect(flagsInEffect()).toContain(flag)
 })
 
 test('an API server that waits for its watches is killed, but only after it has closed its port', async () => {

@@ -46,7 +46,7 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
       const obstacle = await whyNotSpare(nodes, host, member)
       if (obstacle !== undefined) return { obstacle }
       await saveSnapshot(nodes, member)
-      await replaceManifests(on, restart)
+      await replaceManifests(on, await addControllerManager(on, restart))
       return 'done'
     })
     if (outcome === 'done' || outcome === 'down') return outcome
@@ -57,6 +57,19 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   if (result === 'done') return
   if (manifests.has('etcd')) await copyEtcdData(on)
   await replaceManifests(on, restart, { isDown: true })
+}
+
+/**
+ * Without leader election, the controller manager outlives its API server. From the second restart on, its watches back off
+ * for longer than a node's grace period: it misses the heartbeats, and marks all nodes and their pods as not ready.
+ */
+async function addControllerManager(on: HostShell, restart: Restart): Promise<Restart> {
+  const name = 'kube-controller-manager'
+  if (!restart.manifests.has('kube-apiserver') || restart.manifests.has(name)) return restart
+  const path = `${paths.manifests}/${name}.yaml`
+  const script = sh`if grep -qse --leader-elect=false ${path}; then cat ${path}; fi`
+  const manifest = await on.run(script, { what: `read ${path}` })
+  return manifest === '' ? restart : { ...restart, manifests: new Map([...restart.manifests, [name, manifest]]) }
 }
 
 /**
