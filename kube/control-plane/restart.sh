@@ -72,12 +72,21 @@ await() {
   done
 }
 
+# A controller manager without leader election outlives the API server. It would miss the heartbeats of the nodes, and
+# mark them and their pods as not ready as soon as the API is back. Either folder has a manifest that starts it again.
+controller=kube-controller-manager.yaml
+stop_controller_manager() {
+  if "$is_down" || ! grep -qse --leader-elect=false "$manifests/$controller"; then return; fi
+  if [ -e "$work/$1/kube-apiserver.yaml" ] && [ -e "$work/old/$controller" ]; then rm "$manifests/$controller"; fi
+}
+
 # Installs the manifests of one folder, and sets $failed to a component that does not become healthy.
 #
 # etcd and the API server go first, because the others exit without them. They go together, unless the host is down: its
 # etcd may then wait for a quorum for longer than an API server does.
 roll() {
   failed='' from=$1
+  stop_controller_manager "$from"
   if "$is_down"; then set -- etcd kube-apiserver; else set -- 'etcd kube-apiserver'; fi
   for group in "$@" 'kube-controller-manager kube-scheduler'; do
     for name in $group; do
@@ -120,6 +129,7 @@ replace_manifests() {
     roll old
     if [ -z "$failed" ]; then say "$rolled_back"; else broken=$failed; fi
   fi
+  if [ -e "$work/old/$controller" ] && [ ! -e "$manifests/$controller" ]; then mv "$work/old/$controller" "$manifests/"; fi
   say "${refused:-$log}"
   say "$broken does not start"
   exit 1

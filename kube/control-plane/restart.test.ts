@@ -29,7 +29,9 @@ sleep() (
   if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for file in /etc/kubernetes/manifests/*; do
-    name=$(basename "$file" .yaml); cp "$file" "running/$name"
+    name=$(basename "$file" .yaml)
+    if [ "$name" = kube-apiserver ] && ! cmp -s "$file" "running/$name"; then ls "\${file%/*}" >>beside-new-api-server; fi
+    cp "$file" "running/$name"
     logs=/var/log/pods/kube-system_$name-cp_$(cksum <"$file" | tr -d ' ')/$name
     if grep -qe --bad "$file"; then
       rm "running/$name"; mkdir -p "$logs"
@@ -107,6 +109,28 @@ test.each([
   await restart({ [name]: '--new' })
   expect(files.map(file => readFileSync(file, 'utf8').includes(restartAnnotation))).toEqual([restarts, restarts])
   expect(flagsInEffect()).toContain(flag)
+})
+
+test.each([
+  ['--new', 'done', '--old --new --leader-elect=false --old'],
+  ['--bad', 'setting-rolled-back', '--old --old --leader-elect=false --old'],
+])('without leader election, no controller manager runs while an API server with %s starts', async (flag, ...end) => {
+  const name = 'kube-controller-manager'
+  for (const file of filesOf(name)) write(file, manifestOf(name, '--leader-elect=false'))
+  const outcome = await restart({ 'kube-apiserver': flag }).then(
+    () => 'done',
+    error => error.failure.code,
+  )
+  expect([outcome, flagsInEffect()]).toEqual(end)
+  expect(readFileSync(`${root}/beside-new-api-server`, 'utf8')).not.toContain(name)
+})
+
+test('a rollback that fails leaves the controller manager its manifest', async () => {
+  const name = 'kube-controller-manager'
+  for (const file of filesOf(name)) write(file, manifestOf(name, '--leader-elect=false'))
+  for (const file of filesOf('kube-apiserver')) write(file, manifestOf('kube-apiserver', '--bad'))
+  await expect(restart({ 'kube-apiserver': '--bad-too' })).rejects.toThrow('does not start')
+  expect(existsSync(`${root}/etc/kubernetes/manifests/${name}.yaml`)).toBe(true)
 })
 
 test('an API server that waits for its watches is killed, but only after it has closed its port', async () => {

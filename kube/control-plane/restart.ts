@@ -59,10 +59,7 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   await replaceManifests(on, restart, { isDown: true })
 }
 
-/**
- * Without leader election, the controller manager outlives its API server. From the second restart on, its watches back off
- * for longer than a node's grace period: it misses the heartbeats, and marks all nodes and their pods as not ready.
- */
+/** Without leader election, it must not run while its API server is away: see `stop_controller_manager` in restart.sh. */
 async function addControllerManager(on: HostShell, restart: Restart): Promise<Restart> {
   const name = 'kube-controller-manager'
   if (!restart.manifests.has('kube-apiserver') || restart.manifests.has(name)) return restart

@@ -126,6 +126,19 @@ async function removeVariables(): Promise<void> {
   await lab.converge('variables removed')
 }
 
+/** The API is away for longer than the grace period of a node. */
+async function outlastGracePeriod(): Promise<void> {
+  const readySince = () =>
+    lab.kubectl(`get nodes --output 'jsonpath={..conditions[?(@.type=="Ready")].lastTransitionTime}'`)
+  const before = await readySince()
+  expect(before.trim().split(' '), 'nodes').toHaveLength(2)
+  await declare(1, { apiServerFlags: { 'no-such-flag': 1 } })
+  expect(failures(await lab.up()), 'errors').toEqual(['setting-rolled-back'])
+  await declare(1)
+  await lab.succeed('up')
+  expect(await readySince(), 'since when the nodes are ready').toBe(before)
+}
+
 async function encryption(): Promise<void> {
   assert((await storedSecret()).includes(secret), 'an earlier release has stored the Secret in plain text')
   await declare(1, { encryptSecrets: true })
@@ -269,6 +282,7 @@ describe('one', () => {
   step('manual: so it is with those of the control plane', () => repair(ofControlPlane, 'control plane'))
   step('variables: every variable is applied', variables)
   step('variables: and removed again', removeVariables)
+  step('outage: a bad flag is rolled back, and no node becomes not ready', outlastGracePeriod)
   step('grow: one control plane becomes three', grow)
 })
 
