@@ -28,6 +28,7 @@ pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
 sleep() (
   if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
+  for process in running/*; do [ -e /etc/kubernetes/manifests/"\${process#*/}".yaml ] || rm "$process"; done
   for file in /etc/kubernetes/manifests/*; do
     name=$(basename "$file" .yaml)
     if [ "$name" = kube-apiserver ] && ! cmp -s "$file" "running/$name"; then ls "\${file%/*}" >>beside-new-api-server; fi
