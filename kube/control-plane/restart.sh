@@ -80,6 +80,10 @@ stop_controller_manager() {
   if [ -e "$work/$1/kube-apiserver.yaml" ] && [ -e "$work/old/$controller" ]; then rm "$manifests/$controller"; fi
 }
 
+restore_controller_manager() {
+  if [ -e "$work/old/$controller" ] && [ ! -e "$manifests/$controller" ]; then mv "$work/old/$controller" "$manifests/"; fi
+}
+
 # Installs the manifests of one folder, and sets $failed to a component that does not become healthy.
 #
 # etcd and the API server go first, because the others exit without them. They go together, unless the host is down: its
@@ -114,6 +118,7 @@ replace_manifests() {
   for name in $components; do
     if [ -e "$work/new/$name.yaml" ] && pidof -q "$name"; then cp "$manifests/$name.yaml" "$work/old/" || :; fi
   done
+  trap restore_controller_manager EXIT
   refused=
   roll new
   if [ -z "$failed" ]; then rm -rf "$work"; return; fi
@@ -129,7 +134,6 @@ replace_manifests() {
     roll old
     if [ -z "$failed" ]; then say "$rolled_back"; else broken=$failed; fi
   fi
-  if [ -e "$work/old/$controller" ] && [ ! -e "$manifests/$controller" ]; then mv "$work/old/$controller" "$manifests/"; fi
   say "${refused:-$log}"
   say "$broken does not start"
   exit 1
