@@ -77,7 +77,8 @@ await() {
 controller=kube-controller-manager.yaml
 stop_controller_manager() {
   if "$is_down" || ! grep -qse --leader-elect=false "$manifests/$controller"; then return; fi
-  if [ -e "$work/$1/kube-apiserver.yaml" ] && [ -e "$work/old/$controller" ]; then rm "$manifests/$controller"; fi
+  [ -e "$work/old/$controller" ] || return 0
+  if [ -e "$work/$1/etcd.yaml" ] || [ -e "$work/$1/kube-apiserver.yaml" ]; then rm "$manifests/$controller"; fi
 }
 
 restore_controller_manager() {

@@ -26,12 +26,13 @@ sync() { :; }
 kill() { cat proc/net/tcp6 >killed; rm watches; }
 pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
 sleep() (
+  flock -n /etc/kubernetes/manifests echo free >>lock || echo held >>lock
   if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for process in running/*; do [ -e /etc/kubernetes/manifests/"\${process#*/}".yaml ] || rm "$process"; done
   for file in /etc/kubernetes/manifests/*; do
     name=$(basename "$file" .yaml)
-    if [ "$name" = kube-apiserver ] && ! cmp -s "$file" "running/$name"; then ls "\${file%/*}" >>beside-new-api-server; fi
+    cmp -s "$file" "running/$name" || ls "\${file%/*}" >>"beside-new-$name"
     cp "$file" "running/$name"
     logs=/var/log/pods/kube-system_$name-cp_$(cksum <"$file" | tr -d ' ')/$name
     if grep -qe --bad "$file"; then
@@ -90,8 +91,14 @@ const flagsInEffect = (): string =>
     .flatMap(name => [...new Set(filesOf(name).map(file => /--\S+/.exec(readFileSync(file, 'utf8'))?.[0]))])
     .join(' ')
 
+function install(name: Component, flag?: string): void {
+  for (const file of filesOf(name)) write(file, manifestOf(name, flag))
+}
+
+const controller = 'kube-controller-manager'
+
 beforeEach(() => {
-  for (const name of components) for (const file of filesOf(name)) write(file, manifestOf(name))
+  for (const name of components) install(name)
 })
 
 test('ends when the new processes run, and leaves no copies', async () => {
@@ -100,38 +107,43 @@ test('ends when the new processes run, and leaves no copies', async () => {
   expect(existsSync(`${root}/etc/kubernetes/tmp/andamio`)).toBe(false)
 })
 
+test('the script of another run would have to wait', async () => {
+  await restart({ etcd: '--new' })
+  expect(readFileSync(`${root}/lock`, 'utf8')).toMatch(/^(held\n)+$/)
+})
+
 test.each([
   ['kube-apiserver', '--leader-elect=false', true],
+  ['etcd', '--leader-elect=false', true],
   ['kube-apiserver', '--leader-elect=true', false],
   ['kube-scheduler', '--leader-elect=false', false],
 ] as const)('with %s, a controller manager that has %s restarts too: %s', async (name, flag, restarts) => {
-  const files = filesOf('kube-controller-manager')
-  for (const file of files) write(file, manifestOf('kube-controller-manager', flag))
+  install(controller, flag)
   await restart({ [name]: '--new' })
-  expect(files.map(file => readFileSync(file, 'utf8').includes(restartAnnotation))).toEqual([restarts, restarts])
+  const annotated = filesOf(controller).map(file => readFileSync(file, 'utf8').includes(restartAnnotation))
+  expect(annotated).toEqual([restarts, restarts])
   expect(flagsInEffect()).toContain(flag)
 })
 
 test.each([
-  ['--new', 'done', '--old --new --leader-elect=false --old'],
-  ['--bad', 'setting-rolled-back', '--old --old --leader-elect=false --old'],
-])('without leader election, no controller manager runs while an API server with %s starts', async (flag, ...end) => {
-  const name = 'kube-controller-manager'
-  for (const file of filesOf(name)) write(file, manifestOf(name, '--leader-elect=false'))
-  const outcome = await restart({ 'kube-apiserver': flag }).then(
+  ['kube-apiserver', '--new', 'done', '--old --new --leader-elect=false --old'],
+  ['kube-apiserver', '--bad', 'setting-rolled-back', '--old --old --leader-elect=false --old'],
+  ['etcd', '--new', 'done', '--new --old --leader-elect=false --old'],
+])('without leader election, no controller manager runs while %s starts with %s', async (name, flag, ...end) => {
+  install(controller, '--leader-elect=false')
+  const outcome = await restart({ [name]: flag }).then(
     () => 'done',
     error => error.failure.code,
   )
   expect([outcome, flagsInEffect()]).toEqual(end)
-  expect(readFileSync(`${root}/beside-new-api-server`, 'utf8')).not.toContain(name)
+  expect(readFileSync(`${root}/beside-new-${name}`, 'utf8')).not.toContain(controller)
 })
 
 test('a rollback that fails leaves the controller manager its manifest', async () => {
-  const name = 'kube-controller-manager'
-  for (const file of filesOf(name)) write(file, manifestOf(name, '--leader-elect=false'))
-  for (const file of filesOf('kube-apiserver')) write(file, manifestOf('kube-apiserver', '--bad'))
+  install(controller, '--leader-elect=false')
+  install('kube-apiserver', '--bad')
   await expect(restart({ 'kube-apiserver': '--bad-too' })).rejects.toThrow('does not start')
-  expect(existsSync(`${root}/etc/kubernetes/manifests/${name}.yaml`)).toBe(true)
+  expect(existsSync(`${root}/etc/kubernetes/manifests/${controller}.yaml`)).toBe(true)
 })
 
 test('an API server that waits for its watches is killed, but only after it has closed its port', async () => {
@@ -167,7 +179,7 @@ test('restarts while etcd was away do not count against the API server', async (
 })
 
 test('a rollback that fails is not reported as done', async () => {
-  for (const file of filesOf('etcd')) write(file, manifestOf('etcd', '--bad'))
+  install('etcd', '--bad')
   await expect(restart({ etcd: '--bad-too' })).rejects.toMatchObject({ failure: { code: 'control-plane-down' } })
 })
 

@@ -59,10 +59,14 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   await replaceManifests(on, restart, { isDown: true })
 }
 
-/** Without leader election, it must not run while its API server is away: see `stop_controller_manager` in restart.sh. */
+/**
+ * Without leader election, it must not run while the API is away: see `stop_controller_manager` in restart.sh. It returns
+ * with a new annotation, by which the last check of `up` tells its pod from the old one.
+ */
 async function addControllerManager(on: HostShell, restart: Restart): Promise<Restart> {
   const name = 'kube-controller-manager'
-  if (!restart.manifests.has('kube-apiserver') || restart.manifests.has(name)) return restart
+  const interruptsApi = restart.manifests.has('etcd') || restart.manifests.has('kube-apiserver')
+  if (!interruptsApi || restart.manifests.has(name)) return restart
   const path = `${paths.manifests}/${name}.yaml`
   const script = sh`if grep -qse --leader-elect=false ${path}; then cat ${path}; fi`
   const manifest = await on.run(script, { what: `read ${path}` })
@@ -168,7 +172,7 @@ function probeOf(manifest: string): readonly string[] {
   return [`${scheme.toLowerCase()}://${isIPv6(host) ? `[${host}]` : host}:${port}`, path]
 }
 
-/** The script goes on if the operator's machine disconnects. */
+/** The script goes on if the operator's machine disconnects, so that of the next run may have to wait for it. */
 function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
   const settings = sh`trap '' PIPE HUP
 manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio components=${components.join(' ')}
@@ -183,7 +187,8 @@ printf %s ${probeOf(manifest).join(' ')} >"$work"/new/${name}.probe`,
     getScript,
     reclaimScript,
     readFileSync(new URL('./restart.sh', import.meta.url), 'utf8'),
-    'rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"',
+    'mkdir -p "$manifests"; exec 9<"$manifests"; flock 9',
+    'rm -rf "$work"; mkdir -p "$work/new" "$work/old"',
     prepare,
     'umask 077',
     ...staged,

@@ -126,8 +126,8 @@ async function removeVariables(): Promise<void> {
   await lab.converge('variables removed')
 }
 
-/** The API is away for longer than the grace period of a node. */
-async function outlastGracePeriod(): Promise<void> {
+/** The API is away until its server has crashed three times and the old one is back. */
+async function rollBackAlone(): Promise<void> {
   const readySince = () =>
     lab.kubectl(`get nodes --output 'jsonpath={..conditions[?(@.type=="Ready")].lastTransitionTime}'`)
   const before = await readySince()
@@ -282,7 +282,7 @@ describe('one', () => {
   step('manual: so it is with those of the control plane', () => repair(ofControlPlane, 'control plane'))
   step('variables: every variable is applied', variables)
   step('variables: and removed again', removeVariables)
-  step('outage: a bad flag is rolled back, and no node becomes not ready', outlastGracePeriod)
+  step('outage: a bad flag is rolled back, and no node becomes not ready', rollBackAlone)
   step('grow: one control plane becomes three', grow)
 })
 
