@@ -26,7 +26,6 @@ sync() { :; }
 kill() { cat proc/net/tcp6 >killed; rm watches; }
 pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
 sleep() (
-  flock -n /etc/kubernetes/manifests echo free >>lock || echo held >>lock
   if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for process in running/*; do [ -e /etc/kubernetes/manifests/"\${process#*/}".yaml ] || rm "$process"; done
@@ -105,11 +104,6 @@ test('ends when the new processes run, and leaves no copies', async () => {
   await restart({ etcd: '--new', 'kube-scheduler': '--new' })
   expect(flagsInEffect()).toBe('--new --old --old --new')
   expect(existsSync(`${root}/etc/kubernetes/tmp/andamio`)).toBe(false)
-})
-
-test('the script of another run would have to wait', async () => {
-  await restart({ etcd: '--new' })
-  expect(readFileSync(`${root}/lock`, 'utf8')).toMatch(/^(held\n)+$/)
 })
 
 test.each([

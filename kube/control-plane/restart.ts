@@ -172,7 +172,7 @@ function probeOf(manifest: string): readonly string[] {
   return [`${scheme.toLowerCase()}://${isIPv6(host) ? `[${host}]` : host}:${port}`, path]
 }
 
-/** The script goes on if the operator's machine disconnects, so that of the next run may have to wait for it. */
+/** The script goes on if the operator's machine disconnects. */
 function restartScript({ manifests, prepare }: Restart, isDown: boolean): string {
   const settings = sh`trap '' PIPE HUP
 manifests=${paths.manifests} work=${paths.kubernetes}/tmp/andamio components=${components.join(' ')}
@@ -187,8 +187,7 @@ printf %s ${probeOf(manifest).join(' ')} >"$work"/new/${name}.probe`,
     getScript,
     reclaimScript,
     readFileSync(new URL('./restart.sh', import.meta.url), 'utf8'),
-    'mkdir -p "$manifests"; exec 9<"$manifests"; flock 9',
-    'rm -rf "$work"; mkdir -p "$work/new" "$work/old"',
+    'rm -rf "$work"; mkdir -p "$manifests" "$work/new" "$work/old"',
     prepare,
     'umask 077',
     ...staged,
