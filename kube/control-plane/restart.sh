@@ -120,6 +120,7 @@ replace_manifests() {
     if [ -e "$work/new/$name.yaml" ] && pidof -q "$name"; then cp "$manifests/$name.yaml" "$work/old/" || :; fi
   done
   trap restore_controller_manager EXIT
+  trap 'exit 143' TERM
   refused=
   roll new
   if [ -z "$failed" ]; then rm -rf "$work"; return; fi

@@ -26,6 +26,7 @@ sync() { :; }
 kill() { cat proc/net/tcp6 >killed; rm watches; }
 pidof() { [ -e "running/$2" ] && cksum <"running/$2"; }
 sleep() (
+  if [ -e shutdown ]; then command kill $$; exit; fi
   if [ -e stalls ] && [ -e watches ]; then rm -f running/etcd; exit; fi
   if [ -e watches ]; then sed -i 1d proc/net/tcp6; exit; fi
   for process in running/*; do [ -e /etc/kubernetes/manifests/"\${process#*/}".yaml ] || rm "$process"; done
@@ -137,6 +138,13 @@ test('a rollback that fails leaves the controller manager its manifest', async (
   install(controller, '--leader-elect=false')
   install('kube-apiserver', '--bad')
   await expect(restart({ 'kube-apiserver': '--bad-too' })).rejects.toThrow('does not start')
+  expect(existsSync(`${root}/etc/kubernetes/manifests/${controller}.yaml`)).toBe(true)
+})
+
+test('a script that gets SIGTERM leaves the controller manager its manifest', async () => {
+  install(controller, '--leader-elect=false')
+  write(`${root}/shutdown`, '')
+  await expect(restart({ 'kube-apiserver': '--new' })).rejects.toThrow()
   expect(existsSync(`${root}/etc/kubernetes/manifests/${controller}.yaml`)).toBe(true)
 })
 
