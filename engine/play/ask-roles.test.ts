@@ -103,6 +103,17 @@ it.each([
     })
 })
 
+it('knows the facts of a step that a playbook of 0.4.0 has extended with tells', async () => {
+  const asks = role('asks', ({ lab }) => ['ours', 'theirs'].flatMap(name => lab.fact<[]>(name).value ?? []))
+  const step = { ...play('Set up', { on: 'all', roles: [asks] }), provides: ['ours'], tells: ['theirs'] }
+  const { exit } = await performSteps([step], {
+    facts: [],
+    provider: async () => strictProvider({ a: runningHere }),
+    connect: () => async host => connectLocal(host),
+  })
+  expect(exit).toBe(0)
+})
+
 it('refuses the address of an unknown host', async () => {
   const asks = role('asks', ({ lab }) => [file({ path: join(folder, 'never'), content: lab.addressOf('b') })])
   expect(failureOf(await run([asks], { check: true }))?.message).toContain('the lab has no host b')

@@ -181,7 +181,7 @@ class Execution {
     this.#run = new Run({
       ...(await this.#runParts(key)),
       heldBy,
-      facts: facts && [...facts, ...steps.flatMap(step => step.provides ?? step.tells ?? [])],
+      facts: facts && [...facts, ...steps.flatMap(({ provides = [], tells = [] }) => [...provides, ...tells])],
       ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, seat: this.#lock.seat } } : {}),
       ...(onAnswers ? { onAnswers } : {}),
     })
