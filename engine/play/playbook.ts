@@ -13,7 +13,7 @@ import { type InterruptSources, type Interrupts, listenForInterrupts } from './i
 import { describeHolder, type Holder, holderOf, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
 import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
-import { refuseLeftOut, type Step } from './step.ts'
+import { providedFacts, refuseLeftOut, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
 import { type Build, recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
 import { Watchdog } from './watchdog.ts'
@@ -181,7 +181,7 @@ class Execution {
     this.#run = new Run({
       ...(await this.#runParts(key)),
       heldBy,
-      facts: facts && [...facts, ...steps.flatMap(({ provides = [], tells = [] }) => [...provides, ...tells])],
+      facts: facts && [...facts, ...providedFacts(steps)],
       ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, seat: this.#lock.seat } } : {}),
       ...(onAnswers ? { onAnswers } : {}),
     })

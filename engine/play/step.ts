@@ -51,6 +51,13 @@ export const defineStep = (fields: Pick<Step, 'title' | 'perform'> & Partial<Ste
   ...fields,
 })
 
+/** The fields of a step that provides `facts`. Playbooks of 0.4.0 read them from `tells`. */
+export const providing = (...facts: string[]): Pick<Step, 'provides' | 'tells'> => ({ provides: facts, tells: facts })
+
+/** Returns the facts that `steps` provide, under either name. */
+export const providedFacts = (steps: readonly Step[]): ReadonlySet<string> =>
+  new Set(steps.flatMap(({ provides = [], tells = [] }) => [...provides, ...tells]))
+
 /** Reports `work` as a play. A play whose work throws has no end. */
 export async function withPlay<T>(
   run: Run,

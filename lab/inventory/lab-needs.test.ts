@@ -4,6 +4,8 @@ import { parse as parseYaml, stringify } from 'yaml'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
+import { defineStep } from '../../engine/play/step.ts'
+import { surveyControlPlane } from '../steps/survey.ts'
 import { labNeeds } from './lab-needs.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
@@ -34,6 +36,13 @@ it('accepts the built-in inventory, its workers as a range, and one host for eve
   const { cp, worker1, nfs } = hosts
   expect(problemsOf(stringify({ ...rest, hosts: { cp, 'worker[1:3]': worker1, nfs } }))).toEqual([])
   expect(problemsOf(alone(['control-plane', 'cluster', 'storage', 'registry']))).toEqual([])
+})
+
+it('accepts three control planes from a playbook that copies the survey by its fields of 0.4.0', () => {
+  const { title, tells = [], perform } = surveyControlPlane()
+  const three = text.replace('  cp:', '  cp[1:3]:')
+  expect(problemsOf(three, [defineStep({ title, tells, perform }), ...up])).toEqual([])
+  expect(problemsOf(three, [defineStep({ title, perform }), ...up])).toHaveLength(1)
 })
 
 it.each([

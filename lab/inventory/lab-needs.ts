@@ -3,7 +3,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import { givenVars, inventoryView, type Role, resolveVars } from '../../engine/play/role.ts'
-import type { Step } from '../../engine/play/step.ts'
+import { providedFacts, type Step } from '../../engine/play/step.ts'
 import { counted } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
@@ -28,7 +28,7 @@ import * as roles from './roles.ts'
 export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
   const played = new Set(steps.flatMap(step => step.roles).map(({ name }) => name))
   const onHosts = new Set(steps.filter(({ groups }) => groups.length > 0).flatMap(step => step.roles))
-  const surveys = steps.some(step => step.provides?.includes(surveyFact))
+  const surveys = providedFacts(steps).has(surveyFact)
   return (lab, refuse) => {
     for (const role of onHosts) if (ours.has(role)) validateValues(role, known, lab, refuse)
     const inGroup = (group: string) => lab.groups.get(group) ?? []

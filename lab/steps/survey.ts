@@ -1,7 +1,7 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { hasVanished, retiredHosts, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
+import { defineStep, providing, type Step, withPlay } from '../../engine/play/step.ts'
 import { again, poll } from '../../engine/process/poll.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
@@ -52,7 +52,7 @@ export const surveyControlPlane = (): Step =>
   defineStep({
     title,
     plays: [title],
-    provides: [surveyFact],
+    ...providing(surveyFact),
     async perform(run: Run): Promise<void> {
       const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
       await withPlay(run, title, hosts, () => publishSurvey(run, hosts))

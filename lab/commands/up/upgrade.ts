@@ -3,7 +3,7 @@ import { agrees } from '../../../engine/play/confirm.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { play } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, providing, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -46,7 +46,7 @@ export const needLaterVersion = (): Step =>
 export const prepareUpgrade = (): Step =>
   defineStep({
     title: 'Prepare the upgrade',
-    provides: [upgradeFact],
+    ...providing(upgradeFact),
     async perform(run: Run): Promise<void> {
       const view = run.view(sharedTarget)
       const version = pinnedVersion(view)
