@@ -214,11 +214,11 @@ function everydaySection(all: readonly Results[]): string | undefined {
       andamio.length,
     ])
   return `## Everyday commands
-${table(['', 'andamio', 'release 0.3.0', 'runs'], lines)}
+${table(['', 'andamio', 'release 0.4.0', 'runs'], lines)}
 
 Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.cells.find(isOurs)?.processors ?? results.machine.processors}.
 Single runs vary by a fifth. Most of a converged run is the start of processes on the hosts. After a changed flag,
-the API is back in 30 s; \`up\` then waits until the kubelet reports the new pod as Ready, which 0.3.0 did not.
+the API is back in 30 s; \`up\` then waits until the kubelet reports the new pod as Ready.
 Each such run starts with a restarted kubelet. Within two minutes of another outage, the back-off of its watches adds up to a minute.`
 }
 
