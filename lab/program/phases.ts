@@ -29,6 +29,7 @@ import { askToRetire, retire } from '../steps/retire.ts'
 import { supply } from '../steps/supply.ts'
 import { surveyControlPlane } from '../steps/survey.ts'
 import { needUpstream } from '../steps/upstream.ts'
+import { awaitWorkloadStatus } from '../steps/workload-status.ts'
 
 export interface ClusterPlays {
   /** Installs containerd and kubeadm. */
@@ -114,4 +115,5 @@ const joinNodes = ({ network, join }: ClusterPlays): readonly Step[] => [
   upgradeNodes(),
   removeApiProxy(),
   encryptSecrets(),
+  awaitWorkloadStatus(),
 ]
