@@ -1,6 +1,6 @@
 /**
  * Kills a run with SIGKILL in every phase of a lab's life, at a random time: the next `up` converges, and another one
- * changes nothing. Needs root.
+ * changes nothing. The last case kills the hosts instead. Needs root.
  * npm run e2e -- kills [--seed NUMBER] [--all]
  * A seed repeats a run's random choices. `--all` kills kubeadm init in each of its thirds, instead of one.
  */
@@ -129,5 +129,18 @@ for (const moment of moments) {
     figure(`changes of the second up after a kill in ${moment.name}`, changed.length, { atMost: 0 }, 'changes')
   })
 }
+
+step('after a power cut, up waits for the pods although the controller manager is not the leader yet', async () => {
+  if (!existsSync(lab.stateFolder)) await lab.succeed('up')
+  // Its successor waits as long as the Lease says.
+  await lab.on('cp', 'kill -STOP $(pidof kube-controller-manager)')
+  await lab.kubectl(`-n kube-system patch lease kube-controller-manager -p '{"spec":{"leaseDurationSeconds":90}}'`)
+  await Promise.all(Object.keys(hosts).map(host => lab.killHost(host)))
+  const { events } = await lab.succeed('up')
+  const waits = events.flatMap(event => (event.type === 'wait' ? [event.what] : []))
+  expect(waits).toContain('the status of the workloads to be current')
+  await lab.kubectl('-n kube-system wait pod -l k8s-app=kube-dns --for=condition=Ready --timeout=0')
+  expect(changedIds(await lab.succeed('up'))).toEqual([])
+})
 
 say(`seed ${seed}: the mirror's step ${killedStep.name}, apt's ${packages}`)
