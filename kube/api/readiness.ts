@@ -1,10 +1,19 @@
-import { type ContainerStatus, conditionOf, type Node, type Pod } from './objects.ts'
+import { type AnyObject, type ContainerStatus, conditionOf, type Node, type Pod } from './objects.ts'
 
 /** Whether something is ready, and if not, why. */
 export type Readiness = { readonly ready: boolean; readonly why: string }
 
 const ready: Readiness = { ready: true, why: '' }
 const notReady = (why: string): Readiness => ({ ready: false, why })
+
+/** Whether its condition `Ready` is true. */
+export const isReady = ({ status }: Node | Pod): boolean => conditionOf(status.conditions, 'Ready')?.status === 'True'
+
+/** The number of ready pods by a workload's own status. */
+export function countReady(workload: AnyObject | undefined): number {
+  const { readyReplicas, numberReady } = (workload?.status ?? {}) as { readyReplicas?: number; numberReady?: number }
+  return readyReplicas ?? numberReady ?? 0
+}
 
 /** Why a Node of a restored cluster is not ready, until its host has joined again. */
 export const restored = 'it was restored from a backup'
@@ -29,14 +38,15 @@ export interface PodStanding {
 }
 
 /** A completed pod counts as ready. */
-export function podStanding({ metadata, status }: Pod): PodStanding {
+export function podStanding(pod: Pod): PodStanding {
+  const { metadata, status } = pod
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])]
   const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
   const stands = (reason: string, more: Partial<PodStanding> = {}) => ({ ready: false, reason, restarts, ...more })
   if (metadata.deletionTimestamp !== undefined) return stands('Terminating')
   if (status.phase === 'Succeeded') return stands('Completed', { ready: true })
   if (status.phase === 'Failed') return stands(status.reason ?? 'Failed')
-  if (conditionOf(status.conditions, 'Ready')?.status === 'True') return stands(status.phase, { ready: true })
+  if (isReady(pod)) return stands(status.phase, { ready: true })
   const ailing = containers.find(({ ready, state }) => !ready && state?.terminated?.exitCode !== 0)
   if (ailing) return stands(reasonOf(ailing), { container: ailing.name, ...messageOf(ailing) })
   const scheduled = conditionOf(status.conditions, 'PodScheduled')
@@ -61,8 +71,9 @@ export const formatRestarts = (restarts: number): string =>
 
 /** Whether a pod is ready; if not, the reason of its first failing container: `web: ImagePullBackOff: ...`. */
 export function podReadiness(pod: Pod): Readiness {
-  const { ready: isReady, container, reason, message, restarts } = podStanding(pod)
-  if (isReady) return ready
+  const standing = podStanding(pod)
+  if (standing.ready) return ready
+  const { container, reason, message, restarts } = standing
   const summary = [container, plain[reason] ?? reason, message].filter(Boolean).join(': ')
   return notReady(restarts === 0 ? summary : `${summary} (${formatRestarts(restarts)})`)
 }

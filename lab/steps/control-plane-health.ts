@@ -46,7 +46,8 @@ async function remindOfOutage(run: Run): Promise<void> {
   })
 }
 
-const commandOf = ({ lab }: Run, name: string, ...args: readonly string[]): string =>
+/** The command for this run's inventory, without the run's other options. */
+export const commandOf = ({ lab }: Run, name: string, ...args: readonly string[]): string =>
   commandFor({ asked: { inventory: lab.asked?.inventory } }, name, ...args)
 
 async function requireNoAlarm(run: Run): Promise<void> {

@@ -42,7 +42,7 @@ test.each([
   const workload = objectOf(kind, 'web', status)
   expect((await perform([workload, podOf('web', 'True')])).reminders).toEqual([])
   expect((await perform([workload, podOf('web', 'False'), podOf('other', 'True')])).reminders).toEqual([
-    `The status of a workload is stale: ${kind} default/web counts 1 ready, and has 0`,
+    expect.stringMatching(`${kind} default/web counts 1 ready, and has 0. For the cause: .*status`),
   ])
 })
 

@@ -2,18 +2,19 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { type AnyObject, conditionOf, type Pod, refOf, showRef } from '../../kube/api/objects.ts'
+import { type Pod, refOf, showRef } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
+import { countReady, isReady } from '../../kube/api/readiness.ts'
 import { isOwnedBy } from '../../kube/manifest/diagnosis.ts'
-import { fieldAt } from '../../kube/manifest/read/reading.ts'
+import { commandOf } from './control-plane-health.ts'
 
 const title = 'Wait for the controller manager'
 const limitSeconds = 120
 const workloadKinds = ['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet']
 
 /**
- * After a boot, the controller manager starts last, because it must win its leader election. Until then, the status of
- * each workload counts the pods that were ready before the boot, and later plays would not wait for it. Changes nothing.
+ * After a boot, the controller manager may be back later than the kubelets. Until then, the status of each workload
+ * counts the pods that were ready before the boot, and later plays would not wait for it. Changes nothing.
  */
 export const awaitWorkloadStatus = (): Step =>
   defineStep({
@@ -28,7 +29,9 @@ export const awaitWorkloadStatus = (): Step =>
         await api.until('the status of the workloads to be current', limitSeconds, isCurrent).catch(error => {
           // A workload whose controller fails, as at a quota, must not keep `up` from applying its repair.
           if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
-          run.remind(`The status of a workload is stale: ${error.failure.cause}`)
+          run.remind(
+            `The workloads may not be ready: ${error.failure.cause}. For the cause: ${commandOf(run, 'status')}`,
+          )
         })
       })
     },
@@ -40,16 +43,13 @@ async function findStaleStatus(reader: ClusterReader): Promise<string | undefine
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     ...workloadKinds.map(kind => reader.list({ apiVersion: 'apps/v1', kind })),
   ])
-  const readyPods = pods.filter(({ status }) => conditionOf(status.conditions, 'Ready')?.status === 'True')
+  const readyPods = pods.filter(isReady)
   const workloads = lists.flat().filter(({ metadata }) => metadata.deletionTimestamp === undefined)
   for (const workload of workloads) {
     const owners = [workload, ...workloads.filter(other => isOwnedBy(other, workload))]
     const ready = readyPods.filter(pod => owners.some(owner => isOwnedBy(pod, owner))).length
-    if (readyInStatus(workload) > ready)
-      return `${showRef(refOf(workload))} counts ${readyInStatus(workload)} ready, and has ${ready}`
+    if (countReady(workload) > ready)
+      return `${showRef(refOf(workload))} counts ${countReady(workload)} ready, and has ${ready}`
   }
   return undefined
 }
-
-const readyInStatus = (workload: AnyObject): number =>
-  Number(fieldAt(workload, ['status', workload.kind === 'DaemonSet' ? 'numberReady' : 'readyReplicas']) ?? 0)

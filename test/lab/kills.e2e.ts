@@ -1,6 +1,6 @@
 /**
  * Kills a run with SIGKILL in every phase of a lab's life, at a random time: the next `up` converges, and another one
- * changes nothing. The last case kills the hosts instead. Needs root.
+ * changes nothing. Needs root.
  * npm run e2e -- kills [--seed NUMBER] [--all]
  * A seed repeats a run's random choices. `--all` kills kubeadm init in each of its thirds, instead of one.
  */
@@ -130,16 +130,17 @@ for (const moment of moments) {
   })
 }
 
-step('after a power cut, up waits for the pods although the controller manager is not the leader yet', async () => {
+// A killed `down` leads to this state only now and then, when the controller manager is slow after the boot.
+step('up does not trust a status that the controller manager has yet to correct', async () => {
   if (!existsSync(lab.stateFolder)) await lab.succeed('up')
-  // Its successor waits as long as the Lease says.
-  await lab.on('cp', 'kill -STOP $(pidof kube-controller-manager)')
-  await lab.kubectl(`-n kube-system patch lease kube-controller-manager -p '{"spec":{"leaseDurationSeconds":90}}'`)
-  await Promise.all(Object.keys(hosts).map(host => lab.killHost(host)))
-  const { events } = await lab.succeed('up')
-  const waits = events.flatMap(event => (event.type === 'wait' ? [event.what] : []))
-  expect(waits).toContain('the status of the workloads to be current')
-  await lab.kubectl('-n kube-system wait pod -l k8s-app=kube-dns --for=condition=Ready --timeout=0')
+  await lab.on('cp', 'kill -STOP $(pidof kube-controller-manager); sysctl net.bridge.bridge-nf-call-ip6tables=0')
+  await lab.kubectl('-n kube-system delete pod -l k8s-app=kube-dns --force')
+  const up = lab.start('up', '--yes')
+  const wait = await up.until(event => event.type === 'wait' && event.what.includes('status of the workloads'))
+  await lab.on('cp', 'kill -CONT $(pidof kube-controller-manager)')
+  expect(wait).toMatchObject({ detail: expect.stringMatching(/coredns.* counts 2 ready, and has 0/) })
+  expect((await up.done).exit, 'exit status of up').toBe(0)
+  expect(await lab.kubectl('-n kube-system get pod -l k8s-app=kube-dns')).toContain('1/1')
   expect(changedIds(await lab.succeed('up'))).toEqual([])
 })
 

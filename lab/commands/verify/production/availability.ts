@@ -1,6 +1,7 @@
 import { counted, duration, foldNames } from '../../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
-import { type AnyObject, conditionOf, type Node, type Pod } from '../../../../kube/api/objects.ts'
+import type { AnyObject, Node, Pod } from '../../../../kube/api/objects.ts'
+import { countReady, isReady } from '../../../../kube/api/readiness.ts'
 import { etcdGroup, nameOf } from '../../../../kube/control-plane/etcd.ts'
 import { controlPlaneRole } from '../../../../kube/kubeadm/cluster-parts.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
@@ -17,7 +18,6 @@ import type { ClusterState } from './state.ts'
 
 const replicas = 3
 
-const isReady = ({ status }: Node | Pod): boolean => conditionOf(status.conditions, 'Ready')?.status === 'True'
 const isControlPlane = ({ metadata }: Node): boolean => controlPlaneRole in (metadata.labels ?? {})
 const isWorker = ({ spec }: Node): boolean => !spec.taints?.some(({ key }) => key === controlPlaneRole)
 
@@ -48,9 +48,6 @@ const countControlPlanes = ({ nodes }: ClusterState): number => nodes.filter(isC
 
 const findWorkload = ({ workloads }: ClusterState, namespace: string, name: string): AnyObject | undefined =>
   workloads.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name)
-
-const countReady = (workload: AnyObject | undefined): number =>
-  Number(valuesAt(workload, 'status.readyReplicas')[0] ?? valuesAt(workload, 'status.numberReady')[0] ?? 0)
 
 /** A DaemonSet must be ready on each of its nodes, a Deployment once. */
 function judgeWorkload(state: ClusterState, namespace: string, name: string): Verdict {
