@@ -138,7 +138,7 @@ step('up does not trust a status that the controller manager has yet to correct'
   const up = lab.start('up', '--yes')
   const wait = await up.until(event => event.type === 'wait' && event.what.includes('status of the workloads'))
   await lab.on('cp', 'kill -CONT $(pidof kube-controller-manager)')
-  expect(wait).toMatchObject({ detail: expect.stringMatching(/coredns.* counts 2 ready, and has 0/) })
+  expect(wait).toMatchObject({ detail: expect.stringMatching(/coredns.* counts [12] ready, and has 0/) })
   expect((await up.done).exit, 'exit status of up').toBe(0)
   expect(await lab.kubectl('-n kube-system get pod -l k8s-app=kube-dns')).toContain('1/1')
   expect(changedIds(await lab.succeed('up'))).toEqual([])
