@@ -5,7 +5,8 @@ import { again, poll } from '../../engine/process/poll.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
-import { type Boot, bootOf, staleIn } from '../nodes/node-reported.ts'
+import { type Boot, bootScript, readBoot, staleIn } from '../nodes/node-reported.ts'
+import { expectPresent } from '../nodes/target.ts'
 import { clusterOf } from './cluster-reader.ts'
 
 /** Seconds for a lab to settle, e.g. after a stopped host was started. */
@@ -33,11 +34,12 @@ export const nodesAndPods: Check = {
   },
 }
 
-/** Boot times of the hosts, read in parallel. Fails with the reason if a host does not answer. */
+/** The current boot of each host, read in parallel. Fails with the reason if a host does not answer. */
 async function bootsOf(run: Run): Promise<ReadonlyMap<string, Boot>> {
   const asked = run.lab.hosts.map(async ({ name }) => {
-    const { facts } = await run.session(name)
-    return [name, bootOf(await facts)] as const
+    await run.session(name)
+    const answer = await run.reach().readOn(name, bootScript)
+    return [name, readBoot(expectPresent(answer, `The boot id of ${name}`))] as const
   })
   const answers = await Promise.allSettled(asked)
   const silent = answers.flatMap(answer => {

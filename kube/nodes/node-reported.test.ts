@@ -1,80 +1,69 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { describe, expect, test } from 'vitest'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import type { Pod } from '../api/objects.ts'
-import { bootOf, bootScript, judgeReports, nodeReported, oldestOf, readBoot } from './node-reported.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import type { Node, Pod } from '../api/objects.ts'
+import { bootScript, judgeReports, nodeReported, readBoot, staleIn } from './node-reported.ts'
 
 suiteNeeds('linux')
 
-const seconds = (time: string) => Date.parse(`2026-05-01T${time}Z`) / 1000
-const boot = { id: 'this-boot', at: seconds('10:00:00') }
-const at = (time: string) => ({ pod: 'kube-proxy-x', startedAt: seconds(time) })
+/** Runs the script on a host that has these containers on disk and in /run, as containerd's CRI plugin keeps them. */
+function bootWith(onDisk: readonly string[], inRun: readonly string[]) {
+  const filesIn = (top: string, ids: readonly string[]) =>
+    ids.map(id => [join(top, 'containerd/io.containerd.grpc.v1.cri/containers', id, 'status'), ''])
+  const cwd = writeFolder(Object.fromEntries([...filesIn('var/lib', onDisk), ...filesIn('run', inRun)]))
+  const script = bootScript.replace(/\/(var\/lib|run)\/containerd/g, '.$&')
+  return readBoot(execFileSync('dash', ['-euc', script], { cwd, encoding: 'utf8' }))
+}
 
-const pod = (name: string, started: string, phase: 'Running' | 'Succeeded' = 'Running'): Pod => ({
-  apiVersion: 'v1',
-  kind: 'Pod',
-  metadata: { name },
-  spec: { nodeName: 'worker1', containers: [] },
-  status: {
-    phase,
-    containerStatuses: [
-      {
-        name: 'main',
-        image: '',
-        imageID: '',
-        ready: true,
-        restartCount: 0,
-        state: { running: { startedAt: `2026-05-01T${started}Z` } },
-      },
-    ],
-  },
+const bootID = () => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+const node = (bootID: string) => ({ status: { nodeInfo: { bootID } } }) as Node
+
+/** By its time, each container is older than any boot: that is how they look after the clock was set forward. */
+const pod = (id: string, phase = 'Running') =>
+  ({
+    metadata: { name: `of-${id}` },
+    status: {
+      phase,
+      containerStatuses: [
+        { containerID: `containerd://${id}`, state: { running: { startedAt: new Date(0).toJSON() } } },
+      ],
+    },
+  }) as unknown as Pod
+
+test('reads the boot id, also of a host without containerd', () => {
+  expect(bootWith([], [])).toEqual({ id: bootID(), earlierContainers: [] })
+  expect(() => readBoot('')).toThrow('no boot id')
 })
 
-test('reads the boot time of this machine', () => {
-  const read = readBoot(execFileSync('dash', ['-c', bootScript], { encoding: 'utf8' }))
-  expect(read.id).toBe(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim())
-  const started = Date.now() / 1000 - Number(readFileSync('/proc/uptime', 'utf8').split(' ')[0])
-  expect(Math.abs(started - read.at)).toBeLessThan(5)
-  expect(() => readBoot('')).toThrow('no boot time')
-  const here = bootOf({ bootId: read.id, clockAheadSeconds: 0, uptimeAheadSeconds: 0 })
-  expect(Math.abs(here.at - read.at)).toBeLessThan(5)
-  expect(bootOf({ bootId: '', clockAheadSeconds: 100, uptimeAheadSeconds: -400 }).at - here.at).toBeCloseTo(500, 0)
+test.each([
+  ['there are no pods yet', [], ''],
+  ['the clock was set forward after a sleep', [pod('current')], ''],
+  ['a container has started since the host was asked', [pod('newest')], ''],
+  ['a pod was completed in an earlier boot', [pod('old', 'Succeeded')], ''],
+  [
+    'a container is from an earlier boot',
+    [pod('current'), pod('old')],
+    'the report of pod of-old is from before its start',
+  ],
+])('reports when %s', (_, pods, stale) => {
+  expect(staleIn(bootWith(['old', 'current'], ['current']), node(bootID()), pods)).toBe(stale)
+  expect(nodeReported('worker1').diff(present({ stale }), { change: () => false })).toHaveLength(stale ? 1 : 0)
 })
 
-test('finds the oldest running container, and ignores completed pods', () => {
-  const pods = [pod('b', '10:00:05'), pod('a', '09:00:00'), pod('job', '08:00:00', 'Succeeded')]
-  expect(oldestOf(pods)).toEqual({ pod: 'a', startedAt: seconds('09:00:00') })
-  expect(oldestOf([])).toBeNull()
+const boot = present({ id: 'this-boot', earlierContainers: [] })
+
+test("the node's report is stale if it has another boot id", () => {
+  const stale = 'its kubelet has not reported since its host started'
+  expect(judgeReports(boot, present({ bootId: 'another', running: [] }))).toEqual(present({ stale }))
 })
 
-describe('reports about a node', () => {
-  test.each([
-    ['it has no pods yet', { bootId: 'this-boot', oldest: null }, ''],
-    ['its pods started since', { bootId: 'this-boot', oldest: at('10:00:20') }, ''],
-    ['its clock was corrected by half a minute', { bootId: 'this-boot', oldest: at('09:59:31') }, ''],
-    [
-      'they are from an earlier boot',
-      { bootId: 'another', oldest: null },
-      'its kubelet has not reported since its host started',
-    ],
-    [
-      'they include a container from before the boot',
-      { bootId: 'this-boot', oldest: at('08:00:00') },
-      'the report of pod kube-proxy-x is from before its start',
-    ],
-  ])('%s', (_, reports, stale) => {
-    const answer = judgeReports(present(boot), present(reports))
-    expect(answer).toEqual(present({ stale }))
-    const changes = nodeReported('worker1').diff(present({ stale }), { change: () => false })
-    expect(changes).toHaveLength(stale ? 1 : 0)
-  })
-
-  test('a missing node is absent, and an unknown state stays unknown', () => {
-    expect(judgeReports(present(boot), absent)).toEqual(absent)
-    expect(judgeReports(unknown('until worker1 exists'), absent)).toEqual(absent)
-    expect(judgeReports(unknown('no answer'), present({ bootId: '', oldest: null }))).toEqual(unknown('no answer'))
-    expect(judgeReports(present(boot), unknown('no answer'))).toEqual(unknown('no answer'))
-  })
+test('a missing node is absent, and an unknown state stays unknown', () => {
+  expect(judgeReports(boot, absent)).toEqual(absent)
+  expect(judgeReports(unknown('until worker1 exists'), absent)).toEqual(absent)
+  expect(judgeReports(unknown('no answer'), present({ bootId: '', running: [] }))).toEqual(unknown('no answer'))
+  expect(judgeReports(boot, unknown('no answer'))).toEqual(unknown('no answer'))
 })

@@ -1,5 +1,3 @@
-import { uptime } from 'node:os'
-import type { HostFacts } from '../../engine/resource/host.ts'
 import type { ApiProbe, HostProbe, JointProbe } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
@@ -10,15 +8,15 @@ import type { ClusterReader } from '../api/reader.ts'
 export type Boot = {
   /** `/proc/sys/kernel/random/boot_id`; the kubelet reports it as the node's `bootID`. */
   readonly id: string
-  /** Seconds since the epoch by the host's own clock, which also stamps its containers. */
-  readonly at: number
+  /** Ids of the containers that are left from earlier boots. */
+  readonly earlierContainers: readonly string[]
 }
 
 /** State of a node and its pods, according to the API. */
 export type Reports = {
   readonly bootId: string
-  /** Pod with the oldest container that is reported as running, and its start time in seconds since the epoch. */
-  readonly oldest: { readonly pod: string; readonly startedAt: number } | null
+  /** The containers that are reported as running. */
+  readonly running: readonly { readonly pod: string; readonly id: string }[]
 }
 
 /** Empty if all reports are from the current boot; otherwise names the outdated one. */
@@ -42,7 +40,7 @@ export function nodeReported(host: string): Resource<Standing> {
     },
     async apply(on) {
       const api = await on.on(cluster)
-      const started = readBoot(await on.run(bootScript, { what: 'read when the host started' }))
+      const started = readBoot(await on.run(bootScript, { what: 'read the boot id' }))
       const ask = async (): Promise<true | string> => {
         const reports = await readReports(api, host)
         if (!reports) return 'the cluster has no node of this name yet'
@@ -53,16 +51,20 @@ export function nodeReported(host: string): Resource<Standing> {
   }
 }
 
-/** A container starts later than its kernel, so the last time counts. */
+/**
+ * containerd has a folder for each container on disk, and another in /run, which a boot empties. Start times would not
+ * do: setting the clock, as after a laptop's sleep, moves the time of the boot past those of running containers.
+ */
 export const bootScript = `read -r id </proc/sys/kernel/random/boot_id; echo "boot $id"
-sed -n 's/^btime /booted /p' /proc/stat
-if [ -e /run/systemd/container ]; then stat -c 'booted %Y' /run/systemd/container; fi`
+for folder in /var/lib/containerd/io.containerd.grpc.v1.cri/containers/*/; do
+  folder=\${folder%/}; id=\${folder##*/}
+  [ ! -d "$folder" ] || [ -e "/run/containerd/io.containerd.grpc.v1.cri/containers/$id" ] || echo "earlier $id"
+done`
 
 export function readBoot(output: string): Boot {
   const [, id] = output.match(/^boot (\S+)$/m) ?? []
-  const [, at] = [...output.matchAll(/^booted (\d+)$/gm)].at(-1) ?? []
-  if (id === undefined || at === undefined) throw new Error('it reports no boot time')
-  return { id, at: Number(at) }
+  if (id === undefined) throw new Error('it reports no boot id')
+  return { id, earlierContainers: output.match(/(?<=^earlier )\S+$/gm) ?? [] }
 }
 
 const boot: HostProbe<Boot> = {
@@ -91,31 +93,21 @@ async function readReports(reader: ClusterReader, host: string): Promise<Reports
 
 const reportsIn = (node: Node, pods: readonly Pod[]): Reports => ({
   bootId: node.status.nodeInfo?.bootID ?? '',
-  oldest: oldestOf(pods),
-})
-
-/** Boot time and id from these facts. Call it soon after they were gathered, before the clocks drift apart. */
-export const bootOf = (facts: Pick<HostFacts, 'bootId' | 'clockAheadSeconds' | 'uptimeAheadSeconds'>): Boot => ({
-  id: facts.bootId,
-  at: Date.now() / 1000 + facts.clockAheadSeconds - (uptime() + facts.uptimeAheadSeconds),
+  running: runningIn(pods),
 })
 
 /** Names the report of a node or its pods that is older than the current boot; empty if there is none. */
 export const staleIn = (boot: Boot, node: Node, pods: readonly Pod[]): string => staleOf(boot, reportsIn(node, pods))
 
-/** Ignores completed pods, whose containers may be older. */
-export function oldestOf(pods: readonly Pod[]): Reports['oldest'] {
-  const started = pods
+/** Ignores completed pods, which the kubelet does not report again. */
+const runningIn = (pods: readonly Pod[]): Reports['running'] =>
+  pods
     .filter(({ status }) => status.phase !== 'Succeeded' && status.phase !== 'Failed')
     .flatMap(({ metadata, status }) =>
-      (status.containerStatuses ?? []).flatMap(({ state }) =>
-        state?.running?.startedAt
-          ? [{ pod: metadata.name, startedAt: Date.parse(state.running.startedAt) / 1000 }]
-          : [],
+      (status.containerStatuses ?? []).flatMap(({ state, containerID }) =>
+        state?.running && containerID ? [{ pod: metadata.name, id: containerID.replace('containerd://', '') }] : [],
       ),
     )
-  return started.sort((a, b) => a.startedAt - b.startedAt)[0] ?? null
-}
 
 export function judgeReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Standing> {
   // Without a node there are no reports, whatever the host's state is, even if it does not exist yet.
@@ -123,12 +115,8 @@ export function judgeReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer
   return onHost.is === 'present' ? present({ stale: staleOf(onHost.state, api.state) }) : onHost
 }
 
-/** Seconds of tolerance: if the clock was corrected after the boot, the computed boot time moves as well. */
-const clockSlackSeconds = 60
-
-function staleOf(boot: Boot, { bootId, oldest }: Reports): string {
+function staleOf(boot: Boot, { bootId, running }: Reports): string {
   if (bootId !== boot.id) return 'its kubelet has not reported since its host started'
-  return oldest && oldest.startedAt < boot.at - clockSlackSeconds
-    ? `the report of pod ${oldest.pod} is from before its start`
-    : ''
+  const gone = running.find(({ id }) => boot.earlierContainers.includes(id))
+  return gone ? `the report of pod ${gone.pod} is from before its start` : ''
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { unreachable } from '../../../engine/connection/failures.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { present } from '../../../engine/resource/resource.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
 import { nodesAndPods, unsettled } from '../../../kube/checks/nodes.ts'
 import { clientsOf } from './verify.ts'
@@ -21,7 +22,7 @@ const node = {
   status: { conditions: [{ type: 'Ready', status: 'True' }], nodeInfo: { bootID: 'this-boot' } },
 } as unknown as Node
 
-const boots = new Map([['cp', { id: 'this-boot', at: 1000 }]])
+const boots = new Map([['cp', { id: 'this-boot', earlierContainers: ['c1'] }]])
 
 test('a completed pod is healthy; a failing one is reported with its reason', () => {
   const done = pod('job', { phase: 'Succeeded' })
@@ -42,7 +43,7 @@ test('a completed pod is healthy; a failing one is reported with its reason', ()
 })
 
 test('ignores the state of nodes and pods from before their host was started', () => {
-  const restarted = new Map([['cp', { id: 'next-boot', at: 2000 }]])
+  const restarted = new Map([['cp', { id: 'next-boot', earlierContainers: [] }]])
   const stale = 'no new report yet: cp: its kubelet has not reported since its host started'
   expect(unsettled(['cp'], [node], [], restarted)).toBe(stale)
   const running = {
@@ -51,7 +52,8 @@ test('ignores the state of nodes and pods from before their host was started', (
     imageID: '',
     ready: true,
     restartCount: 0,
-    state: { running: { startedAt: new Date(0).toJSON() } },
+    containerID: 'containerd://c1',
+    state: { running: {} },
   }
   const conditions = [{ type: 'Ready', status: 'True' as const }]
   const old = {
@@ -75,7 +77,8 @@ test('contacts hosts in parallel, and names all that do not answer', async () =>
     if (host === 'cp') return { facts: Promise.resolve({}) }
     throw unreachable(host, 'nothing listens there')
   }
-  const looking = nodesAndPods.look({ lab: { hosts }, session } as unknown as Run)
+  const reach = () => ({ readOn: async () => present('boot this-boot') })
+  const looking = nodesAndPods.look({ lab: { hosts }, session, reach } as unknown as Run)
   await expect(looking).rejects.toThrow(
     'worker1 cannot be reached: nothing listens there; nfs cannot be reached: nothing listens there',
   )
