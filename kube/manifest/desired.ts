@@ -5,7 +5,7 @@ import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { Catalog, Declared } from './catalog.ts'
 import { withField } from './normalize.ts'
-import { appliedKeys, belongsTo, isMadeByController, managersOf, setPath, wasApplied } from './ownership.ts'
+import { appliedKeys, isOurs, managersOf, setPath, wasApplied } from './ownership.ts'
 import { keepGenerated } from './read/generated.ts'
 import { fieldAt } from './read/reading.ts'
 import { configsOf, podTemplatePath, scaleTargetOf } from './references.ts'
@@ -106,7 +106,7 @@ async function settleReplicas(
 
   const all = await reader.list(autoscalerKind, { namespace: ref.namespace })
   const autoscalers = all.filter(autoscaler => scaleTargetOf(autoscaler) === showRef(ref))
-  const isForeign = (autoscaler: AnyObject) => !belongsTo(catalog.lab, autoscaler) || isMadeByController(autoscaler)
+  const isForeign = (autoscaler: AnyObject) => !isOurs(catalog.lab, autoscaler)
   if (autoscalers.some(isForeign) && written !== 0) return { object: unchanged(), formerAutoscalers: [] }
   return {
     object: wasScaled ? withField(object, replicas, written ?? 1) : object,

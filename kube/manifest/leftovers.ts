@@ -1,21 +1,11 @@
-/** Finds what may be pruned. Objects are found by their label only, so there is no record that could be wrong. */
+/** Finds what may be pruned. Each object shows itself who applied it, so there is no list that could be wrong. */
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
 import { claimKind, dataOf, dependentsOf, listAllKinds, listPossibleDependents } from './dependents.ts'
-import {
-  belongsTo,
-  holdsData,
-  isMadeByController,
-  isProvided,
-  labelOf,
-  ownerLabel,
-  ownerOf,
-  setPath,
-  wasApplied,
-} from './ownership.ts'
+import { holdsData, isOurs, isProvided, labelOf, ownerLabel, ownerOf, setPath, wasApplied } from './ownership.ts'
 import { definedKindOf, isClaimOf, namespaceRef, referencesOf, stringsAt } from './references.ts'
 
 export interface PruneOptions {
@@ -63,9 +53,7 @@ export async function findLeftovers(
   catalog: Catalog,
   { includes, data, storage }: PruneOptions,
 ): Promise<Leftovers> {
-  const ours = (await listAllKinds(reader, { labelSelector: ownerLabel })).filter(
-    object => belongsTo(catalog.lab, object) && !isMadeByController(object),
-  )
+  const ours = (await listAllKinds(reader, { labelSelector: ownerLabel })).filter(object => isOurs(catalog.lab, object))
   // Only the cluster knows the scope of some kinds, so a declared object is also recognised without its namespace.
   const declared = new Set(catalog.objects.flatMap(({ ref }) => [keyOf(ref), keyOf({ ...ref, namespace: '' })]))
   const empty = catalog.bundles.filter(({ isEmpty }) => isEmpty).map(({ name }) => ownerOf(catalog.lab, name))

@@ -12,7 +12,7 @@ import { claimKind, dataOf, deletesClaims, dependentsOf } from './dependents.ts'
 import type { Difference } from './differences.ts'
 import { manifestsRoot } from './folders.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
-import { holdsData, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
+import { holdsData, isLabelledByUs, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
 import { findAbandoned, findOutgrown, isSameStore, type Mount, mountsOf, type Store, storesOf } from './readers.ts'
 import { isClaimOf, stringsAt } from './references.ts'
@@ -75,7 +75,7 @@ function dataLosses(object: AnyObject, { volumes, others }: Leftovers): readonly
 }
 
 const isMadeByHand = (object: KubeObject): boolean =>
-  labelOf(object) === undefined && !object.metadata.ownerReferences?.length && !isMadeByKubernetes(object)
+  !isLabelledByUs(object) && !object.metadata.ownerReferences?.length && !isMadeByKubernetes(object)
 
 const volumeOf = (claim: AnyObject, volumes: readonly AnyObject[]): AnyObject | undefined =>
   volumes.find(({ metadata }) => metadata.name === fieldAt(claim, ['spec', 'volumeName']))

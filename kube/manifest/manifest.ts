@@ -25,7 +25,17 @@ import { type Difference, differences, textOf } from './differences.ts'
 import { explainHeldClaim } from './held-claim.ts'
 import { endsPods, findTerminatingClaimLosses, findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
-import { adoptFields, belongsTo, isApplied, isProvided, labelOf, ownerLabel, setPath } from './ownership.ts'
+import {
+  adoptFields,
+  belongsTo,
+  isApplied,
+  isLabelledByUs,
+  isOurs,
+  isProvided,
+  labelOf,
+  ownerLabel,
+  setPath,
+} from './ownership.ts'
 import { deleteAll } from './prune.ts'
 import { fieldAt, isMapping } from './read/reading.ts'
 import { managesCrds } from './references.ts'
@@ -54,6 +64,9 @@ type Comparison = {
 }
 
 const unchanged: Comparison = { differs: [] }
+
+/** An object that was labelled or created again by hand equals its file, but would never be pruned without an apply. */
+const adoption: Comparison = { differs: [{ attribute: 'object', before: 'created by hand', after: 'applied' }] }
 
 /** Some controllers write to an object so often that a read and a dry run never see the same version. */
 const mostReads = 5
@@ -160,7 +173,7 @@ async function tryApply(reader: ClusterReader, lab: string, object: AnyObject): 
     if (!isRefusal(error)) throw error
     if (!namesTakenPort(error.failure.cause ?? '') || nodePortsOf(object).length === 0) return error
     const holders = await findPortHolders(reader, object)
-    if (!holders.every(holder => belongsTo(lab, holder))) return error
+    if (!holders.every(holder => isOurs(lab, holder))) return error
     const next = await tryApply(
       reader,
       lab,
@@ -194,6 +207,7 @@ async function compare(
   }
   if (!(next instanceof Error)) {
     const comparison = describe(next)
+    if (comparison === unchanged && isLabelledByUs(next) && !isLabelledByUs(live)) return adoption
     return needsReplacing(live, desired, comparison.differs) ? replacing(comparison, 'applied') : comparison
   }
 
@@ -322,7 +336,7 @@ async function makeRoom(on: ClusterWriter, catalog: Catalog, { object, formerAut
   if (kindOf(object) !== 'Service' || nodePortsOf(object).length === 0) return
   const reserved = catalog.ofKind('Service').flatMap(service => nodePortsOf(service.object))
   for (const holder of await findPortHolders(on, object))
-    if (belongsTo(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
+    if (isOurs(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
 }
 
 /** Applies the object. What it needs may be so new that the API does not accept it at the first attempt. */

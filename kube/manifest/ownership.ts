@@ -1,4 +1,4 @@
-/** Which objects are ours, by their label, and which of their fields, by the records of server-side apply. */
+/** Which objects are ours, and which of their fields, by their label and the records of server-side apply. */
 import { isDeepStrictEqual } from 'node:util'
 import type { Json } from '../../engine/report/events.ts'
 import { kindOf } from '../api/kinds.ts'
@@ -82,12 +82,16 @@ export function appliedKeys({ metadata }: KubeObject, field: string): readonly s
   return steps.flatMap(step => (step.startsWith('f:') ? [step.slice(2)] : []))
 }
 
-/** Controllers copy labels to what they create, and not all of them set an owner reference. */
-export function isMadeByController(object: KubeObject): boolean {
-  const managers = managersOf(object, setPath('metadata', 'labels', ownerLabel))
-  const isCopied = managers.length > 0 && !managers.some(({ manager }) => /^(andamio$|kubectl)/.test(manager))
-  return isCopied || (object.metadata.ownerReferences ?? []).length > 0
-}
+/**
+ * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML pass it on to others,
+ * and the API server then records them as its manager, even if the copy includes our `managedFields`.
+ */
+export const isLabelledByUs = (object: KubeObject): boolean =>
+  managersOf(object, setPath('metadata', 'labels', ownerLabel)).some(({ manager }) => manager === fieldManager)
+
+/** Whether the lab may delete or change the object although no file names it. */
+export const isOurs = (lab: string, object: KubeObject): boolean =>
+  belongsTo(lab, object) && isLabelledByUs(object) && !object.metadata.ownerReferences?.length
 
 /** The object's `managedFields`, with these fields added to ours: an apply that lacks them then removes them. */
 export function adoptFields({ metadata }: KubeObject, paths: readonly SetPath[]): readonly ManagedFields[] {

@@ -10,7 +10,7 @@ import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { PersistentVolume, Pod } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
-import { labelOf } from '../../kube/manifest/ownership.ts'
+import { isLabelledByUs } from '../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../kube/manifest/pods-deleted.ts'
 import { controllerOf } from '../../kube/nodes/data.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
@@ -73,6 +73,8 @@ async function listUsers(
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
   return pods.filter(
     pod =>
-      !['Succeeded', 'Failed'].includes(pod.status.phase) && mountsExport(pod) && (controllerOf(pod) || labelOf(pod)),
+      !['Succeeded', 'Failed'].includes(pod.status.phase) &&
+      mountsExport(pod) &&
+      (controllerOf(pod) || isLabelledByUs(pod)),
   )
 }

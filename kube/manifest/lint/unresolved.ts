@@ -7,7 +7,7 @@ import { type AnyObject, groupOf, keyOf, type ObjectRef, showRef } from '../../a
 import type { ClusterReader } from '../../api/reader.ts'
 import { completeName } from '../../images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { appliedKeys, belongsTo, holdsData, isMadeByController, isProvided } from '../ownership.ts'
+import { appliedKeys, holdsData, isOurs, isProvided } from '../ownership.ts'
 import { fieldAt } from '../read/reading.ts'
 import {
   containerFields,
@@ -84,8 +84,7 @@ function isEssential({ declared: { object }, path }: Use): boolean {
 const isMeant = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
   !address || address.isDataStore || services.some(other => other.ref.name.replace(/-(service|svc)$/, '') === ref.name)
 
-const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean =>
-  belongsTo(lab, live) && !isMadeByController(live) && !holdsData(live)
+const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean => isOurs(lab, live) && !holdsData(live)
 
 /** What Kubernetes and kubeadm create. */
 const isOfEveryCluster = (ref: ObjectRef): boolean =>

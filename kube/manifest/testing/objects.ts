@@ -1,5 +1,6 @@
 /** Small objects for tests and proofs of the manifest pipeline. */
 import type { AnyObject } from '../../api/objects.ts'
+import { ownerLabel } from '../ownership.ts'
 import { parseManifests } from '../read/parse.ts'
 import { type ReadObject, refuseMistakes } from '../read/reading.ts'
 
@@ -13,6 +14,12 @@ export const objectOf = (apiVersion: string, kind: string, name: string, fields:
 export const withMetadata = (object: AnyObject, metadata: object): AnyObject => ({
   ...object,
   metadata: { ...object.metadata, ...metadata },
+})
+
+/** The metadata that the API server gives an object whose owner label this field manager wrote. */
+export const labelledBy = (owner: string, manager = 'andamio') => ({
+  labels: { [ownerLabel]: owner },
+  managedFields: [{ manager, fieldsV1: { 'f:metadata': { 'f:labels': { [`f:${ownerLabel}`]: {} } } } }],
 })
 
 export const textOf = (objects: readonly AnyObject[]): string =>

@@ -6,7 +6,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import type { AnyObject, Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
-import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { isLabelledByUs, ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../../kube/manifest/pods-deleted.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
 
@@ -36,6 +36,11 @@ async function podsOf(reader: ClusterReader, owners: readonly string[]): Promise
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { labelSelector }),
     ...workloads.map(kind => reader.list<AnyObject>({ apiVersion: 'apps/v1', kind }, { labelSelector })),
   ])
-  const made = await Promise.all(sets.flat().map(set => podsOfWorkload(reader, set)))
-  return [...own, ...made.flat()]
+  const made = await Promise.all(
+    sets
+      .flat()
+      .filter(isLabelledByUs)
+      .map(set => podsOfWorkload(reader, set)),
+  )
+  return [...own.filter(isLabelledByUs), ...made.flat()]
 }

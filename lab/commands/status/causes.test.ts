@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
-import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { labelledBy } from '../../../kube/manifest/testing/objects.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
 import { recordBackup } from '../backup/history.ts'
@@ -42,6 +42,12 @@ const creating = (seconds: number) => ({
     containerStatuses: [{ restartCount: 0, state: { waiting: { reason: 'ContainerCreating' } } }],
   },
 })
+function misspelledSelector(labeller: string) {
+  const { labels, managedFields } = labelledBy('test.shop', labeller)
+  const edit = { manager: 'kubectl-edit', fieldsV1: { 'f:spec': { 'f:selector': {} } } }
+  return { metadata: { labels, managedFields: [...managedFields, edit] }, spec: { selector: { app: 'wbe' } } }
+}
+
 const toPort = (targetPort: number | string) => ({ spec: { ports: [{ port: 80, targetPort, protocol: 'TCP' }] } })
 
 test('a healthy lab has no cause, and no workload is listed for it', async () => {
@@ -233,12 +239,16 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
   [
     'a selector of the manifests that was edited by hand',
     lab => {
-      const managedFields = [{ manager: 'kubectl-edit', fieldsV1: { 'f:spec': { 'f:selector': {} } } }]
-      const labels = { [ownerLabel]: ownerOf(lab.run().lab.name, 'shop') }
-      lab.edit('Service', 'web', { metadata: { labels, managedFields }, spec: { selector: { app: 'wbe' } } })
+      lab.edit('Service', 'web', misspelledSelector('andamio'))
     },
     70,
     expect.stringMatching(/^Service default\/web > up\nIf the edit stays: .* get pods --show-labels$/),
+  ],
+  [
+    'a wrong selector of a Service that has inherited our label',
+    lab => lab.edit('Service', 'web', misspelledSelector('kubectl-expose')),
+    0,
+    'Service default/web > kubectl -n default get pods --show-labels',
   ],
   [
     'a wrong selector of the DNS',

@@ -3,6 +3,7 @@
  * Admission webhooks are switched off, because no pod runs that could answer them.
  */
 
+import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
@@ -169,6 +170,15 @@ export class Cluster {
     expect(only(changes, predicted), 'changes that differ from the prediction').toEqual(only(predicted, changes))
     expect(await this.up(lab), 'changes of a second run').toEqual([])
     return changes
+  }
+
+  /** Runs the real kubectl, and returns its output. */
+  kubectl(words: string, input = ''): string {
+    const { program, kubeconfig } = this.controlPlane
+    return execFileSync(program('kubectl'), ['--kubeconfig', kubeconfig, ...words.split(' ')], {
+      input,
+      encoding: 'utf8',
+    })
   }
 
   /** The metadata of all objects but events. */

@@ -5,6 +5,7 @@ import {
   claimSpec,
   configMap,
   crd,
+  deployment,
   documentsOf,
   namespace,
   note,
@@ -14,12 +15,45 @@ import {
   workload,
 } from '../../../kube/manifest/testing/objects.ts'
 import { appOf } from './cluster.ts'
-import { type Cases, expectFailure, uidOf, writeSystem } from './trial.ts'
+import { type Cases, expectFailure, shop, uidOf, writeSystem } from './trial.ts'
 
 const prunedIn = (changes: readonly string[]): readonly string[] =>
   changes.flatMap(line => /^manifests-pruned \S+ (.*) "applied"/.exec(line)?.[1] ?? []).sort()
 
 export const pruning: Cases = {
+  async "kubectl's copies of our objects stay, although they have our label"(cluster) {
+    const lab = shop(deployment('web'), secret('db', { a: '1', b: '2' }))
+    await cluster.up(lab)
+    cluster.kubectl('expose deployment web --name mine --port 80')
+    const copies = {
+      created: ['', 'create'],
+      applied: ['', 'apply'],
+      'applied-by-server': ['', 'apply --server-side'],
+      'created-with-managers': [' --show-managed-fields', 'create'],
+      'applied-with-managers': [' --show-managed-fields', 'apply'],
+    }
+    for (const [name, [flags, verb]] of Object.entries(copies)) {
+      const { metadata, data, ...rest } = JSON.parse(cluster.kubectl(`get secret db -o json${flags}`))
+      // Without the key b, our record of that field stays on the copy.
+      const copy = { ...rest, metadata: { ...metadata, name, uid: undefined, resourceVersion: undefined } }
+      cluster.kubectl(`${verb} -f -`, JSON.stringify({ ...copy, data: { a: data.a } }))
+    }
+    expect(await cluster.converge({ ...lab, pruneData: true }), 'changes').toEqual([])
+    cluster.kubectl('set image deployment/web main=web:2')
+    expect(prunedIn(await cluster.converge({})), 'pruned').toEqual(['Deployment default/web', 'Secret default/db'])
+    // Fails if one of them is gone.
+    cluster.kubectl(`delete service/mine secret/${Object.keys(copies).join(' secret/')}`)
+  },
+
+  async 'an object that was transferred by its label is applied once, and then pruned'(cluster) {
+    cluster.kubectl('create configmap settings --from-literal colour=blue')
+    cluster.kubectl('label configmap settings andamio.dev/owned-by=demo.shop')
+    expect(await cluster.converge(shop(configMap('settings'))), 'changes').toEqual([
+      'manifest ConfigMap default/settings: object "created by hand" -> "applied"',
+    ])
+    expect(prunedIn(await cluster.converge({})), 'pruned').toEqual(['ConfigMap default/settings'])
+  },
+
   async 'an empty or missing folder prunes nothing'(cluster) {
     await cluster.up(writeSystem(cluster, { 'settings.yml': [configMap('settings')] }))
     for (const files of [{}, { 'README.md': 'moved' }, { '10-settings.yaml': '' }])
