@@ -3,21 +3,45 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Document, isMap, isScalar, stringify } from 'yaml'
 import type { InventoryHost } from '../engine/inventory/lab.ts'
 import { parseInventory } from '../engine/inventory/parse.ts'
+import { formatGiB } from '../engine/state/layout.ts'
 import type { AnyObject } from '../kube/api/objects.ts'
-import { type Demand, findUnplaced, listDemands, replicasOf, selectNodes } from '../kube/manifest/lint/placement.ts'
+import {
+  type Demand,
+  findUnplaced,
+  listDemands,
+  type Resources,
+  replicasOf,
+  selectNodes,
+  startsPods,
+} from '../kube/manifest/lint/placement.ts'
+import { parseQuantity } from '../kube/manifest/quantity.ts'
 import { podSpecOf, valuesAt } from '../kube/manifest/references.ts'
+import type { Draft } from '../lab/apps/init/entries.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
-import { findWorkerSize, planNodes } from '../lab/inventory/lab-requests.ts'
+import { enlarge, findLeastSize, findWorkerSize, hasRoom, planNodes } from '../lab/inventory/lab-requests.ts'
 
 const parse = (inventory: Document) => parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
 
-/** Enlarges the workers until the pods fit. Returns the changed fields as text. */
-export function sizeWorkers(inventory: Document, objects: readonly AnyObject[]): string {
+/** What the lab is to run. */
+type Load = Pick<Draft, 'objects' | 'hasBuilds'>
+
+/** Enlarges the workers until the pods fit: by their requests, or `byEstimate`. Returns the changed fields as text. */
+export function sizeWorkers(inventory: Document, load: Load, byEstimate: boolean): string {
   if (inventory.get('provider') === 'static') return ''
-  const fields = Object.entries(findWorkerSize(parse(inventory), objects))
-  for (const [host, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts))
-    if (groups.includes('workers')) for (const [field, value] of fields) inventory.setIn(['hosts', host, field], value)
-  return fields.map(field => field.join(': ')).join(', ')
+  const lab = parse(inventory)
+  const size = byEstimate
+    ? findLeastSize(lab, (hosts, resource) => holds(hosts, load, [resource]))
+    : findWorkerSize(lab, load.objects)
+  for (const [key, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts)) {
+    // A key such as worker[1:3] is no name of a host.
+    const host = lab.hosts.find(({ name }) => name === key)
+    if (groups.includes('workers'))
+      for (const [field, value] of Object.entries(size))
+        inventory.setIn(['hosts', key, field], host ? enlarge(host, size).size[field] : value)
+  }
+  return Object.entries(size)
+    .map(field => field.join(': '))
+    .join(', ')
 }
 
 /**
@@ -54,28 +78,62 @@ export function makeCompact(inventory: Document, names: readonly string[]): void
   for (const { key } of inventory.contents.items) if (isScalar(key) && key.value === 'hosts') key.commentBefore = null
 }
 
-/** The hosts of the smallest compact lab that holds these objects. Undefined if none does, or no pod is known. */
-export function findCompactLab(inventory: Document, objects: readonly AnyObject[]): readonly string[] | undefined {
-  const demands = estimateDemands(objects)
-  if (demands.length === 0 || demands.some(({ workload }) => needsOwnNodes(workload))) return undefined
-  return compactLabs[String(inventory.get('provider'))]?.find(names => {
-    const trial = inventory.clone()
-    makeCompact(trial, names)
-    return holds(parse(trial).hosts, demands)
-  })
+/**
+ * The hosts of the smallest compact lab that holds the load, or else of the largest, whose workers can grow: five hosts
+ * would have less room for pods and builds. Undefined if the pods need other nodes, or none is known.
+ */
+export function findCompactLab(inventory: Document, load: Load): readonly string[] | undefined {
+  const workloads = load.objects.filter(podSpecOf)
+  if (workloads.length === 0 || workloads.some(needsOwnNodes)) return undefined
+  const labs = (compactLabs[String(inventory.get('provider'))] ?? [])
+    .map(names => {
+      const trial = inventory.clone()
+      makeCompact(trial, names)
+      return { names, hosts: parse(trial).hosts }
+    })
+    .filter(({ hosts }) => workloads.every(workload => selectNodes(workload, planNodes(hosts)).length > 0))
+  return (labs.find(({ hosts }) => holds(hosts, load, ['memory', 'cpu'])) ?? labs.at(-1))?.names
 }
 
 const mebibyte = 2 ** 20
 
-/** Estimates: of a pod that requests no memory, and of what a node needs for itself, the probe and the platform. */
-const assumed = { pod: 384 * mebibyte, controlPlane: 1792 * mebibyte, worker: 512 * mebibyte, millicores: 150 }
+/** Estimates: of a pod that declares no memory, of a build, and of what a node needs for itself, the probe and the platform. */
+const assumed = {
+  pod: 384 * mebibyte,
+  build: 512 * mebibyte,
+  controlPlane: 1792 * mebibyte,
+  worker: 512 * mebibyte,
+  millicores: 150,
+}
+
+/** A higher limit without a request is more likely a safeguard than a need. */
+const largestEstimate = 2048 * mebibyte
+
+const memoryLimitOf = (workload: AnyObject): number =>
+  valuesAt(podSpecOf(workload), 'containers.resources.limits.memory').reduce<number>(
+    (sum, limit) => sum + (parseQuantity(limit) || 0),
+    0,
+  )
 
 function estimateDemands(objects: readonly AnyObject[]): readonly Demand[] {
   const declared = listDemands(objects)
   return objects.filter(podSpecOf).map(workload => {
     const { requests, replicas = replicasOf(workload) } = declared.find(demand => demand.workload === workload) ?? {}
-    return { workload, replicas, requests: { memory: requests?.memory || assumed.pod, cpu: requests?.cpu ?? 0 } }
+    const memory = requests?.memory || Math.min(memoryLimitOf(workload), largestEstimate) || assumed.pod
+    return { workload, replicas, requests: { memory, cpu: requests?.cpu ?? 0 } }
   })
+}
+
+/** A warning if the pods may use more memory than all workers have. */
+export function findOvercommitment(inventory: Document, objects: readonly AnyObject[]): readonly string[] {
+  if (inventory.get('provider') === 'static') return []
+  const workers = planNodes(parse(inventory).hosts).filter(({ taints }) => taints.length === 0)
+  const memory = workers.reduce((sum, { free }) => sum + free.memory, 0)
+  const limits = objects.filter(startsPods).reduce((sum, each) => sum + memoryLimitOf(each) * replicasOf(each), 0)
+  if (workers.length === 0 || limits <= memory) return []
+  return [
+    `the pods' memory limits add up to ${formatGiB(limits)}, and the workers have ${formatGiB(memory)}. If the pods use that much, add workers or raise their \`memory\``,
+  ]
 }
 
 /** Such pods exclude each other from a node, or may take a port of the control plane. */
@@ -88,14 +146,18 @@ const needsOwnNodes = (workload: AnyObject): boolean =>
     .flatMap(path => valuesAt(podSpecOf(workload), path))
     .some(Boolean)
 
-function holds(hosts: readonly InventoryHost[], demands: readonly Demand[]): boolean {
+/** The extra pod of an update counts only with its requests: it is the scheduler that would keep it Pending. */
+function holds(hosts: readonly InventoryHost[], { objects, hasBuilds }: Load, resources: Resources): boolean {
+  const onControlPlane = assumed.controlPlane + (hasBuilds ? assumed.build : 0)
   const nodes = planNodes(hosts).map(({ free, ...node }) => ({
     ...node,
     free: {
-      memory: free.memory - (node.name === 'cp' ? assumed.controlPlane : assumed.worker),
+      memory: free.memory - (node.name === 'cp' ? onControlPlane : assumed.worker),
       cpu: free.cpu - assumed.millicores,
     },
   }))
-  const haveNodes = demands.every(({ workload }) => selectNodes(workload, nodes).length > 0)
-  return haveNodes && findUnplaced(demands, nodes, ['memory', 'cpu'], 'spread').length === 0
+  return (
+    findUnplaced(estimateDemands(objects), nodes, resources, 'spread').length === 0 &&
+    hasRoom(listDemands(objects), nodes, resources)
+  )
 }

@@ -18,7 +18,7 @@ import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
 import { cannotBe } from '../providers/local/preflight.ts'
-import { findCompactLab, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
+import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { asProgram } from './program.ts'
 
 const about = {
@@ -59,20 +59,16 @@ export function initProgram(args: readonly string[]): Promise<number> {
       throw usageError({ message: `${out} exists already`, next: 'Delete it, or name another file with --out.' })
     const name = nameApp(basename(root), 17)
     const project = { root, name, nameApp, dockerfiles: findDockerfiles(root), progress: console.error }
-    const {
-      lines,
-      objects,
-      warnings,
-      files = new Map<string, string>(),
-      forwards = [],
-    } = await draftEntries(project, dirname(resolve(out)), compose)
+    const draft = await draftEntries(project, dirname(resolve(out)), compose)
+    const { lines, objects, files = new Map<string, string>(), forwards = [] } = draft
     const inventory = readShipped(from, dirname(resolve(out)))
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
     const kept = earlier.find(({ provider }) => provider === inventory.get('provider'))
     const mayShrink = !kept && program.getOptionValueSource('from') === 'default'
-    const compact = mayShrink ? findCompactLab(inventory, objects) : findCompactHosts(kept, from)
+    const compact = mayShrink ? findCompactLab(inventory, draft) : findCompactHosts(kept, from)
     if (compact) makeCompact(inventory, compact)
-    const size = compact ? '' : sizeWorkers(inventory, objects)
+    const size = sizeWorkers(inventory, draft, mayShrink || compact !== undefined)
+    const warnings = [...draft.warnings, ...findOvercommitment(inventory, objects)]
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
     const apps = `${section('apps', lines).join('\n')}\n`

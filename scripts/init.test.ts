@@ -162,7 +162,8 @@ describe('without --from', () => {
     ['two small pods', deployment({}, 2), ['cp']],
     ['many pods without requests', deployment({}, 8), ['cp', 'worker1']],
     ['many pods with small requests', deployment(requests('64Mi'), 8), ['cp']],
-    ['a large pod', deployment(requests('3Gi')), five],
+    ['a large pod', deployment(requests('3Gi')), ['cp', 'worker1', 'worker2']],
+    ['a pod that fits only once', deployment({ resources: { limits: { cpu: '500m' } } }), ['cp', 'worker1']],
     ['a host port', deployment({ ports: [{ containerPort: 80, hostPort: 80 }] }, 2), five],
     [
       'a pod for one node',
@@ -172,6 +173,30 @@ describe('without --from', () => {
     ['no known pod', configMap('a'), five],
   ])('the lab is the smallest for %s', async (_, text, hosts) => {
     expect(Object.keys((await init({ 'a.yaml': text }, '')).inventory.hosts)).toEqual(hosts)
+  })
+
+  const sizesOf = ({ hosts }: { hosts: object }) => Object.values(hosts).map(({ memory }) => memory)
+  const limited = (request: string, memory: string) => ({
+    resources: { requests: { memory: request }, limits: { memory } },
+  })
+
+  it.each([
+    ['more pods than the largest compact lab holds', 0, deployment({}, 15), ['4G', '3G', '3G']],
+    ['the same in Docker', 1000, deployment({}, 9), ['4G', '1G', '2G']],
+    ['limits without requests, as Compose has them', 0, deployment(limited('0', '2Gi'), 3), ['4G', '3G', '3G']],
+  ])('workers grow for %s', async (_, user, text, sizes) => {
+    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(user)
+    expect(sizesOf((await init({ 'a.yaml': text }, '')).inventory)).toEqual(sizes)
+  })
+
+  it('a build needs room beside the pods', async () => {
+    const { inventory } = await init({ 'a.yaml': deployment({ image: 'shop' }, 6), Dockerfile: emptyImage }, '')
+    expect(sizesOf(inventory)).toEqual(['4G', '2G'])
+  })
+
+  it('limits above the memory of the lab get advice', async () => {
+    expect((await init({ 'a.yaml': deployment(limited('128Mi', '1Gi'), 4) }, '')).warnings).toBe('')
+    expect((await init({ 'a.yaml': deployment(limited('128Mi', '1Gi'), 5) }, '')).warnings).toContain('add up to 5')
   })
 
   it('the comment adds a worker', async () => {

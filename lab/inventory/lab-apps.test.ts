@@ -120,6 +120,6 @@ test('a new lab is refused for invalid objects and small hosts together', async 
   const { exit, output } = await check({ 'shop/web.yaml': web({ comand: ['x'], resources: { limits: { cpu: 3 } } }) }, [
     'shop',
   ])
-  expect(output).toMatch(/web.yaml:17:11: .*Did you mean `command`.*`cpus: 4`/)
+  expect(output).toMatch(/web.yaml:17:11: .*Did you mean `command`.*`cpus: 8`/)
   expect([exit, output.includes('PLAY')]).toEqual([64, false])
 })

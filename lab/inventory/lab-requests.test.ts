@@ -71,7 +71,28 @@ test('a pod that wants all memory of a host is a doubtful case', () => {
 })
 
 test.each([
-  ['local', deployment(2, '1Gi', {}, '500m'), {}],
+  [1, {}, true],
+  [3, {}, true],
+  [4, {}, false],
+  [4, { rollingUpdate: { maxUnavailable: 0 } }, true],
+  [1, { rollingUpdate: { maxUnavailable: 1 } }, false],
+  [1, { rollingUpdate: { maxSurge: 0 } }, false],
+  [1, { type: 'Recreate' }, false],
+])('on a full node, the update of %i pods with the strategy %j is blocked: %s', (replicas, strategy, isBlocked) => {
+  const web = deployment(replicas, '1Mi', {}, `${Math.floor(1100 / replicas)}m`)
+  const [lab, objects] = [
+    { provider: 'local', hosts: oneHost(2), file: '' } as const,
+    [{ ...web, spec: { ...web.spec, strategy } }],
+  ]
+  expect(findShortage(lab, objects)).toBeUndefined()
+  expect(findShortage(lab, objects, false)?.next).toEqual(
+    isBlocked ? expect.stringMatching(/cpus: \d.*maxUnavailable: 1/) : undefined,
+  )
+})
+
+test.each([
+  ['local', deployment(2, '512Mi', {}, '300m'), {}],
+  ['local', deployment(2, '1Gi', {}, '500m'), { memory: '3G', cpus: 2 }],
   ['local', deployment(4, '1Gi', {}, '500m'), { memory: '3G', cpus: 2 }],
   ['local', deployment(1, '1Ti'), {}],
   ['ec2', deployment(4, '1Gi'), { type: 't3.medium' }],

@@ -8,9 +8,12 @@ import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { labLabel } from '../../kube/kubeadm/config.ts'
 import {
   type Amounts,
+  type Demand,
+  findBlockedUpdate,
   findUnplaced,
   hostnameLabel,
   listDemands,
+  type Resources,
   type SizedNode,
 } from '../../kube/manifest/lint/placement.ts'
 import { anyValue, mappingAt } from '../../kube/manifest/lint/selectors.ts'
@@ -95,7 +98,7 @@ type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 /** A kubelet in a container reports the memory and the CPUs of the whole machine. */
 const hasSizedWorkers = ({ provider, hosts }: Lab): boolean => provider !== 'docker' && hosts.some(isWorker)
 
-/** A failure if the scheduler cannot place all pods of these objects: `certainly`, or only in some orders. */
+/** A failure if the scheduler cannot place all pods of these objects: `certainly`, or only in some orders or in an update. */
 export function findShortage(
   lab: Lab & Pick<LabHosts, 'file'>,
   objects: readonly AnyObject[],
@@ -104,43 +107,86 @@ export function findShortage(
   if (!hasSizedWorkers(lab)) return undefined
   const demands = listDemands(objects)
   const nodes = planNodes(lab.hosts).map(node => (certainly ? node : withMargin(node)))
+  const workers = nodes.filter(node => lab.hosts.some(host => host.name === node.name && isWorker(host)))
+  const showRoom = (resources: Resources) => workers.map(({ free }) => show(free, resources)).join(', ')
+  function adviseOnWorkers(more: string): string {
+    const size = Object.entries(findWorkerSize(lab, objects)).map(pair => pair.join(': '))
+    return `Add workers, give them ${size.length > 0 ? `\`${size.join(', ')}\`` : more}`
+  }
   for (const { resources, code, name, more } of shortages) {
     const unplaced = findUnplaced(demands, nodes, resources, certainly ? 'any' : 'spread')
     if (unplaced.length === 0) continue
-    const show = ({ memory, cpu }: Amounts) =>
-      resources.map(each => (each === 'cpu' ? `${cpu}m` : formatGiB(memory))).join(' and ')
-    const workers = nodes.filter(node => lab.hosts.some(host => host.name === node.name && isWorker(host)))
-    const size = Object.entries(findWorkerSize(lab, objects)).map(pair => pair.join(': '))
     const largest = unplaced
       .slice(0, 5)
-      .map(({ workload, replicas, requests }) => `${showRef(refOf(workload))} requests ${replicas} x ${show(requests)}`)
+      .map(
+        ({ workload, replicas, requests }) =>
+          `${showRef(refOf(workload))} requests ${replicas} x ${show(requests, resources)}`,
+      )
     return {
       code,
-      message: `The pods' ${name} requests ${certainly ? 'do' : 'may'} not fit on the workers, which have ${workers.map(({ free }) => show(free)).join(', ')} for them`,
+      message: `The pods' ${name} requests ${certainly ? 'do' : 'may'} not fit on the workers, which have ${showRoom(resources)} for them`,
       place: lab.file,
       cause: [...largest, ...(unplaced.length > 5 ? [`${unplaced.length - 5} more`] : [])].join('; '),
-      next: `Add workers, give them ${size.length > 0 ? `\`${size.join(', ')}\`` : more}, or lower the requests or replicas.`,
+      next: `${adviseOnWorkers(more)}, or lower the requests or replicas.`,
     }
+  }
+  for (const { resources, code, more } of certainly ? [] : shortages) {
+    const blocked = findBlockedUpdate(demands, nodes, resources, 'any')
+    if (blocked)
+      return {
+        code,
+        message: `An update of ${showRef(refOf(blocked.workload))} will stay Pending`,
+        place: lab.file,
+        cause: `it starts one more pod of ${show(blocked.requests, resources)}, and the workers have ${showRoom(resources)} for all pods`,
+        next: `${adviseOnWorkers(more)}, or write \`strategy: { rollingUpdate: { maxUnavailable: 1 } }\` under its \`spec\`.`,
+      }
   }
   return undefined
 }
+
+const show = ({ memory, cpu }: Amounts, resources: Resources): string =>
+  resources.map(each => (each === 'cpu' ? `${cpu}m` : formatGiB(memory))).join(' and ')
 
 /** For the probe and the platform systems, on each node. */
 const platformMargin: Amounts = { memory: 256 * 2 ** 20, cpu: 150 }
 
 type WorkerSize = { readonly memory?: string; readonly cpus?: number; readonly type?: string }
 
+/** Whether the pods fit whatever the scheduler does, also during a rolling update. */
+export const hasRoom = (demands: readonly Demand[], nodes: readonly SizedNode[], resources: Resources): boolean =>
+  findUnplaced(demands, nodes, resources, 'spread').length === 0 &&
+  !findBlockedUpdate(demands, nodes, resources, 'spread')
+
 /** The fields that each worker needs for these pods. Empty if they fit already, or if no size helps. */
 export function findWorkerSize(lab: Lab, objects: readonly AnyObject[]): WorkerSize {
   if (!hasSizedWorkers(lab)) return {}
   const demands = listDemands(objects)
-  function findFirst(sizes: readonly WorkerSize[], ...resources: readonly (keyof Amounts)[]): WorkerSize | undefined {
-    return [{}, ...sizes].find(size => {
-      const hosts = lab.hosts.map(host => (isWorker(host) ? { ...host, size: { ...host.size, ...size } } : host))
-      const nodes = planNodes(hosts).map(node => withMargin(node, platformMargin))
-      return resources.every(resource => findUnplaced(demands, nodes, [resource], 'spread').length === 0)
+  return findLeastSize(lab, (hosts, resource) => {
+    const nodes = planNodes(hosts).map(node => withMargin(node, platformMargin))
+    return hasRoom(demands, nodes, [resource])
+  })
+}
+
+/** A worker with these fields, except those that would make it smaller. */
+export function enlarge(host: InventoryHost, fields: WorkerSize): InventoryHost {
+  const isSmaller = (size: WorkerSize) =>
+    (['memory', 'cpu'] as const).some(
+      name => sizeOf({ ...host, size: { ...host.size, ...size } })[name] < sizeOf(host)[name],
+    )
+  const larger = Object.entries(fields).filter(([field, value]) => !isSmaller({ [field]: value }))
+  return isWorker(host) ? { ...host, size: { ...host.size, ...Object.fromEntries(larger) } } : host
+}
+
+/** The least size of the workers at which the hosts `suffice`. */
+export function findLeastSize(
+  lab: Lab,
+  suffice: (hosts: readonly InventoryHost[], resource: keyof Amounts) => boolean,
+): WorkerSize {
+  const findFirst = (sizes: readonly WorkerSize[], ...resources: Resources) =>
+    [{}, ...sizes].find(size => {
+      const hosts = lab.hosts.map(host => enlarge(host, size))
+      return resources.every(resource => suffice(hosts, resource))
     })
-  }
   if (lab.provider === 'ec2') {
     const [family] = String(lab.hosts.find(isWorker)?.size.type).split('.')
     return (

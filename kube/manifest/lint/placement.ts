@@ -211,10 +211,37 @@ export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
   })
 }
 
+/** Whether an update starts a new pod before it may end an old one. Kubernetes rounds `maxUnavailable` down. */
+function needsExtraPod({ workload, replicas }: Demand): boolean {
+  const [strategy] = valuesAt(workload, 'spec.strategy')
+  if (kindOf(workload) !== 'Deployment' || fieldAt(strategy, ['type']) === 'Recreate') return false
+  const countOf = (field: string): number => {
+    const [, number, percent] = /^(\d+)(%?)$/.exec(String(fieldAt(strategy, ['rollingUpdate', field]) ?? '25%')) ?? []
+    return Number(number) * (percent ? replicas / 100 : 1)
+  }
+  return countOf('maxSurge') > 0 && countOf('maxUnavailable') < 1
+}
+
+/** A Deployment whose rolling update finds no room for its extra pod. Only the largest in each resource is tried. */
+export function findBlockedUpdate(
+  demands: readonly Demand[],
+  nodes: readonly SizedNode[],
+  resources: Resources,
+  strategy: 'any' | 'spread',
+): Demand | undefined {
+  const surging = demands.filter(needsExtraPod)
+  return resources
+    .flatMap(name => surging.toSorted((one, other) => other.requests[name] - one.requests[name]).slice(0, 1))
+    .find(updated => {
+      const during = demands.map(each => (each === updated ? { ...each, replicas: each.replicas + 1 } : each))
+      return findUnplaced(during, nodes, resources, strategy).length > 0
+    })
+}
+
 /** A node while pods are placed on it. */
 type Bin = PlannedNode & { readonly free: Record<keyof Amounts, number> }
 type Pod = Demand & { readonly bins: readonly Bin[] }
-type Resources = readonly (keyof Amounts)[]
+export type Resources = readonly (keyof Amounts)[]
 
 const roomFor = ({ requests }: Pod, { free }: Bin, resources: Resources): number =>
   Math.min(

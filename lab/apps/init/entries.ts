@@ -29,6 +29,7 @@ export interface Draft {
   /** The YAML below `apps:`. */
   readonly lines: readonly string[]
   readonly objects: readonly AnyObject[]
+  readonly hasBuilds: boolean
   readonly warnings: readonly string[]
   /** Files to write, by their absolute paths. */
   readonly files?: ReadonlyMap<string, string>
@@ -92,6 +93,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   })
   return {
     objects,
+    hasBuilds: proposals.size > 0,
     warnings,
     lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${writePath(path, base)}`)],
   }
@@ -207,5 +209,5 @@ async function draftFromCompose(
     ),
     ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(writeScalar).join(', ')}]`] : []),
   ])
-  return { lines, objects, warnings, files, forwards }
+  return { lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }
 }
