@@ -307,7 +307,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
         'site/a.css': 'a',
         'pg/PG_VERSION': '16',
         'login.txt': 'a',
-        'web/Dockerfile': 'FROM node\nCOPY . .\nEXPOSE 80',
+        'web/Dockerfile': 'FROM node AS dev\nCOPY . .\nEXPOSE 80\nFROM nginx',
       },
       { secrets: { login: { file: 'login.txt' } } },
     )
@@ -317,8 +317,16 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
       { persistentVolumeClaim: { claimName: 'pg' } },
       { secret: { secretName: 'login-txt' } },
     ])
-    expect([podOf('web').volumes, images.get('web')?.target]).toEqual([undefined, undefined])
-    const topics = ['network_mode, privileged', 'starts empty', 'no Docker socket', '/app is not mounted', 'last stage']
+    expect([podOf('web').volumes, images.get('web')?.target]).toEqual([undefined, 'dev'])
+    const topics = ['network_mode, privileged', 'starts empty', 'no Docker socket', '/app is not mounted']
     expect(warnings).toEqual(topics.map(topic => expect.stringContaining(topic)))
+  })
+
+  test('a target gets the mounted sources that only a later stage copies', async () => {
+    const { files } = await convert(
+      { web: { build: { context: '.', target: 'dev' }, volumes: ['./src:/app'] } },
+      { 'src/a.js': '', Dockerfile: 'FROM node AS dev\nFROM nginx\nCOPY src /html' },
+    )
+    expect(files.get('web.Dockerfile')).toMatch(/\nFROM dev\nCOPY \["src","\/app"\]\n$/)
   })
 })

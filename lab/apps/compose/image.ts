@@ -16,16 +16,16 @@ function findBuild({ project, service }: Scope): Service['build'] {
   return service.build ?? Object.values(project.services).find(isBuilder)?.build
 }
 
-/** The text of the service's Dockerfile, its last base image, and the absolute paths that it copies. Undefined without a valid one. */
+/** The text of the service's Dockerfile, and its target's base image and copied absolute paths. Undefined without a valid one. */
 export function readRecipe(
   scope: Scope,
 ): { text: string; base: string | undefined; copied: readonly string[] } | undefined {
   const build = findBuild(scope)
   if (!build) return undefined
-  const { context: folder, dockerfile = 'Dockerfile' } = build
+  const { context: folder, dockerfile = 'Dockerfile', target } = build
   try {
     const { text, bases, copies } = readBuild(
-      { name: scope.name, folder, dockerfile: resolve(folder, dockerfile) },
+      { name: scope.name, folder, dockerfile: resolve(folder, dockerfile), ...(target && { target }) },
       'linux/amd64',
     )
     return {
@@ -47,21 +47,17 @@ export function isSourceMount({ type, source = '' }: Mount, scope: Scope): boole
 
 /** Undefined for an image that is pulled. */
 export function convertBuild(scope: Scope): ImageEntry | undefined {
-  const { service, warn } = scope
+  const { warn } = scope
   const build = findBuild(scope)
   if (!build) return undefined
   const { context, dockerfile = 'Dockerfile', target } = build
   if (!isAbsolute(context)) warn(`clone ${context}, and name that folder under \`images:\``)
-  const isForDevelopment =
-    /dev|debug|^(base|builder|build)$/i.test(target ?? '') &&
-    service.volumes?.some(mount => isSourceMount(mount, scope))
-  if (isForDevelopment) warn(`the last stage is built, because the target ${target} runs mounted sources`)
   const args = Object.entries(build.args ?? {}).flatMap(([arg, value]) => {
     if (!value?.match(placeholders)) return value === null ? [] : [[arg, unescapeDollars(value)]]
     warn(`the build argument ${arg} comes from a variable, and may be secret: add it to the image's \`args\` yourself`)
     return []
   })
-  return { context, dockerfile, ...(target && !isForDevelopment && { target }), args: Object.fromEntries(args) }
+  return { context, dockerfile, ...(target && { target }), args: Object.fromEntries(args) }
 }
 
 export const sqliteFile = /(?<!Thumbs)\.(db|sqlite3?)$/
