@@ -3,7 +3,8 @@ import { basename } from 'node:path'
 import { nodePortsOf } from '../api/errors.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
 import { type Bundle, type Catalog, type Declared, indexBy } from './catalog.ts'
-import { managesCrds, podTemplatePath } from './references.ts'
+import { selects } from './lint/services.ts'
+import { managesCrds, podSpecOf, podTemplatePath, stringsAt } from './references.ts'
 
 /** Objects that are applied without a wait between them, and then waited for together. */
 export interface Stage {
@@ -11,6 +12,8 @@ export interface Stage {
   readonly name: string
   readonly bundle: Bundle
   readonly objects: readonly Declared[]
+  /** It is waited for after the later stages of its bundle. */
+  readonly isAwaitedLast?: boolean
 }
 
 /** Consecutive objects of the same batch do not depend on each other, and are applied at the same time. */
@@ -68,15 +71,36 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
     return isCustom(ref) && (crd ? extendsApi && crd.bundle === bundle : extendsApi || mayInstallCrds)
   }
   const main = ranked.filter(({ hook }) => !hook)
+  const after = hooks('post')
+  // As with `helm install`, pods may wait for a hook's migration. An operator must run before a hook can use it.
+  const isAwaitedLast = after.length > 0 && !extendsApi && !mayInstallCrds
   return [
     ...hooks('pre'),
     ...split(
       main.filter(declared => !needsWorkloads(declared)),
       () => bundle.name,
-    ),
+    ).map(stage => ({ ...stage, isAwaitedLast })),
     ...split(main.filter(needsWorkloads), () => `${bundle.name} (custom resources)`),
-    ...hooks('post'),
+    ...split(isAwaitedLast ? findServers(objects) : [], () => `${bundle.name} (servers of its hooks)`),
+    ...after,
   ]
+}
+
+const databaseImage = /(^|\/)(postgres(ql)?|postgis|mysql|mariadb|mongo(db)?|redis|valkey|rabbitmq)(:|@|$)/
+
+/** Workloads that post-install hooks may need at once: databases, and those that a hook calls and that wait for nothing. */
+function findServers(objects: readonly Declared[]): readonly Declared[] {
+  const inPod = ({ object }: Declared, ...paths: readonly string[]) => stringsAt(podSpecOf(object), ...paths)
+  const words = objects
+    .filter(({ hook }) => hook?.phase === 'post')
+    .flatMap(hook => inPod(hook, 'containers.command', 'containers.args'))
+    .flatMap(text => text.split(/[^\w-]+/))
+  const called = objects.filter(({ ref }) => kindOf(ref) === 'Service' && words.includes(ref.name))
+  const isServer = (workload: Declared) =>
+    (inPod(workload, 'containers.command').length === 0 &&
+      inPod(workload, 'containers.image').some(image => databaseImage.test(image))) ||
+    (inPod(workload, 'initContainers.name').length === 0 && called.some(service => selects(service, workload)))
+  return objects.filter(each => !each.hook && /^(Deployment|StatefulSet)$/.test(kindOf(each.ref)) && isServer(each))
 }
 
 const compareText = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0)
@@ -110,6 +134,8 @@ export function orderSteps(catalog: Catalog): readonly Step[] {
   const steps: Step[] = []
   const visited = new Set<Stage | Declared>()
   const unawaited = new Set<Stage>()
+  const listUnawaited = () =>
+    [...unawaited].sort((one, other) => Number(one.isAwaitedLast ?? false) - Number(other.isAwaitedLast ?? false))
 
   function addObject(declared: Declared, stage: Stage): void {
     if (visited.has(declared)) return
@@ -124,7 +150,8 @@ export function orderSteps(catalog: Catalog): readonly Step[] {
     const { system } = stage.bundle
     const isPrerequisite = ({ bundle }: Stage) => prerequisites.get(stage.bundle)?.has(bundle)
     for (const earlier of stages.filter(isPrerequisite)) addStage(earlier)
-    for (const earlier of unawaited) {
+    for (const earlier of listUnawaited()) {
+      if (earlier.isAwaitedLast && earlier.bundle === stage.bundle) continue
       const isIndependent = system && earlier.bundle.system && earlier.bundle.system !== system
       if (isIndependent && !isPrerequisite(earlier)) continue
       steps.push({ wait: earlier })
@@ -135,5 +162,5 @@ export function orderSteps(catalog: Catalog): readonly Step[] {
   }
 
   for (const stage of stages) addStage(stage)
-  return [...steps, ...[...unawaited].map(wait => ({ wait }))]
+  return [...steps, ...listUnawaited().map(wait => ({ wait }))]
 }

@@ -140,13 +140,34 @@ describe('order', () => {
     )
   })
 
-  test('hooks of a chart come before and after it', () => {
-    const hooks = (['post', 'pre'] as const).flatMap(phase =>
-      documentsOf([job(phase)]).map(document => ({ ...document, hook: { phase, weight: 0 } })),
+  const chart = (objects: readonly AnyObject[], phase: 'pre' | 'post', hook = job(phase)): Bundle => ({
+    ...app('a'),
+    documents: [...documentsOf(objects), ...documentsOf([hook]).map(each => ({ ...each, hook: { phase, weight: 0 } }))],
+  })
+  const post = 'post [a (post-install hooks, weight 0)]'
+
+  test('hooks come before and after their chart, whose pods may wait for a post-install hook', () => {
+    expect(orderOf(chart([deployment('web')], 'pre'))).toBe('pre [a (pre-install hooks, weight 0)] web [a]')
+    expect(orderOf(chart([deployment('web')], 'post'))).toBe(`web ${post} [a]`)
+    expect(orderOf(chart([deployment('web')], 'post'), { ...app('b', job('b')), requires: ['a'] })).toBe(
+      `web ${post} [a] b [b]`,
     )
-    expect(orderOf({ name: 'a', documents: [...documentsOf([deployment('web')]), ...hooks] })).toBe(
-      'pre [a (pre-install hooks, weight 0)] web [a] post [a (post-install hooks, weight 0)]',
+  })
+
+  test.each([
+    ['a database', { container: { image: 'bitnami/postgresql:17' } }, 'migrate', true],
+    ['a server that it calls', {}, 'http://web:80', true],
+    ['a server with an init container', { pod: { initContainers: [{ name: 'wait' }] } }, 'http://web:80', false],
+  ])('whether a post-install hook waits for %s', (_, parts, word, waits) => {
+    const hook = job('post', { container: { args: [word] } })
+    expect(orderOf(chart([service('web'), deployment('web', parts)], 'post', hook))).toBe(
+      `web web ${waits ? '[a (servers of its hooks)] ' : ''}${post} [a]`,
     )
+  })
+
+  test("a post-install hook waits for its chart's webhook", () => {
+    const webhook = objectOf('admissionregistration.k8s.io/v1', 'ValidatingWebhookConfiguration', 'hook')
+    expect(orderOf(chart([deployment('web'), webhook], 'post'))).toBe(`web hook [a] ${post}`)
   })
 
   test('two systems may have files of the same name', () => {

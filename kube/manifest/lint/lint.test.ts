@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { AnyObject } from '../../api/objects.ts'
 import { kubernetesMinors } from '../../versions.ts'
+import { Catalog } from '../catalog.ts'
 import {
   invalidObjects,
   lintApp,
@@ -17,6 +18,7 @@ import {
   configMap,
   crd,
   deployment,
+  documentsOf,
   ingress,
   job,
   note,
@@ -29,6 +31,7 @@ import {
 import { type Finding, mergeRepeats } from './finding.ts'
 import { hostnameLabel } from './placement.ts'
 import { loadDefinitions } from './schemas.ts'
+import { findEarlyHooks } from './services.ts'
 
 const show = ({ message, next }: Finding): string => `${message} ${next}`
 
@@ -368,6 +371,16 @@ const classes: readonly (readonly [string, Objects, Objects])[] = [
 test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {
   const classesOf = (objects: Objects) => lintApp(objects).map(({ isFatal }) => Boolean(isFatal))
   expect([classesOf(fatal), classesOf(doubtful)]).toEqual([[true], [false]])
+})
+
+test.each([
+  ['pre', ['Job default/fill is a pre-install hook, so it runs before Service default/api exists']],
+  ['post', []],
+] as const)("a %s-install hook with the address of its chart's Service", (phase, messages) => {
+  const hooks = documentsOf([job('fill', { container: { env: [{ name: 'URL', value: 'http://api' }] } })])
+  const documents = [...documentsOf(api), ...hooks.map(each => ({ ...each, hook: { phase, weight: 0 } }))]
+  const catalog = new Catalog('demo', [{ name: 'shop', documents }])
+  expect(findEarlyHooks(catalog, catalog.objects).map(({ message }) => message)).toEqual(messages)
 })
 
 test('the same finding about several objects is one', () => {

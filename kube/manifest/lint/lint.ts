@@ -10,7 +10,7 @@ import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
-import { findLostPaths, findUnmatchedSelectors } from './services.ts'
+import { findEarlyHooks, findLostPaths, findUnmatchedSelectors } from './services.ts'
 import { findUnknownKinds, findUnresolved } from './unresolved.ts'
 import { findInvalidFields } from './validate.ts'
 import { findVariableProblems } from './variables.ts'
@@ -65,6 +65,7 @@ export function lint(
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),
     ...findLostPaths(objects),
+    ...findEarlyHooks(catalog, objects),
     ...findMissingPrograms(objects, buildOf),
     ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks }),
   ]

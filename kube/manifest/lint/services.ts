@@ -71,6 +71,24 @@ export function listHostReferences(workload: AnyObject, catalog: Catalog): reado
   })
 }
 
+/** Pre-install hooks with the address of a Service that their chart creates only after they have completed. */
+export const findEarlyHooks = (catalog: Catalog, objects: readonly Declared[]): readonly Finding[] =>
+  objects
+    .filter(({ hook }) => hook?.phase === 'pre')
+    .flatMap(declared =>
+      listHostReferences(declared.object, catalog).flatMap(({ ref, path }) => {
+        const service = catalog.find(ref)
+        if (service?.bundle !== declared.bundle || service.hook?.phase === 'pre') return []
+        return {
+          declared,
+          path,
+          message: `${declared.id} is a pre-install hook, so it runs before ${service.id} exists`,
+          next: 'If it connects there, it never completes: write `helm.sh/hook: post-install`.',
+          isResolved: async reader => (await reader.find(ref)) !== undefined,
+        } satisfies Finding
+      }),
+    )
+
 /** The variables of a container, with the values that they have in the manifest or in a ConfigMap. */
 export function listVariables(workload: AnyObject, container: Field, catalog: Catalog): ReadonlyMap<string, Field> {
   const { namespace = 'default' } = workload.metadata
