@@ -1,5 +1,6 @@
 // @ts-check
 // Plain JavaScript, because it decides how TypeScript is loaded.
+import './node-version.mjs'
 import { createHash } from 'node:crypto'
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Event } from './events.ts'
 import { styleOf } from './layout.ts'
@@ -11,7 +12,7 @@ import { liveLines } from './terminal.ts'
 // Colour depends on the terminal; a CI that forces it must not change the compared text.
 beforeEach(() => void vi.stubEnv('FORCE_COLOR', undefined))
 
-const golden = (name: string) => new URL(`fixtures/${name}.txt`, import.meta.url).pathname
+const golden = (name: string) => fileURLToPath(new URL(`fixtures/${name}.txt`, import.meta.url))
 
 function output(
   events: readonly Event[],

@@ -8,7 +8,7 @@ let buildLab
 
 /** Not awaited at the top level: up.mjs may import a role that imports 'andamio', which would wait for this module. */
 async function importUp() {
-  buildLab ??= (await importPlaybook(new URL('../up.mjs', import.meta.url))).buildLab
+  buildLab = (await importPlaybook(new URL('../up.mjs', import.meta.url))).buildLab
 }
 beforeSteps.push(importUp)
 

@@ -1,6 +1,7 @@
 // @ts-check
 // Imported by every playbook. Loading the TypeScript of the product takes longer than all else that `--help` does, so help
 // is printed before.
+import '../../engine/process/node-version.mjs'
 import { programIn } from '../../engine/inventory/called-as.mjs'
 import { readOptions } from '../../engine/play/read-options.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'

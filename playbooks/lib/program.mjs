@@ -49,7 +49,8 @@ const startMicroseconds = 1_000_000
  * @returns {Promise<Parts[Part]>}
  */
 export async function loadProgram(part) {
-  bundle ??= prepare()
+  // Node 14 cannot parse `??=`, and would not get as far as the version check.
+  bundle = bundle ?? prepare()
   return load(await bundle, entries[part])
 }
 
