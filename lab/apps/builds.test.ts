@@ -54,6 +54,8 @@ test.each([
   ['FROM java\nCOPY a.yaml gone /x/', /^refused .* Create it/],
   ['FROM java\nCOPY *.jar /', /Dockerfile:2: nothing in .* matches \*\.jar/],
   ['FROM java\nARG API\nRUN echo $API', /Dockerfile:2: ARG API has no value/],
+  ['FROM java\nARG API\nARG KEY\nRUN make', /^[^,]*ARG API has no value, nor has KEY\.[^,]*$/],
+  ['FROM java\nRUN make\nARG COMMIT\nCMD java', /^$/],
   ['FROM java\nCOPY a.yaml target/lib* /x/', /^$/],
   ['FROM java\nCOPY [a-c].y?ml /x/', /^$/],
   ['FROM java\nARG TARGETARCH\nCOPY $FROM_BASE bin/$TARGETARCH /x/', /^$/],

@@ -55,6 +55,7 @@ export async function planBuilds(
   }
   const keys = [...Object.keys(images), ...found.keys()]
   const builds: Record<string, AppImage> = {}
+  const unsetArgs: ReturnType<typeof findUnsetArgs> = []
   for (const key of keys) {
     try {
       const name = repositoryName(basename(key).startsWith(app.name) ? basename(key) : `${app.name}-${basename(key)}`)
@@ -78,11 +79,13 @@ export async function planBuilds(
         ...checkBuild(key, build),
         ...findUnexposedPorts(build, documents, image => keyFor(image, keys) === key),
       )
+      unsetArgs.push(...findUnsetArgs(key, build))
       findings.notes.push(describeBuild(key, build))
     } catch (error) {
       findings.mistakes.push(...failedReading(error).mistakes)
     }
   }
+  findings.warnings.push(...describeUnsetArgs(unsetArgs))
   const uses = documents.flatMap(({ object, place }) => imageUsesIn(object).map(use => ({ ...use, place })))
   const proposals = proposeBuilds(folder, uses, dockerfiles)
   const hasWarned = checkPulled(app, uses, keys, proposals, findings)
@@ -115,7 +118,7 @@ export function checkBuild(key: string, build: ImageBuild): readonly string[] {
   const invalid = (message: string, place: string, first = 'Create it') =>
     usageError({ code: 'image-folder', message, place, next: `${first}, or ${otherwise}` })
   if (!isFolder(folder)) throw invalid(`The build context of ${key} is not a folder`, showPath(folder))
-  const { copies, unsetArgs, text } = readBuild(build, 'linux/amd64')
+  const { copies, text } = readBuild(build, 'linux/amd64')
   const at = (line: number) => `${showPath(dockerfile)}:${line}`
   const missing = copies.flatMap(({ sources, line }) => missingSources(sources, folder).map(path => ({ path, line })))
   if (missing[0])
@@ -132,14 +135,29 @@ export function checkBuild(key: string, build: ImageBuild): readonly string[] {
         const advice = adviseBuildTool(sources.join(' ')) ?? 'Create such a file, or remove the line'
         return `${at(line)}: nothing in ${showPath(folder)} matches ${sources.join(', ')}, so the build may fail. ${advice}`
       }),
-    ...unsetArgs
-      .filter(
-        ({ name }) => !new RegExp(`\\$\\{${name}:?[-+]|^\\s*LABEL\\b(.|\\\\\\r?\\n)*\\$\\{?${name}\\b`, 'm').test(text),
-      )
-      .map(
-        ({ name, line }) =>
-          `${at(line)}: ARG ${name} has no value. Add args: { ${name}: VALUE } to the image ${key}; "" leaves it empty`,
-      ),
+  ]
+}
+
+/** The `ARG`s without a value that an instruction may need. `RUN` has them in its environment. */
+function findUnsetArgs(key: string, build: ImageBuild) {
+  const { unsetArgs, stages } = readBuild(build, 'linux/amd64')
+  return unsetArgs
+    .filter(({ name, line }) => {
+      const stage = stages.find(({ instructions }) => instructions.some(each => each.line === line))
+      const later = stage?.instructions.filter(each => each.line > line) ?? []
+      const uses = later.filter(({ text }) => new RegExp(`\\$\\{?${name}\\b`).test(text))
+      const isOptional = uses.some(use => use.name === 'LABEL' || new RegExp(`\\$\\{${name}:?[-+]`).test(use.text))
+      return !isOptional && (uses.length > 0 || later.some(each => each.name === 'RUN'))
+    })
+    .map(({ name, line }) => ({ key, name, place: `${showPath(build.dockerfile)}:${line}` }))
+}
+
+/** One warning for all builds of an app. */
+function describeUnsetArgs([first, ...others]: ReturnType<typeof findUnsetArgs>): readonly string[] {
+  if (!first) return []
+  const more = [...new Set(others.map(({ name, key }) => (key === first.key ? name : `${name} of ${key}`)))]
+  return [
+    `${first.place}: ARG ${first.name} has no value${more.length > 0 ? `, nor ${more.length > 1 ? 'have' : 'has'} ${more.join(', ')}` : ''}. Add args: { ${first.name}: VALUE } to the image ${first.key}; "" leaves it empty`,
   ]
 }
 

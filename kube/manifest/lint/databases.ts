@@ -43,6 +43,32 @@ function runsBelowShell({ value }: Field): boolean {
   return /(^|\/)sh$/.test(program) && /(^|[\n;&])\s*(redis-server|postgres|mysqld|mariadbd|mongod)(\s|$)/.test(script)
 }
 
+/** Variables with which the images' start scripts need no password. */
+const passwordSubstitute =
+  /^(POSTGRES_HOST_AUTH_METHOD|(MYSQL|MARIADB)_(ALLOW_EMPTY|RANDOM)_\w+|\w+_PASSWORD_(FILE|HASH))$/
+
+/** Settings for which the image's start script exits, unless the data folder has a database already. */
+function findRefusedLogin(image: string, container: Field, variables: ReadonlyMap<string, Field>) {
+  const user = variables.get('MYSQL_USER')
+  if (/(^|\/)mysql(:|$)/.test(image) && user?.value === 'root')
+    return {
+      path: user.path,
+      reason: 'with MYSQL_USER=root',
+      next: 'Remove MYSQL_USER and MYSQL_PASSWORD, or name another user. MYSQL_ROOT_PASSWORD sets that of root.',
+    }
+  const indirect = valuesAt(container.value, 'env').flatMap(each =>
+    fieldAt(each, ['valueFrom']) ? stringsAt(each, 'name') : [],
+  )
+  const passwords = [...variables].filter(([name]) => /^(POSTGRES|(MYSQL|MARIADB)_ROOT)_PASSWORD$/.test(name))
+  const [[name, field] = []] = passwords
+  const isEmpty = passwords.every(([name, { value }]) => value === '' && !indirect.includes(name))
+  const mayHaveSubstitute =
+    [...variables.keys()].some(name => passwordSubstitute.test(name)) ||
+    valuesAt(container.value, 'envFrom.secretRef').length > 0
+  if (!field || !isEmpty || mayHaveSubstitute || !/postg|timescale|pgvector|mysql|mariadb/.test(image)) return undefined
+  return { path: field.path, reason: `with an empty ${name}`, next: 'Give it a value, and the same to its clients.' }
+}
+
 function* checkDatabase(catalog: Catalog, declared: Declared, container: Field): Iterable<Finding> {
   const { id, object } = declared
   const image = String(fieldAt(container.value, ['image']))
@@ -65,6 +91,16 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       message: `${id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
       next: `Name the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
       isFatal: startsPods(object),
+    }
+  const refused = fieldAt(container.value, ['command']) ? undefined : findRefusedLogin(image, container, variables)
+  if (refused)
+    yield {
+      declared,
+      path: refused.path,
+      message: `${id} runs ${image}, which does not create a database ${refused.reason}`,
+      next: refused.next,
+      isFatal: startsPods(object),
+      isResolved: async reader => Boolean(fieldAt(await reader.find(declared.ref), ['status', 'readyReplicas'])),
     }
   const mountsOnlySettings = volumes.every(volume => fieldAt(volume, ['configMap']) ?? fieldAt(volume, ['secret']))
   // containerd mounts a temporary folder at a `VOLUME`, also inside another volume.

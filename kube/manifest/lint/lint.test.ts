@@ -28,6 +28,7 @@ import {
   withMetadata,
   workload,
 } from '../testing/objects.ts'
+import { dataFolderOf } from './databases.ts'
 import { type Finding, mergeRepeats } from './finding.ts'
 import { hostnameLabel } from './placement.ts'
 import { loadDefinitions } from './schemas.ts'
@@ -135,6 +136,24 @@ const rewriting = (path: string, target: string, spec = {}) =>
   withMetadata(ingress(`a${path.length}`, { path, spec }), {
     annotations: { 'nginx.ingress.kubernetes.io/rewrite-target': target },
   })
+
+const databaseWith = (image: string, variables: Readonly<Record<string, string | object>>) =>
+  deployment('db', {
+    pod: { volumes: [{ name: 'a', emptyDir: {} }] },
+    container: {
+      image,
+      env: Object.entries(variables).map(([name, value]) => ({
+        name,
+        [typeof value === 'string' ? 'value' : 'valueFrom']: value,
+      })),
+      volumeMounts: [{ name: 'a', mountPath: dataFolderOf(image) }],
+    },
+  })
+const mountsFile = (text: string) => [
+  withPod({ volumes: [{ name: 'a', configMap: { name: 'a' } }] }),
+  configMap('a', { 'a.js': text }),
+]
+const cloudDisk = [withPod({ volumes }), claim('data'), volume({ gcePersistentDisk: { pdName: 'a' } })]
 
 type Objects = readonly AnyObject[]
 
@@ -307,6 +326,31 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     postgres('postgres:16', { strategy: { rollingUpdate: { maxSurge: 0 } } }),
   ],
   ['2 database servers', postgres('postgres:16', { replicas: 2 }), postgres('ana/web', { replicas: 2 })],
+  [
+    'with an empty POSTGRES_PASSWORD',
+    [databaseWith('postgres:17', { POSTGRES_PASSWORD: '' })],
+    [databaseWith('postgres:17', { POSTGRES_PASSWORD: '', POSTGRES_HOST_AUTH_METHOD: 'trust' })],
+  ],
+  [
+    'with an empty MYSQL_ROOT_PASSWORD',
+    [databaseWith('mariadb', { MYSQL_ROOT_PASSWORD: '' })],
+    [
+      databaseWith('mariadb', { MYSQL_ROOT_PASSWORD: { secretKeyRef: { name: 'a', key: 'a' } } }),
+      secret('a', { a: 'a' }),
+    ],
+  ],
+  ['MYSQL_USER=root', [databaseWith('mysql', { MYSQL_USER: 'root' })], [databaseWith('mysql', { MYSQL_USER: 'ana' })]],
+  [
+    "a cloud's (gcePersistentDisk)",
+    cloudDisk,
+    [...cloudDisk, objectOf('storage.k8s.io/v1', 'CSIDriver', 'a', { spec: {} })],
+  ],
+  ['Mount a PersistentVolumeClaim in', [withPod({ volumes: [{ name: 'a', csi: { driver: 'ebs.csi.aws.com' } }] })], []],
+  [
+    'YOUR-SERVER-IP in a.js',
+    mountsFile('api = "http://YOUR-SERVER-IP:80"'),
+    mountsFile('// http://<HOST>\nredis://<user>:<word>@db'),
+  ],
   ['may not pass on SIGTERM', [redis('redis-server\n')], [redis('exec redis-server\n')]],
   ['exactly there', [mongo('/data')], [mongo('/data/db/')]],
   ['without a volume at /data/db', [withContainer({ image: 'mongo:7' })], [withContainer({ image: 'redis:7' })]],

@@ -40,9 +40,13 @@ export function findVariableProblems(
         const variables = listVariables(declared.object, container, catalog)
         const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)))
         const scope = { catalog, declared, container, variables, dockerfile, ...networks }
-        return [findEarlyReferences, findServiceLinks, findDeadAddresses, findBrowserAddresses].flatMap(find => [
-          ...find(scope),
-        ])
+        return [
+          findEarlyReferences,
+          findServiceLinks,
+          findDeadAddresses,
+          findMountedAddresses,
+          findBrowserAddresses,
+        ].flatMap(find => [...find(scope)])
       }),
     )
   return [...indexBy(problems, ({ cause }) => [cause]).values()].flatMap(
@@ -125,6 +129,8 @@ const isInServiceRange = (host: string, { serviceSubnet, outsideNetworks }: Scop
   overlaps(`${host}/32`, serviceSubnet) &&
   !outsideNetworks.some(network => overlaps(`${host}/32`, network.includes('/') ? network : `${network}/32`))
 
+const adviceOnForeignHost = "Write a Service's name if pods use it, or else the address that `up` prints."
+
 /** Why nobody reaches a host; continues a sentence that has named it. */
 function explainForeign(host: string): string | undefined {
   if (minikubeHost.test(host)) return 'an address of minikube'
@@ -144,7 +150,7 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
       yield {
         ...finding,
         message: `${declared.id} has ${host} in ${variable}, which is ${foreign}`,
-        next: "Write a Service's name if pods use it, or else the address that `up` prints.",
+        next: adviceOnForeignHost,
         isFatal: isDataStore,
       }
     const api = apiServiceAddress(scope.serviceSubnet)
@@ -161,6 +167,33 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
           const address = fieldAt(spec, ['clusterIP'])
           return address === host || (`${namespace}/${name}` === 'default/kubernetes' && address !== api)
         }),
+    }
+  }
+}
+
+/** URLs in the files of mounted ConfigMaps, except in comments. */
+function* findMountedAddresses({ catalog, declared }: Scope): Iterable<Problem> {
+  const { namespace = 'default' } = declared.ref
+  for (const name of stringsAt(
+    podSpecOf(declared.object),
+    'volumes.configMap.name',
+    'volumes.projected.sources.configMap.name',
+  )) {
+    const configMap = catalog.find({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name })
+    if (!configMap) continue
+    for (const [key, text] of Object.entries(mappingAt(configMap.object, 'data'))) {
+      const code = String(text).replace(/^[ \t]*(#|\/\/|;).*/gm, '')
+      const host = [...code.matchAll(/:\/\/(?:[^\s/@]*@)?(<[\w -]+>|[\w.-]+)(?![^\s/]*@)/g)]
+        .map(([, host = '']) => host)
+        .find(explainForeign)
+      if (host)
+        yield {
+          cause: host,
+          declared: configMap,
+          path: ['data', key],
+          message: `${configMap.id} has ${host} in ${key}, which is ${explainForeign(host)}`,
+          next: adviceOnForeignHost,
+        }
     }
   }
 }

@@ -81,7 +81,7 @@ export function findVolumeProblems(
         return [...findings, ...unbound.map(finding => ({ ...finding, isFatal: blocksPods(user) }))]
       }
       free.delete(volume)
-      if (user) findings.push(...findMisplaced(volume, user, nodes))
+      if (user) findings.push(...findMisplaced(volume, user, nodes), ...findCloudDisk(catalog, volume, ['spec'], user))
     }
     return findings
   }
@@ -90,6 +90,9 @@ export function findVolumeProblems(
     ...claimFields(declared.object).flatMap(claim => bind(declared, claim)),
     ...listDataFolders(declared.object).flatMap(({ path }) => findScattered(declared, path, declared, nodes)),
     ...findHomeFolders(declared),
+    ...fieldsAt(podFields(declared.object), 'volumes').flatMap(({ path }) =>
+      findCloudDisk(catalog, declared, path, declared),
+    ),
   ])
 }
 
@@ -141,6 +144,32 @@ function findMisplaced(volume: Declared, user: Declared, nodes: readonly Planned
       next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
       isFatal: startsPods(user.object),
       isResolved: async reader => isReachable(await readNodes(reader)),
+    },
+  ]
+}
+
+/** Volume types that Kubernetes hands to a cloud's CSI driver. */
+const cloudTypes = ['awsElasticBlockStore', 'azureDisk', 'azureFile', 'cinder', 'gcePersistentDisk', 'vsphereVolume']
+const cloudDriver = /\.(aws\.com|azure\.com|gke\.io|digitalocean\.com)$/
+
+/** `path` leads to the spec of a PersistentVolume, or to a volume of a pod. */
+function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, user: Declared): readonly Finding[] {
+  const source = fieldAt(declared.object, path)
+  const driver = stringsAt(source, 'csi.driver').find(name => cloudDriver.test(name))
+  const type = driver ? 'csi' : cloudTypes.find(name => fieldAt(source, [name]))
+  if (!type || catalog.ofKind('CSIDriver').length > 0) return []
+  return [
+    {
+      declared,
+      path: [...path, type],
+      message: `${user.id} cannot start: its volume is a cloud's (${driver ?? type}), and the lab has no driver for that`,
+      next:
+        declared === user
+          ? 'Mount a PersistentVolumeClaim in its place.'
+          : `Remove this PersistentVolume, and any \`volumeName\` or empty \`storageClassName\` of its claim: the lab then provides one.`,
+      isFatal: startsPods(user.object),
+      isResolved: async reader =>
+        (await reader.list({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver' })).length > 0,
     },
   ]
 }
