@@ -1,4 +1,4 @@
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
@@ -233,6 +233,60 @@ it('names a folder that is left out with the only Service of a pod', async () =>
   const files = { 'deployments/a.yaml': deployment({}), 'services/a.yaml': service }
   expect((await init({ ...files, 'deployments/b.yaml': service })).warnings).toBe('')
   expect((await init(files)).warnings).toContain('./services is left out')
+})
+
+it('workloads of two kinds with one name and the same pods are alternatives', async () => {
+  const legacy = deployment({}).replace('Deployment', 'ReplicationController').replace('apps/v1', 'v1')
+  const { text } = await init({ 'current/a.yaml': deployment({}), 'earlier/a.yaml': legacy })
+  expect(text).toContain('manifests: ./current\n    # or manifests: ./earlier')
+})
+
+it('joining top folders that run one image is a guess', async () => {
+  const [one, other] = [pod('ana/web:1'), deployment({ image: 'ana/web:2' })]
+  expect((await init({ 'k8s/a/a.yaml': one, 'k8s/b/b.yaml': other })).warnings).toBe('')
+  expect((await init({ 'k8s/a.yaml': one, 'deploy/b.yaml': other })).warnings).toContain(
+    './deploy and ./k8s is a guess',
+  )
+})
+
+it.runIf(needs('kustomize'))('an optional Component is left out', async () => {
+  const { text } = await init({
+    'k8s/base/kustomization.yaml': 'resources: [a.yaml]',
+    'k8s/base/a.yaml': pod('redis'),
+    'k8s/more/kustomization.yaml': 'kind: Component',
+  })
+  expect(text).toContain('manifests: ./k8s/base\n    # left out: ./k8s/more')
+})
+
+describe('sources outside of the project are named', () => {
+  const reader = deployment({ env: [{ name: 'A', valueFrom: { secretKeyRef: { name: 'a', key: 'A' } } }] })
+  const chart = {
+    'chart/Chart.yaml': 'apiVersion: v2\nname: a\nversion: 1.0.0',
+    'chart/templates/a.yaml': pod('redis'),
+  }
+
+  async function expectNamed(files: Files, link?: string) {
+    const folder = writeProject({ ...files, '../other/a.env': 'A=a', '../other/kustomization.yaml': 'resources: []' })
+    if (link) symlinkSync(join(folder, '../other/a.env'), join(folder, link))
+    expect((await init(folder)).warnings).toMatch(/the app reads [^,]*\/other(\/a.env)?, outside of the project/)
+  }
+
+  it('a link as the source of a Secret', () => expectNamed({ 'a.yaml': reader }, '.env'))
+  it.runIf(needs('helm'))('a link in a chart', () => expectNamed(chart, 'chart/notes'))
+  it.runIf(needs('kustomize'))('a base', () => expectNamed({ 'kustomization.yaml': 'resources: [../other]' }))
+  it
+    .runIf(needs('docker-compose'))
+    .each([
+      'image: redis, env_file: ../other/a.env',
+      'image: redis, volumes: ["../other/a.env:/data"]',
+      'build: ../other',
+    ])('Compose: %s', fields => expectNamed({ 'compose.yaml': `services: { a: { ${fields} } }` }))
+
+  it.runIf(needs('docker-compose'))('a variable of the shell', async () => {
+    vi.stubEnv('TOKEN', 'abc')
+    const { warnings } = await init({ 'compose.yaml': 'services: { a: { image: "redis:$TOKEN" } }' })
+    expect(warnings).toContain("your shell's values of TOKEN")
+  })
 })
 
 it('does not turn to a pull when a jar is missing', async () => {

@@ -4,9 +4,18 @@ import { dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { usageError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { refOf, showRef } from '../../kube/api/objects.ts'
-import { findBases, findSources, manifestFilesIn, readManifestFile } from '../../kube/manifest/read/files.ts'
+import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
+import { podLabelsOf } from '../../kube/manifest/lint/services.ts'
+import {
+  findBases,
+  findKustomizationFile,
+  findSources,
+  manifestFilesIn,
+  readManifestFile,
+  readText,
+} from '../../kube/manifest/read/files.ts'
 import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+import { podSpecOf } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 
 export interface UnbuiltImage {
@@ -70,17 +79,23 @@ const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 /**
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
  * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
+ *
+ * Only a new entry leaves out Components and keeps twin workloads apart: one with just `folder` deploys what it did.
  */
-export function findDeployments(root: string): { choices: readonly Deployment[]; skipped: readonly string[] } {
+export function findDeployments(
+  root: string,
+  { isNew = false } = {},
+): { choices: readonly Deployment[]; skipped: readonly string[] } {
   const all = findSources(root)
-  const sources = chooseSources(all, root)
+  const sources = chooseSources(isNew ? all.filter(({ path }) => !isComponent(path)) : all, root)
+  const define = (files: readonly string[]) => (isNew ? withWorkloads(definitionsIn(files)) : definitionsIn(files))
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
   const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
-  const folders = combine(pathsOf('plain'), rank, path => definitionsIn(ownFiles(path)))
+  const folders = combine(pathsOf('plain'), rank, path => define(ownFiles(path)))
   const overlays = combine(
     pathsOf('kustomization'),
     rank,
-    path => new Map([...definitionsIn(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
+    path => new Map([...define(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
   )
   // Folders are read recursively, so one that contains an alternative is listed file by file.
   const spell = (chosen: readonly string[]): readonly string[] => {
@@ -117,6 +132,12 @@ function chooseSources(all: Sources, root: string): Sources {
   return inUse.filter(source => usual.includes(source) || (source.path === root && !runsApp))
 }
 
+/** An optional part, which a kustomization may list under `components`. */
+function isComponent(folder: string): boolean {
+  const file = findKustomizationFile(folder)
+  return file !== undefined && /^kind: *["']?Component\b/m.test(readText(file))
+}
+
 const ownFiles = (folder: string) => manifestFilesIn(folder).filter(file => dirname(file) === folder)
 
 function isManifest(file: string): boolean {
@@ -126,12 +147,24 @@ function isManifest(file: string): boolean {
 
 type Definitions = ReadonlyMap<string, unknown>
 
-const definitionsIn = (files: readonly string[]): Definitions =>
+const definitionsIn = (files: readonly string[]): ReadonlyMap<string, AnyObject> =>
   new Map(
     files
       .flatMap(file => readManifestFile(file).objects)
       .map(({ object }) => [showRef({ namespace: 'default', ...refOf(object) }), object]),
   )
+
+/** A Deployment and a ReplicationController with the same name and pod labels define one workload differently. */
+function withWorkloads(objects: ReadonlyMap<string, AnyObject>): Definitions {
+  const workloads = [...objects.values()].filter(object => podSpecOf(object) && !object.kind.endsWith('Job'))
+  const identify = (workload: AnyObject) =>
+    JSON.stringify([
+      workload.metadata.namespace ?? 'default',
+      workload.metadata.name,
+      Object.entries(podLabelsOf(workload)).sort(),
+    ])
+  return new Map<string, unknown>([...objects, ...workloads.map(each => [identify(each), each.kind] as const)])
+}
 
 /** Sets of paths that can be applied together, so that each path is in at least one. */
 function combine(

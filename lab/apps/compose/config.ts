@@ -102,6 +102,8 @@ export interface ComposeProject {
   readonly inactive: readonly string[]
   /** Unset variables of containers, whose defaults have taken their place. */
   readonly defaulted: readonly string[]
+  /** Variables of the user's shell whose values are written out. */
+  readonly fromShell: readonly string[]
 }
 
 /** In the order in which Compose prefers them. */
@@ -157,7 +159,11 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   if (first.code !== 0) throw refused(file, first.stderr)
   const written: Model = JSON.parse(first.stdout)
   const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
-  const { standIns, needed, defaulted, withheld } = sortVariables(written, listPassedOn(written, files), values)
+  const { standIns, needed, defaulted, withheld, revealed } = sortVariables(
+    written,
+    listPassedOn(written, files),
+    values,
+  )
   const { code, stdout, stderr } = await detachEnvFiles(written, last => config([...files, last], [], standIns))
   const unset = [...needed].filter(([name]) =>
     new RegExp(`"${name}\\\\?" variable is not set|variable ${name} is missing`).test(stderr),
@@ -185,6 +191,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     file,
     envFile,
     defaulted,
+    fromShell: revealed.filter(name => name !== 'PWD' && process.env[name]),
     inactive: Object.keys(written.services).filter(name => !model.services[name]),
   }
 }
@@ -242,6 +249,8 @@ interface Variables {
   readonly defaulted: readonly string[]
   /** Unset ones that a container is to inherit. */
   readonly withheld: ReadonlySet<string>
+  /** Those that get no stand-in. */
+  readonly revealed: readonly string[]
 }
 
 /** A variable is deferred to the cluster if only containers read it, unless a default takes its place. */
@@ -269,6 +278,7 @@ function sortVariables(model: object, passedOn: readonly string[], values: ByNam
     needed,
     defaulted: [...defaulted.keys()].filter(name => !deferred.has(name)),
     withheld,
+    revealed: [...new Set([...needed.keys(), ...[...deferred].filter(name => ownVariable.test(name))])],
   }
 }
 

@@ -62,6 +62,10 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
     result.warnings.push(
       `the manifests have the defaults of ${project.defaulted.join(', ')}, which .env does not set. To change them later, edit the manifests`,
     )
+  if (project.fromShell.length > 0)
+    result.warnings.push(
+      `your shell's values of ${project.fromShell.join(', ')} are written into the manifests or the inventory. Check that none is secret`,
+    )
   const { hosts, renamed } = nameHosts(project)
   const [dataNames, claimNames, claims] = [new Names(), new Names(), new Set<string>()]
   const write = (name: string, objects: readonly AnyObject[], warnings: Iterable<string> = []): void => {

@@ -1,14 +1,15 @@
 /** Chooses among the ways to deploy a project, by what they contain. */
-import { basename, dirname } from 'node:path'
+import { basename, dirname, relative } from 'node:path'
 import type { Failure } from '../../../engine/report/events.ts'
 import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
+import { indexBy } from '../../../kube/manifest/catalog.ts'
 import { findBases, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
-import { containersIn } from '../../../kube/systems/images.ts'
+import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
-import { type FoundDockerfile, matchDockerfiles, score } from '../dockerfiles.ts'
+import { type FoundDockerfile, isWellKnown, matchDockerfiles, score } from '../dockerfiles.ts'
 import type { Deployment } from '../project.ts'
 
 export interface Candidate {
@@ -83,6 +84,18 @@ function readUnrendered(deployment: Deployment): readonly AnyObject[] {
   return [...folders, ...folders.flatMap(findBases)]
     .flatMap(folder => manifestFilesIn(folder))
     .flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
+}
+
+/** Paths of a deployment, in different top folders of the project, that run the same image: perhaps the app twice. */
+export function findDoubtfulJoin(root: string, deployment: Deployment): readonly string[] {
+  const paths =
+    'manifests' in deployment && deployment.manifests.length > 1 ? deployment.manifests.filter(isFolder) : []
+  const imagesIn = (path: string) =>
+    containersIn(readUnrendered({ manifests: [path] })).flatMap(({ image }) =>
+      isWellKnown(image) ? [] : repositoryOf(image),
+    )
+  const topFolderOf = (path: string) => relative(root, path).split('/')[0]
+  return [...indexBy(paths, imagesIn).values()].find(group => new Set(group.map(topFolderOf)).size > 1) ?? []
 }
 
 const countBuilds = (parts: readonly Candidate[]): number => parts.flatMap(({ builds }) => builds).length

@@ -22,8 +22,9 @@ import { section, writeData, writeDeployment, writeImage, writePath, writeScalar
 import { wantsNginx } from '../platform.ts'
 import { findDeployments, listProject } from '../project.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
-import { type Candidate, chooseParts, type Project } from './choice.ts'
+import { type Candidate, chooseParts, findDoubtfulJoin, type Project } from './choice.ts'
 import { findSupplies } from './env-files.ts'
+import { warnOfOutsideSources } from './outside.ts'
 
 export interface Draft {
   /** The YAML below `apps:`. */
@@ -40,7 +41,7 @@ export interface Draft {
 /** `base` is the folder of the inventory. Of several candidates the likeliest is chosen, and the others are comments. */
 export async function draftEntries(project: Project, base: string, fromCompose = false): Promise<Draft> {
   const { root, dockerfiles } = project
-  const { choices, skipped } = findDeployments(root)
+  const { choices, skipped } = findDeployments(root, { isNew: true })
   const composeFiles =
     fromCompose || choices.length === 0 || isConverted(join(root, 'k8s')) ? findComposeFiles(root) : []
   if (composeFiles.length > 0) return draftFromCompose(project, composeFiles, base)
@@ -70,6 +71,18 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings.push(
       `${writePath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
     )
+  for (const paths of parts.map(part => findDoubtfulJoin(root, part.deployment)).filter(({ length }) => length > 0))
+    warnings.push(
+      `joining ${paths.map(path => writePath(path, base)).join(' and ')} is a guess, because they run the same image. If they are alternatives, keep one under manifests`,
+    )
+  const supplies = parts.map((_, index) => findSupplies(root, objectsOfParts, index))
+  warnings.push(
+    ...warnOfOutsideSources(root, {
+      deployments: parts.map(({ deployment }) => deployment),
+      supplies,
+      images: [...proposals.values()].flat(),
+    }),
+  )
   const alternatives = [
     ...choices
       .filter(choice => !parts.some(part => part.deployment === choice))
@@ -85,7 +98,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${writePath(root, base)}`] : []),
       writeDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
-      ...writeSupplies(findSupplies(root, objectsOfParts, index), base),
+      ...writeSupplies(supplies[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
       ...writeImages(groupByKey(own, uses), base, warnings),
       ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
@@ -199,6 +212,7 @@ async function draftFromCompose(
     : [...conversion.warnings]
   const files = new Map(isKept ? [] : [...conversion.files].map(([file, text]) => [join(folder, file), text]))
   for (const [key, image] of images) if (!files.has(image.dockerfile ?? '')) warnings.push(...findObstacles(key, image))
+  warnings.push(...warnOfOutsideSources(root, { supplies: [conversion], images: images.map(([, image]) => image) }))
   const lines = section(name, [
     `folder: ${writePath(root, base)}`,
     `manifests: ${writePath(folder, base)}`,
