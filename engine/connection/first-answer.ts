@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
-import { again, poll } from '../process/poll.ts'
+import { notYet, pollUntil } from '../process/poll.ts'
 import { unlessAborted } from './failures.ts'
 
 /** Tries once whether an SSH server sends its banner within `limitMs`. */
@@ -31,10 +31,9 @@ export interface AnswerWait {
 /** Waits for the banner of an SSH server. Returns false after the time limit. */
 export async function waitForSsh(wait: AnswerWait): Promise<boolean> {
   const { address, port, limitSeconds, throwIfHostFailed, signal } = wait
-  return poll({ limitSeconds, everySeconds: 0.1 }, async isLate => {
-    if (isLate()) return false
+  return pollUntil({ limitSeconds, everySeconds: 0.1 }, async () => {
     if (await unlessAborted(signal, sshAnswers(address, port, 2000), () => undefined)) return true
     await throwIfHostFailed()
-    return again
+    return notYet(false)
   })
 }

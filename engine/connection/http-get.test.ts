@@ -69,7 +69,7 @@ test.each([
 })
 
 test('tries a silent server twice, and says so', async () => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'], shouldAdvanceTime: true })
   const { url, left } = await answering(...Array(9).fill(() => vi.advanceTimersByTime(20_000)))
   await expect(httpGet(url, never)).rejects.toThrow('no response for 20 s')
   expect(9 - left.length).toBe(2)

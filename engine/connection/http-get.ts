@@ -3,8 +3,8 @@ import { promises as dns, type LookupAddress } from 'node:dns'
 import { readFile } from 'node:fs/promises'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { LookupFunction } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
+import pRetry from 'p-retry'
 import { unlessAborted } from './failures.ts'
 import { createProxyAgent, findProxy, ProxyRefused } from './proxy.ts'
 
@@ -57,22 +57,25 @@ type Read<T> = (response: IncomingMessage, heard: () => void) => Promise<T>
 
 async function request<T>(url: string, signal: AbortSignal, options: HttpOptions, read: Read<T>): Promise<T> {
   const ends = performance.now() + retrySeconds * 1000
-  for (let retry = 0; ; retry++) {
-    const mayRetry = (): boolean => retry < retries && performance.now() < ends && !signal.aborted
+  const attempt = async (number: number): Promise<T> => {
     const { stalled, heard, stop } = watchProgress()
     try {
       const response = await send(url, anyOf(signal, stalled), options, heard)
-      if (!isBusy(response.statusCode) || !mayRetry()) return await read(response, heard)
+      const isLast = number > retries || performance.now() >= ends
+      if (!isBusy(response.statusCode) || isLast) return await read(response, heard)
       response.destroy()
+      throw new Transient(`HTTP status ${response.statusCode}`)
     } catch (error) {
-      if (stalled.aborted && !mayRetry()) throw stalled.reason
-      if (!stalled.aborted && !(isTransient(error) && mayRetry())) throw error
+      throw stalled.aborted ? stalled.reason : error
     } finally {
       stop()
     }
-    await sleep(200 * 2 ** retry, undefined, { signal })
   }
+  const shouldRetry = ({ error }: { error: Error }) => isTransient(error) && performance.now() < ends && !signal.aborted
+  return pRetry(attempt, { retries, minTimeout: 200, signal, shouldRetry })
 }
+
+class Transient extends Error {}
 
 const isBusy = (status = 0): boolean => status === 408 || status >= 500
 
@@ -80,12 +83,13 @@ const isBusy = (status = 0): boolean => status === 408 || status >= 500
 const isTransient = (error: unknown): boolean =>
   error instanceof ProxyRefused
     ? isBusy(error.status)
-    : /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)UNREACH)$/.test((error as NodeJS.ErrnoException).code ?? '')
+    : error instanceof Transient ||
+      /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)UNREACH)$/.test((error as NodeJS.ErrnoException).code ?? '')
 
 function watchProgress(): { readonly stalled: AbortSignal; heard(): void; stop(): void } {
   const stalled = new AbortController()
   const after = (seconds: number, why: string) =>
-    setTimeout(() => stalled.abort(new Error(`${why} ${seconds} s`)), seconds * 1000)
+    setTimeout(() => stalled.abort(new Transient(`${why} ${seconds} s`)), seconds * 1000)
   const [silence, limit] = [after(silenceSeconds, 'no response for'), after(attemptSeconds, 'timed out after')]
   return { stalled: stalled.signal, heard: () => silence.refresh(), stop: () => [silence, limit].forEach(clearTimeout) }
 }

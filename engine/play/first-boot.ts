@@ -1,7 +1,7 @@
 import type { Connection } from '../connection/connection.ts'
 import { lastLines } from '../connection/failures.ts'
 import { AndamioError } from '../errors.ts'
-import { again, poll } from '../process/poll.ts'
+import { notYet, pollUntil } from '../process/poll.ts'
 import { factsScript, readFacts } from '../resource/facts.ts'
 import type { HostFacts } from '../resource/host.ts'
 import { askHost } from '../resource/questions.ts'
@@ -31,8 +31,10 @@ export function factsAfterFirstBoot(
   { limitSeconds, everySeconds }: Patience = { limitSeconds: 900, everySeconds: 3 },
 ): Promise<FirstBoot> {
   const { host } = connection
-  const began = performance.now()
-  return poll({ limitSeconds, everySeconds, signal }, async isLate => {
+  const onWait = (stage: string, seconds: number) =>
+    emit({ type: 'wait', host, what: 'cloud-init to end', detail: `it is ${stage}`, limitSeconds, seconds })
+  const timeoutError = (stage: string) => unfinished(host, limitSeconds, stage)
+  return pollUntil({ limitSeconds, everySeconds, signal, onWait, timeoutError }, async () => {
     const since = performance.now()
     const facts = await gatherFacts(connection)
     const { cloudInit } = facts
@@ -40,11 +42,7 @@ export function factsAfterFirstBoot(
     if (cloudInit.is === 'done')
       for (const warning of cloudInit.warnings)
         emit({ type: 'notice', level: 'warning', text: `cloud-init on ${host}: ${warning}` })
-    if (cloudInit.is !== 'running' || options.check) return { facts, since }
-    const seconds = (performance.now() - began) / 1000
-    if (isLate()) throw unfinished(host, limitSeconds, cloudInit.stage)
-    emit({ type: 'wait', host, what: 'cloud-init to end', detail: `it is ${cloudInit.stage}`, limitSeconds, seconds })
-    return again
+    return cloudInit.is === 'running' && !options.check ? notYet(cloudInit.stage) : { facts, since }
   })
 }
 

@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
+import { notYet, pollUntil } from '../process/poll.ts'
 import type { HostShell } from '../resource/host-shell.ts'
 import { withOwnOutput } from '../shell/own-output.ts'
 import { raw, sh } from '../shell/sh.ts'
@@ -143,21 +143,20 @@ const held = [
   /Unable to acquire the dpkg frontend lock \((?<lock>[^)]*)\)/,
 ]
 
-async function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
-  const ends = performance.now() + limitSeconds * 1000
+function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
   const script = `${environment}\nset +e; output=$( ${withOwnOutput(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
-  for (;;) {
+  const onWait = (holder: string) => on.waiting('the package lock', limitSeconds, holder)
+  const timeoutError = (holder: string) => stillHeld(on, holder)
+  return pollUntil({ limitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }, async () => {
     const answer = await on.run(script, { what, timeoutSeconds: 1800 })
     const [code = '', ...lines] = answer.split('\n')
     const result = { code: Number(code), output: lines.join('\n') }
     const lock = held.map(pattern => result.output.match(pattern)?.groups).find(Boolean)
     if (result.code === 0 || !lock) return result
-    const holder = `${lock.lock}, held by ${lock.pid ? `process ${lock.pid} (${lock.name ?? 'dpkg'})` : 'another process'}`
-    if (performance.now() > ends) throw stillHeld(on, holder)
-    on.waiting('the package lock', limitSeconds, holder)
-    await sleep(2000, undefined, { signal: on.signal })
-  }
+    const holder = lock.pid ? `process ${lock.pid} (${lock.name ?? 'dpkg'})` : 'another process'
+    return notYet(`${lock.lock}, held by ${holder}`)
+  })
 }
 
 function stillHeld(on: HostShell, holder: string): AndamioError {

@@ -1,6 +1,6 @@
-import { setTimeout as sleep } from 'node:timers/promises'
-import { isUnreachable, unlessAborted } from '../connection/failures.ts'
+import { isUnreachable, unlessAborted, withTimeout } from '../connection/failures.ts'
 import { AndamioError, exitCode } from '../errors.ts'
+import { notYet, pollUntil } from '../process/poll.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { present, type Resource } from '../resource/resource.ts'
@@ -115,27 +115,27 @@ done`,
 })
 
 /** A host that still reports the old boot id is shutting down slowly; it is not back. */
-async function awaitNextBoot(on: HostWriter, previous: string, limitSeconds: number): Promise<void> {
-  const deadline = AbortSignal.timeout(limitSeconds * 1000)
-  let detail = 'it does not answer'
-  while (!deadline.aborted) {
+function awaitNextBoot(on: HostWriter, previous: string, limitSeconds: number): Promise<void> {
+  const onWait = (detail: string) => on.waiting('the reboot', limitSeconds, detail)
+  const timeoutError = (cause: string) =>
+    new AndamioError({
+      code: 'reboot-timeout',
+      message: `${on.host} has not returned from its reboot within ${limitSeconds} s`,
+      cause,
+      next: 'Check its console. Once it is up, run the same command again: it is not rebooted a second time.',
+    })
+  return pollUntil({ limitSeconds, everySeconds: 1, signal: on.signal, onWait, timeoutError }, async (left: number) => {
+    // A host that is going down may leave a command hanging. The last attempt still gets time for an answer.
+    const deadline = withTimeout(undefined, Math.ceil(Math.max(left, 1) * 1000))
     try {
       const polling = on.poll(`${identifyBoot}\necho "$boot $(systemctl is-system-running)"`)
       const [boot, state = ''] = (await unlessAborted(deadline, polling, () => undefined)).split(' ')
-      if (boot !== previous && ['running', 'degraded'].includes(state)) return
-      detail = boot === previous ? 'it has not shut down yet' : `systemd is ${state || 'starting'}`
+      if (boot === previous) return notYet('it has not shut down yet')
+      return ['running', 'degraded'].includes(state) ? undefined : notYet(`systemd is ${state || 'starting'}`)
     } catch (error) {
       if (error !== deadline.reason && (!(error instanceof AndamioError) || error.exit === exitCode.hostKeyRefused))
         throw error
-      detail = 'it does not answer'
+      return notYet('it does not answer')
     }
-    on.waiting('the reboot', limitSeconds, detail)
-    await sleep(1000, undefined, { signal: on.signal })
-  }
-  throw new AndamioError({
-    code: 'reboot-timeout',
-    message: `${on.host} has not returned from its reboot within ${limitSeconds} s`,
-    cause: detail,
-    next: 'Check its console. Once it is up, run the same command again: it is not rebooted a second time.',
   })
 }

@@ -1,5 +1,5 @@
 import { AndamioError } from '../errors.ts'
-import { again, poll } from '../process/poll.ts'
+import { notYet, pollUntil } from '../process/poll.ts'
 import { present, type Ref, type Resource } from '../resource/resource.ts'
 import { compare } from './content.ts'
 
@@ -35,14 +35,14 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(read(output)) },
     diff: is => compare({ met: true }, { met: is.is === 'present' && is.state.met }),
     adviseOn: () => options.next,
-    apply: on =>
-      poll({ limitSeconds, everySeconds, signal: on.signal }, async isLate => {
+    apply(on) {
+      const onWait = (detail: string) => on.waiting(id, limitSeconds, detail)
+      const timeoutError = (detail: string) => gaveUp(on.host, options, detail)
+      return pollUntil({ limitSeconds, everySeconds, signal: on.signal, onWait, timeoutError }, async () => {
         const { met, detail } = read(await on.run(`set +e\n${script}`, { what: `look for ${id}`, timeoutSeconds: 60 }))
-        if (met) return
-        if (isLate()) throw gaveUp(on.host, options, detail)
-        on.waiting(id, limitSeconds, detail)
-        return again
-      }),
+        return met ? undefined : notYet(detail)
+      })
+    },
   }
 }
 

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
+import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import { type Answer, absent, type Reach } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
 import { lookingOn } from './control-plane-trouble.ts'
@@ -154,12 +154,12 @@ export class ClusterWriter extends ClusterReader {
    * report. An API that does not answer, or cannot serve yet, is waited for too.
    */
   async until(what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<void> {
-    const end = performance.now() + limitSeconds * 1000
-    let pause = 100
-    let reported: string | undefined
-    let seen = ''
+    const signal = this.#signal
     const controlPlane = lookingOn(this)
-    for (;;) {
+    const onChange = (missing: string) => this.waiting(what, limitSeconds, missing)
+    const timeoutError = (missing: string) => timedOut(what, limitSeconds, missing)
+    let seen = ''
+    await pollUntil({ limitSeconds, everySeconds: backoff(0.1, 2, 1.25), signal, onChange, timeoutError }, async () => {
       const answer = ask().then(
         met => {
           if (met !== true) seen = `; before that: ${met}`
@@ -167,15 +167,9 @@ export class ClusterWriter extends ClusterReader {
         },
         (error: unknown) => reasonToWait(error) + seen,
       )
-      const met = await unlessAborted(this.#signal, answer, () => undefined)
-      if (met === true) return
-      const missing = [controlPlane(), met].filter(Boolean).join('; ')
-      if (missing !== reported) this.waiting(what, limitSeconds, missing)
-      reported = missing
-      if (performance.now() + pause > end) throw timedOut(what, limitSeconds, missing)
-      await sleep(pause, undefined, { signal: this.#signal })
-      pause = Math.min(pause * 1.25, 2000)
-    }
+      const met = await unlessAborted(signal, answer, () => undefined)
+      return met === true || notYet([controlPlane(), met].filter(Boolean).join('; '))
+    })
   }
 }
 

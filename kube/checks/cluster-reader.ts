@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import { CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
@@ -44,18 +44,20 @@ export class NoAnswer extends CheckFailed {}
 export async function until(run: Run, what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<number> {
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000
-  let reported: string | undefined
-  for (;;) {
-    const asked = seconds()
+  const timeoutError = (missing: string) => new CheckFailed(`${missing}, after ${Math.round(seconds())} s`)
+  const polling: Polling<string> = {
+    limitSeconds,
+    // A slow request, such as a command in a pod, takes CPU time from what is waited for.
+    everySeconds: round => Math.min(Math.max(1, round.seconds / 15, 2 * round.attemptSeconds), 5),
+    onChange: missing => run.reach().waiting('cluster', what, limitSeconds, missing),
+    signal: run.signal,
+  }
+  return pollUntil({ ...polling, timeoutError }, async () => {
     const missing = await ask().catch(error => (error instanceof NoAnswer ? error.message : reasonToWait(error)))
     if (missing === true) return seconds()
-    expect(seconds() < limitSeconds && !run.signal.aborted, `${missing}, after ${Math.round(seconds())} s`)
-    if (missing !== reported) run.reach().waiting('cluster', what, limitSeconds, missing)
-    reported = missing
-    // A slow question, such as a command in a pod, takes processor time from what is waited for.
-    const rest = Math.min(Math.max(1, seconds() / 15, 2 * (seconds() - asked)), 5)
-    await pause(rest * 1000, undefined, { signal: run.signal }).catch(() => undefined)
-  }
+    if (run.signal.aborted) throw timeoutError(missing)
+    return notYet(missing)
+  })
 }
 
 /** Deletes an object if it exists, and waits for its finalizers. */

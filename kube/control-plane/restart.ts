@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { parse, parseDocument } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
@@ -38,22 +38,21 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   const { host, manifests } = restart
   const on = await nodes.shell(host)
   if (manifests.size === 0) return replaceManifests(on, restart)
-  const result = await poll({ limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal }, async isLate => {
+  const onWait = (obstacle: string) => on.waiting('the other members of etcd', quorumLimitSeconds, obstacle)
+  const timeoutError = (obstacle: string) => quorumAtRisk(host, obstacle)
+  const polling = { limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }
+  const result = await pollUntil(polling, () =>
     // Health is judged in the turn, because another host's restart disturbs it.
-    const outcome = await nodes.inTurn(host, async () => {
+    nodes.inTurn(host, async () => {
       if (!(await isServing(on))) return 'down'
       const member = await findEtcdHost(nodes, host)
       const obstacle = await whyNotSpare(nodes, host, member)
-      if (obstacle !== undefined) return { obstacle }
+      if (obstacle !== undefined) return notYet(obstacle)
       await saveSnapshot(nodes, member)
       await replaceManifests(on, await addControllerManager(on, restart))
       return 'done'
-    })
-    if (outcome === 'done' || outcome === 'down') return outcome
-    if (isLate()) throw quorumAtRisk(host, outcome.obstacle)
-    on.waiting('the other members of etcd', quorumLimitSeconds, outcome.obstacle)
-    return again
-  })
+    }),
+  )
   if (result === 'done') return
   if (manifests.has('etcd')) await copyEtcdData(on)
   await replaceManifests(on, restart, { isDown: true })

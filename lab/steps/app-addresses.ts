@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { within } from '../../engine/connection/failures.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
@@ -53,9 +53,9 @@ export function tryRoute(
   patienceSeconds: number,
   signal?: AbortSignal,
 ): Promise<Outcome> {
-  return poll({ limitSeconds: patienceSeconds, everySeconds: 0.25, signal }, async isLate => {
+  return pollUntil({ limitSeconds: patienceSeconds, everySeconds: 0.25, signal }, async () => {
     const outcome = await get(connect, route)
-    return outcome.isFailure && !isLate() ? again : outcome
+    return outcome.isFailure ? notYet(outcome) : outcome
   })
 }
 

@@ -2,7 +2,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { hasVanished, retiredHosts, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, providing, type Step, withPlay } from '../../engine/play/step.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
@@ -122,12 +122,13 @@ const quorumLimitSeconds = 240
 
 /** Hosts that have just been started need a while to elect a leader. */
 function askEtcd(run: Run, hosts: readonly string[], waits: boolean): Promise<Answer<readonly EtcdMember[]>> {
-  return poll({ limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: run.signal }, async isLate => {
-    const etcd = await readMembers(readerOf(run.reach()), hosts)
-    if (!waits || (etcd.is === 'present' && hasQuorum(etcd.state)) || isLate()) return etcd
+  const onWait = (etcd: Answer<readonly EtcdMember[]>) => {
     const detail = etcd.is === 'present' ? describeHealth(etcd.state) : 'it does not answer'
     run.reach().waiting(hosts[0] ?? '', 'a quorum of etcd', quorumLimitSeconds, detail)
-    return again
+  }
+  return pollUntil({ limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: run.signal, onWait }, async () => {
+    const etcd = await readMembers(readerOf(run.reach()), hosts)
+    return !waits || (etcd.is === 'present' && hasQuorum(etcd.state)) ? etcd : notYet(etcd)
   })
 }
 

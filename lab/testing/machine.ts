@@ -18,7 +18,6 @@ import { DockerClient, docker } from '../../providers/docker/client.ts'
 import { dockerProvider } from '../../providers/docker/provider.ts'
 import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
 import { ec2Provider } from '../../providers/ec2/provider.ts'
-import { realClock } from '../../providers/ec2/retry.ts'
 import { localProvider } from '../../providers/local/provider.ts'
 import { MultipassClient } from '../../providers/multipass/client.ts'
 import { multipassProvider } from '../../providers/multipass/provider.ts'
@@ -148,7 +147,7 @@ export class TestMachine {
         const sleep = async (milliseconds: number): Promise<void> => {
           skipped += milliseconds
         }
-        const clock = { ...realClock, now: () => Date.now() + skipped, sleep }
+        const clock = { now: () => Date.now() + skipped, monotonic: () => performance.now() + skipped, sleep }
         const { firstLogin: _, ...provider } = ec2Provider(context, { table: [], clock, answers: async () => true })
         return provider
       }

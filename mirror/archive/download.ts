@@ -1,7 +1,7 @@
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import pRetry, { AbortError } from 'p-retry'
 import { httpStream } from '../../engine/connection/http-get.ts'
 import { explainRequestError, needsSetting } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
@@ -42,26 +42,33 @@ export async function downloadArchive(
   const report = (fields: object) =>
     emit({ type: 'progress', task: 'Downloading the mirror', seconds: (performance.now() - began) / 1000, ...fields })
   report({ detail: printableUrl(url) })
-  try {
-    let [most, failures] = [await sizeOf(file), 0]
-    for (;;) {
-      try {
-        await downloadRest(url, file, signal, limits.silenceSeconds, report)
-        return report({ ended: 'ok' })
-      } catch (error) {
-        signal.throwIfAborted()
-        if (error instanceof AndamioError) throw error
-        const { code = '', message } = error as NodeJS.ErrnoException
-        if (['ENOSPC', 'EDQUOT'].includes(code)) throw diskFull(file, message)
-        if (needsSetting(error)) throw unreadable(url, message, explainRequestError(error).next)
-        const size = await sizeOf(file)
-        failures = size > most ? 0 : failures + 1
-        most = Math.max(most, size)
-        if (failures >= limits.attempts) throw unreadable(url, message || code, resumeAdvice)
-        report({ detail: `trying again: ${message || code}` })
-        await pause(limits.pauseSeconds * 2 ** failures * 1000, undefined, { signal })
-      }
+  let most = await sizeOf(file)
+  /** Returns false if it failed after new bytes had arrived, which starts the count of attempts again. */
+  const attempt = async (): Promise<boolean> => {
+    try {
+      await downloadRest(url, file, signal, limits.silenceSeconds, report)
+      return true
+    } catch (error) {
+      signal.throwIfAborted()
+      if (error instanceof AndamioError) throw new AbortError(error)
+      const { code = '', message } = error as NodeJS.ErrnoException
+      if (['ENOSPC', 'EDQUOT'].includes(code)) throw new AbortError(diskFull(file, message))
+      if (needsSetting(error)) throw new AbortError(unreadable(url, message, explainRequestError(error).next))
+      const size = await sizeOf(file)
+      if (size <= most) throw unreadable(url, message || code, resumeAdvice)
+      most = size
+      report({ detail: `trying again: ${message || code}` })
+      return false
     }
+  }
+  const shouldRetry = ({ error }: { error: Error }): boolean => {
+    if (error instanceof AndamioError) report({ detail: `trying again: ${error.failure.cause}` })
+    return error instanceof AndamioError
+  }
+  const retrying = { retries: limits.attempts - 1, minTimeout: 2000 * limits.pauseSeconds, signal, shouldRetry }
+  try {
+    for (let isComplete = false; !isComplete; ) isComplete = await pRetry(attempt, retrying)
+    report({ ended: 'ok' })
   } catch (error) {
     report({ ended: 'failed' })
     throw error

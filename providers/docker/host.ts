@@ -2,7 +2,7 @@ import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
@@ -142,19 +142,16 @@ const stillStopping = /could not kill|did not receive an exit event|removal of c
 /** Docker reports an error if a killed container does not exit within 10 s. A busy host needs longer. */
 async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' | 'host' | 'emit'>, name: string) {
   const exists = async () => (await client.containers(true)).some(container => container.name === name)
+  const limitSeconds = removalLimitSeconds
+  const onWait = () => emit({ type: 'wait', host, what: 'its processes to end', limitSeconds, seconds: 0 })
   let isStopping = false
-  await poll({ limitSeconds: removalLimitSeconds, everySeconds: 1 }, async isLate => {
+  await pollUntil({ limitSeconds, everySeconds: 1, onWait, timeoutError: error => error }, async () => {
     if (isStopping && !(await exists())) return
-    try {
-      await client.act(['rm', '--force', name])
-      return
-    } catch (error) {
-      const { cause = '' } = error instanceof AndamioError ? error.failure : {}
-      if (!stillStopping.test(cause) || isLate()) throw error
-    }
-    isStopping = true
-    emit({ type: 'wait', host, what: 'its processes to end', limitSeconds: removalLimitSeconds, seconds: 0 })
-    return again
+    return client.act(['rm', '--force', name]).catch((error: unknown) => {
+      isStopping = error instanceof AndamioError && stillStopping.test(error.failure.cause ?? '')
+      if (!isStopping) throw error
+      return notYet(error)
+    })
   })
 }
 

@@ -1,5 +1,6 @@
 import type { InternetGateway, RouteTable, Subnet, Vpc } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
+import { backoff, notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type CallName, type Ec2Api, ownerOf } from './api.ts'
 import { type Clock, withRetries } from './retry.ts'
@@ -99,9 +100,6 @@ const notFoundYetWithVpc = new RegExp(`${notFoundYet.source}|^Invalid(VpcID|Subn
 /** For these calls "not found" is a valid response: removal code checks that resources are gone. */
 const acceptsNotFound = /^(describe|delete|detach|revoke)/
 
-const firstPauseSeconds = 2
-const longestPauseSeconds = 30
-
 /** All resources in an account that are tagged with the lab's name. Every EC2 call goes through here. */
 export class Account {
   readonly region: string
@@ -197,19 +195,24 @@ export class Account {
   /**
    * Polls until `found` returns a value. Hosts that wait at the same time share requests. Returns undefined on timeout.
    */
-  async poll<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
-    const { clock, signal } = this.#parts
-    const deadline = clock.now() + wait.limitSeconds * 1000
+  poll<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
     let turn = 0
-    for (let pause = firstPauseSeconds; ; pause = Math.min(pause * 1.5, longestPauseSeconds)) {
+    return pollUntil<T, undefined>(this.polling(wait, backoff(2, 30)), async () => {
       const seen = await reading.after(turn)
       turn = seen.turn
-      const result = found(seen.value)
-      if (result !== undefined) return result
-      const left = (deadline - clock.now()) / 1000
-      if (left <= 0) return undefined
-      this.#reportWait(wait)
-      await clock.sleep(Math.min(pause, left) * 1000, signal)
+      return found(seen.value) ?? notYet()
+    })
+  }
+
+  /** Options of `pollUntil` with this run's clock, signal and events. */
+  polling(wait: Wait, everySeconds: Polling<unknown>['everySeconds'], detail?: string): Polling<unknown> {
+    const { clock: timer, signal } = this.#parts
+    return {
+      limitSeconds: wait.limitSeconds,
+      everySeconds,
+      timer,
+      signal,
+      onWait: () => this.#reportWait(wait, detail),
     }
   }
 

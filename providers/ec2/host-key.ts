@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises'
 import { fingerprint } from '../../engine/connection/host-key.ts'
 import { makeKeyPair } from '../../engine/connection/ssh-keys.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -71,7 +72,6 @@ export async function consoleOf(account: Account, InstanceId: string): Promise<s
 
 /** Console output appears at AWS some minutes late. */
 const limitSeconds = 900
-const [firstPause, longestPause] = [5, 20]
 
 /** Whether a host's key is known before the first login. The key exists from the first boot on. */
 export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'>, host: string): boolean =>
@@ -83,17 +83,16 @@ export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'
  */
 export async function pinKeyFromConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
   if (isKnown(lab, name)) return
-  const { clock } = lab.account
-  const deadline = clock.now() + limitSeconds * 1000
-  for (let pause = firstPause; ; pause = Math.min(pause * 1.5, longestPause)) {
-    const output = await consoleOf(lab.account, id)
-    const key = keyIn(output)
-    if (key !== undefined) return pinHostKeys(name, lab.layout.host(name), [key])
-    if (clock.now() > deadline) throw missingKeyError(lab, name, id, output)
-    const wait = { type: 'wait', host: name, limitSeconds, seconds: 0 } as const
-    lab.emit({ ...wait, what: 'its console output at AWS, which has its host key' })
-    await clock.sleep(pause * 1000, lab.signal)
-  }
+  const wait = { who: name, what: 'its console output at AWS, which has its host key', limitSeconds }
+  const timeoutError = (output: string) => missingKeyError(lab, name, id, output)
+  const key = await pollUntil<string, string>(
+    { ...lab.account.polling(wait, backoff(5, 20)), timeoutError },
+    async () => {
+      const output = await consoleOf(lab.account, id)
+      return keyIn(output) ?? notYet(output)
+    },
+  )
+  pinHostKeys(name, lab.layout.host(name), [key])
 }
 
 /** Takes the first block of keys in cloud-init's format: so early in the boot no other program can print one. */

@@ -8,7 +8,7 @@ const folder = useEmptyFolder()
 
 test('the next run knows a request by the same nonce, until its result can no longer appear', () => {
   let now = 1_000_000
-  const clock = { now: () => now, sleep: async () => undefined }
+  const clock = { now: () => now, monotonic: () => now, sleep: async () => undefined }
   const first = new Journal(folder, clock)
   expect(() => first.ask('x')).toThrow('before the lab has an id')
   first.begin()

@@ -36,6 +36,7 @@ function clock(): Clock {
   let now = Date.parse('2026-11-21T12:00:00Z')
   return {
     now: () => now,
+    monotonic: () => now,
     sleep: async milliseconds => {
       now += milliseconds
     },

@@ -1,4 +1,5 @@
 import type { Tag } from '@aws-sdk/client-ec2'
+import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Remains } from '../../engine/provider/provider.ts'
 import type { Reading } from './account.ts'
 import { visibilitySeconds } from './journal.ts'
@@ -29,12 +30,12 @@ export async function removeAll<T extends Marked>(lab: Ec2Lab, removal: Removal<
   const some = (seen: readonly T[]) => (remaining(seen).length > 0 ? remaining(seen) : undefined)
   const none = (seen: readonly T[]) => (remaining(seen).length === 0 ? true : undefined)
   const late = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
-  const deadline = account.clock.now() + visibilitySeconds * 1000
+  const deadline = account.clock.monotonic() + visibilitySeconds * 1000
   let listed = await account.poll(reading, some, late)
   while (listed) {
     for (const one of listed) await removeWhenFree(lab, what, () => remove(one))
     const gone = await account.poll(reading, none, { who, what: `the ${what} to be gone`, limitSeconds: goneSeconds })
-    listed = gone || account.clock.now() > deadline ? undefined : some(await reading.now())
+    listed = gone || account.clock.monotonic() > deadline ? undefined : some(await reading.now())
   }
   journal.settled(what)
 }
@@ -44,20 +45,14 @@ const inUseLimitSeconds = 300
 
 /** Retries a removal until the resource is no longer in use. Throws EC2's error on timeout. */
 async function removeWhenFree(lab: Ec2Lab, what: string, remove: () => Promise<unknown>): Promise<void> {
-  const { account } = lab
-  const deadline = account.clock.now() + inUseLimitSeconds * 1000
-  for (let pause = 2; ; pause = Math.min(pause * 1.5, 20)) {
-    try {
-      await remove()
-      return
-    } catch (error) {
-      const inUse = isService(error, 'DependencyViolation', 'InvalidGroup.InUse')
-      if (!inUse || account.clock.now() > deadline) throw error
-      const wait = { type: 'wait', host: lab.name, limitSeconds: inUseLimitSeconds, seconds: 0 } as const
-      lab.emit({ ...wait, what: `the ${what} to be free`, detail: 'something still uses it' })
-      await account.clock.sleep(pause * 1000, lab.signal)
-    }
-  }
+  const wait = { who: lab.name, what: `the ${what} to be free`, limitSeconds: inUseLimitSeconds }
+  const polling = lab.account.polling(wait, backoff(2, 20), 'something still uses it')
+  await pollUntil({ ...polling, timeoutError: error => error }, () =>
+    remove().catch((error: unknown) => {
+      if (!isService(error, 'DependencyViolation', 'InvalidGroup.InUse')) throw error
+      return notYet(error)
+    }),
+  )
 }
 
 interface Leftover extends Marked {

@@ -11,6 +11,7 @@ function clock(): Clock & { readonly slept: number[] } {
   return {
     slept,
     now: () => now,
+    monotonic: () => now,
     sleep: async milliseconds => {
       slept.push(milliseconds)
       now += milliseconds

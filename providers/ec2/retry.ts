@@ -1,20 +1,13 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
+import { notYet, type Polling, pollUntil, realTimer, type Timer } from '../../engine/process/poll.ts'
 import { actionOf, type CallName } from './api.ts'
 
-/** Clock for waits. Tests replace it, so that five minutes pass at once. */
-export interface Clock {
+export interface Clock extends Timer {
   /** Milliseconds since 1970. */
   now(): number
-  sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
 }
 
-export const realClock: Clock = {
-  now: () => Date.now(),
-  sleep: async (milliseconds, signal) => {
-    await sleep(milliseconds, undefined, signal ? { signal } : {})
-  },
-}
+export const realClock: Clock = { ...realTimer, now: () => Date.now() }
 
 interface RetryOptions {
   readonly clock: Clock
@@ -86,9 +79,18 @@ export function passing(error: unknown): string | undefined {
  */
 export async function withRetries<T>(call: CallName, work: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { clock, signal, region, once = false, reads = false, made, random = Math.random } = options
-  const deadline = clock.now() + limitSeconds * 1000
-  for (let attempt = 0; ; attempt++) {
-    if (!reads || attempt > 0) signal?.throwIfAborted()
+  if (!reads) signal?.throwIfAborted()
+  const action = actionOf(call)
+  const polling: Polling<Failed> = {
+    limitSeconds,
+    everySeconds: ({ index }) => Math.min(longestPauseSeconds, 2 ** index * 0.5) * (0.5 + random() / 2),
+    onWait: ({ why }) => options.waiting(`EC2 to answer ${action}`, limitSeconds, why),
+    signal,
+    timer: clock,
+  }
+  const giveUp = ({ why, error, unknown }: Failed) =>
+    (unknown ? notFoundError : timeoutError)(action, region, why, error)
+  return pollUntil<T, Failed>({ ...polling, timeoutError: giveUp }, async () => {
     try {
       return await work()
     } catch (error) {
@@ -96,15 +98,13 @@ export async function withRetries<T>(call: CallName, work: () => Promise<T>, opt
       const why = unknown === undefined ? passing(error) : `not all EC2 servers know yet what was made (${unknown})`
       if (why === undefined) throw error
       if (once && unknown === undefined && !codesOf(error).some(code => throttled.test(code)))
-        throw noResponseError(actionOf(call), region, why, error)
-      const pause = Math.min(longestPauseSeconds, 2 ** attempt * 0.5) * (0.5 + random() / 2) * 1000
-      if (clock.now() + pause > deadline)
-        throw (unknown === undefined ? timeoutError : notFoundError)(actionOf(call), region, why, error)
-      options.waiting(`EC2 to answer ${actionOf(call)}`, limitSeconds, why)
-      await clock.sleep(pause, signal)
+        throw noResponseError(action, region, why, error)
+      return notYet({ why, error, unknown })
     }
-  }
+  })
 }
+
+type Failed = { readonly why: string; readonly error: unknown; readonly unknown: string | undefined }
 
 const timeoutError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
   new AndamioError(

@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
@@ -68,41 +68,40 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
 
   async function untilItRuns({ emit, signal, patience }: InstanceSpec, name: string, launch: () => Promise<void>) {
     const { limit, every } = patience ?? { limit: 900, every: 2 }
-    let began = performance.now()
+    /** The commands that were run, each with its error. The instance's state decides, since the service may go on. */
     const results = new Map<string, unknown>()
-    /**
-     * Runs each command only once. Multipass's service continues after its client has given up, so the state of the
-     * instance decides, not the exit status.
-     */
-    const once = async (what: string, act: () => Promise<void>, otherwise: () => AndamioError) => {
-      if (results.has(what)) throw results.get(what) ?? otherwise()
-      emit({ type: 'wait', host, what: `multipass ${what} of ${name}`, limitSeconds: 1800, seconds: 0 })
-      results.set(what, await act().catch((error: unknown) => error))
-      signal?.throwIfAborted()
-      began = performance.now()
+    const onWait = ({ why }: Pending, seconds: number) => {
+      // Show the errors of earlier commands: they may explain why the wait takes long.
+      const complaints = [...results].flatMap(([what, error]) =>
+        error instanceof AndamioError ? [`multipass ${what}: ${error.failure.cause ?? error.message}`] : [],
+      )
+      const detail = [why, ...complaints].join('; ')
+      emit({ type: 'wait', host, what: `instance ${name} to run`, detail, limitSeconds: limit, seconds })
     }
+    const timeoutError = (status: Pending) =>
+      [...results.values()].find(Boolean) ?? didNotRun(host, name, status, limit)
+    const commands = { launch, recover: () => client.recover(name), start: () => client.start(name) }
     for (;;) {
-      const instance = (await client.list(true)).get(name)
-      const status = instance && statusOf(instance, network)
+      const status = await pollUntil(
+        { limitSeconds: limit, everySeconds: every, signal, onWait, timeoutError },
+        async () => {
+          const instance = (await client.list(true)).get(name)
+          const status = instance && statusOf(instance, network)
+          return status && 'why' in status ? notYet(status) : status
+        },
+      )
       if (status?.is === 'running') return
-      const seconds = (performance.now() - began) / 1000
-      const inVain = () => (status ? didNotRun(host, name, status, limit) : vanished(host, name))
-      if (status === undefined) await once('launch', launch, inVain)
-      else if (status.is === 'deleted') await once('recover', () => client.recover(name), inVain)
-      else if (status.is === 'startable') await once('start', () => client.start(name), inVain)
-      else if (seconds > limit) throw [...results.values()].find(Boolean) ?? inVain()
-      else {
-        // Show the errors of earlier commands: they may explain why the wait takes long.
-        const complaints = [...results].flatMap(([what, error]) =>
-          error instanceof AndamioError ? [`multipass ${what}: ${error.failure.cause ?? error.message}`] : [],
-        )
-        const detail = [status.why, ...complaints].join('; ')
-        emit({ type: 'wait', host, what: `instance ${name} to run`, detail, limitSeconds: limit, seconds })
-        await pause(every * 1000, undefined, { signal })
-      }
+      const what = status === undefined ? 'launch' : status.is === 'deleted' ? 'recover' : 'start'
+      if (results.has(what))
+        throw results.get(what) ?? (status ? didNotRun(host, name, status, limit) : vanished(host, name))
+      emit({ type: 'wait', host, what: `multipass ${what} of ${name}`, limitSeconds: 1800, seconds: 0 })
+      results.set(what, await commands[what]().catch((error: unknown) => error))
+      signal?.throwIfAborted()
     }
   }
 }
+
+type Pending = Extract<Status, { why: string }>
 
 type ExistingInstance = Pick<InstanceSpec, 'host' | 'stateFolder' | 'client'>
 

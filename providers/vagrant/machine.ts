@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { didYouMean } from '../../engine/suggest.ts'
@@ -73,27 +73,28 @@ async function readState({ machine, client, begun }: VagrantMachineSpec): Promis
 
 async function ensureRunning({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
   const { limit, every } = patience ?? { limit: 300, every: 3 }
-  let began = performance.now()
-  let started = false
-  for (;;) {
-    const machines = await client.machines(true)
-    const found = machines.get(machine)
-    if (found === undefined) throw noSuchMachine(host, machine, [...machines.keys()])
-    const status = statusOf(found)
-    if (status === 'running') return
-    const seconds = (performance.now() - began) / 1000
-    if (status === 'on its way' && seconds < limit) {
-      const detail = `it is ${found.state}`
-      emit({ type: 'wait', host, what: `machine ${machine} to run`, detail, limitSeconds: limit, seconds })
-      await sleep(every * 1000, undefined, { signal })
-    } else if (started || status === 'on its way') throw didNotRun(host, machine, found.state)
-    else {
-      emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })
-      await client.up(machine)
-      started = true
-      began = performance.now()
-    }
-  }
+  const onWait = (state: string, seconds: number) =>
+    emit({
+      type: 'wait',
+      host,
+      what: `machine ${machine} to run`,
+      detail: `it is ${state}`,
+      limitSeconds: limit,
+      seconds,
+    })
+  const timeoutError = (state: string) => didNotRun(host, machine, state)
+  const awaitStableState = () =>
+    pollUntil({ limitSeconds: limit, everySeconds: every, signal, onWait, timeoutError }, async () => {
+      const machines = await client.machines(true)
+      const found = machines.get(machine)
+      if (found === undefined) throw noSuchMachine(host, machine, [...machines.keys()])
+      return statusOf(found) === 'on its way' ? notYet(found.state) : found
+    })
+  if (statusOf(await awaitStableState()) === 'running') return
+  emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })
+  await client.up(machine)
+  const found = await awaitStableState()
+  if (statusOf(found) !== 'running') throw didNotRun(host, machine, found.state)
 }
 
 export const noSuchMachine = (host: string, machine: string, machines: readonly string[]): AndamioError => {
