@@ -30,11 +30,11 @@ export async function lockStep(
 ): Promise<StepLock> {
   const file = await open(path, 'a', 0o600)
   try {
-    let [since, seen] = [Date.now(), await options.progress?.()]
+    let [since, seen] = [performance.now(), await options.progress?.()]
     while (!(await tryFlock(file))) {
       const now = await options.progress?.()
-      if (now !== seen) [since, seen] = [Date.now(), now]
-      if (Date.now() > since + options.limitSeconds * 1000) throw heldTooLong(path, options.limitSeconds)
+      if (now !== seen) [since, seen] = [performance.now(), now]
+      if (performance.now() > since + options.limitSeconds * 1000) throw heldTooLong(path, options.limitSeconds)
       options.waiting()
       await pause(pollMilliseconds, undefined, { signal: options.signal })
     }

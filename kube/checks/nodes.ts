@@ -1,7 +1,7 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
+import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { failureOf } from '../../engine/play/stop.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { shortened } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
@@ -19,17 +19,17 @@ export const nodesAndPods: Check = {
   async look(run: Run): Promise<string> {
     const boots = await bootsOf(run)
     const reader = await clusterOf(run)
-    return poll({ limitSeconds: settleSeconds, everySeconds: 2, signal: run.signal }, async isLate => {
+    const onWait = (missing: string) => run.reach().waiting('cluster', 'nodes and pods', settleSeconds, missing)
+    const timeoutError = (missing: string) => new CheckFailed(missing)
+    const polling = { limitSeconds: settleSeconds, everySeconds: 2, signal: run.signal, onWait, timeoutError }
+    return pollUntil(polling, async () => {
       const [nodes, pods] = await Promise.all([
         reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
         reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
       ])
       const missing = unsettled(run.lab.groups.get('cluster') ?? [], nodes, pods, boots)
-      if (missing === undefined)
-        return `${nodes.length} nodes Ready (${nodes.map(shown).join(', ')}), ${pods.length} pods run`
-      expect(!isLate() && !run.signal.aborted, missing)
-      run.reach().waiting('cluster', 'nodes and pods', settleSeconds, missing)
-      return again
+      if (missing !== undefined) return notYet(missing)
+      return `${nodes.length} nodes Ready (${nodes.map(shown).join(', ')}), ${pods.length} pods run`
     })
   },
 }

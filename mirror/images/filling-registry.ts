@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { RegistryClient, RegistryError } from '../../kube/registry/client.ts'
 import type { StepWork } from '../step.ts'
@@ -42,11 +42,11 @@ export async function withRegistry<T>(
   const ended = new Promise<void>(resolve => registry.once('close', () => resolve()))
   const client = new RegistryClient({ socket, signal: work.signal, silenceSeconds })
   try {
-    const end = Date.now() + limitSeconds * 1000
-    while (!(await client.answers())) {
-      if (registry.exitCode !== null || Date.now() > end) throw notStarted(program)
-      await pause(50, undefined, { signal: work.signal })
-    }
+    const timeoutError = () => notStarted(program)
+    await pollUntil({ limitSeconds, everySeconds: 0.05, signal: work.signal, timeoutError }, async () => {
+      if (registry.exitCode !== null) throw notStarted(program)
+      return (await client.answers()) || notYet()
+    })
     return await use(client)
   } finally {
     client.close()

@@ -4,9 +4,9 @@ import { mkdir, open, readdir, readFile, readlink, rm, writeFile } from 'node:fs
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { hashOf } from '../step-key.ts'
 
 /** A program that outlives the run that starts it. */
@@ -76,21 +76,24 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
     }
   }
   const limit = daemon.startSeconds ?? defaultStartSeconds
-  const end = Date.now() + limit * 1000
-  while (!(await daemon.answers())) {
+  const timeoutError = () => notStarted(daemon, `does not answer after ${limit} s`)
+  await pollUntil({ limitSeconds: limit, everySeconds: 0.05, signal, timeoutError }, async () => {
+    if (await daemon.answers()) return
     if (ended) throw await notStarted(daemon, 'ended right after its start')
-    if (Date.now() > end) throw await notStarted(daemon, `does not answer after ${limit} s`)
-    await pause(50, undefined, { signal })
-  }
+    return notYet()
+  })
 }
 
 /** Ends the recorded process if it still runs: with SIGTERM, then SIGKILL. */
 export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promise<void> {
   const identity = (await readNote(daemon))?.identity
   for (const kill of ['SIGTERM', 'SIGKILL'] as const) {
-    const end = Date.now() + stopSeconds * 1000
-    if (identity && (await isAlive(identity))) process.kill(identity.pid, kill)
-    while (identity && (await isAlive(identity)) && Date.now() < end) await pause(20)
+    if (!identity || !(await isAlive(identity))) break
+    process.kill(identity.pid, kill)
+    await pollUntil(
+      { limitSeconds: stopSeconds, everySeconds: 0.02 },
+      async () => (await isAlive(identity)) && notYet(),
+    )
   }
   await rm(noteFile(daemon), { force: true })
 }

@@ -3,7 +3,7 @@ import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { hardwareAddress, hostLinks, labNames } from './names.ts'
@@ -106,13 +106,14 @@ export async function endHost(
   if (recorded) {
     if (await isAlive(recorded)) process.kill(-recorded.pid, 'SIGKILL')
     const { namespace } = labNames(lab)
-    await poll({ limitSeconds: 10, everySeconds: 0.02 }, async isLate => {
-      const left = await membersOf(recorded, namespace)
-      if (left.length === 0) return
-      if (isLate()) throw wouldNotEnd(host, left)
-      for (const pid of left) killIfThere(pid)
-      return again
-    })
+    await pollUntil(
+      { limitSeconds: 10, everySeconds: 0.02, timeoutError: left => wouldNotEnd(host, left) },
+      async () => {
+        const left = await membersOf(recorded, namespace)
+        for (const pid of left) killIfThere(pid)
+        return left.length > 0 ? notYet(left) : undefined
+      },
+    )
   }
   await clear()
   await rm(layout.process, { force: true })

@@ -1,7 +1,7 @@
 import { access, readFile } from 'node:fs/promises'
 import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { again, poll } from '../../engine/process/poll.ts'
+import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -105,11 +105,10 @@ async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Pr
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()
   emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
-  await poll({ limitSeconds: shutdownLimitSeconds, everySeconds: 0.25, signal }, async isLate => {
-    if (!(await hostRuns(lab.host(host)))) return
-    if (isLate()) throw new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
-    return again
-  })
+  const timeoutError = () => new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
+  await pollUntil({ limitSeconds: shutdownLimitSeconds, everySeconds: 0.25, signal, timeoutError }, async () =>
+    (await hostRuns(lab.host(host))) ? notYet() : undefined,
+  )
 }
 
 /** Cuts the host's power. Its disk is a separate resource. */
