@@ -136,11 +136,18 @@ export class ClusterReader {
   }
 
   /** Throws the API's refusal if the object could not be created, even after deleting the one that has its name. */
-  async dryRunCreate(object: AnyObject): Promise<void> {
+  async dryRunCreate(object: AnyObject, { noRetry = false } = {}): Promise<void> {
     const path = pathOf(await this.client.servedKind(object), { namespace: object.metadata.namespace })
     const query = { fieldManager, fieldValidation: 'Strict', dryRun: 'All' }
     try {
-      await this.client.call({ method: 'POST', path, query, body: object, timeoutSeconds: applyTimeoutSeconds })
+      await this.client.call({
+        method: 'POST',
+        path,
+        query,
+        body: object,
+        timeoutSeconds: applyTimeoutSeconds,
+        noRetry,
+      })
     } catch (error) {
       // The name is checked last, after validation and admission.
       if (!isAlreadyThere(error)) throw error
