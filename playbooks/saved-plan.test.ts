@@ -7,7 +7,11 @@ import type { Steps } from '../lab/program/steps.ts'
 import { inProcess } from '../lab/testing/in-process.ts'
 
 // Each release saved its plan in /tmp/course, with a key for its digests that was made for this test.
-test.each(['3b60f18', '118efce7'])('a plan of %s is applied, unless its secret has changed', async release => {
+test.each([
+  '3b60f18',
+  '118efce7',
+  'd3028871',
+])('a plan of %s is applied, unless its secret has changed', async release => {
   const fixture = (name: string) => new URL(`fixtures/releases/${release}/${name}`, import.meta.url)
   const folder = writeFolder()
   const at = (name: string) => join(folder, name)

@@ -22,7 +22,7 @@ import { step } from '../support/step.ts'
 
 const run = promisify(execFile)
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'files-only': { type: 'boolean' } } })
-const [commit = '118efce7'] = positionals
+const [commit = 'd3028871'] = positionals
 const lab = useNewLab({ name: 'previous' })
 const { folder: scratch, inventory, env, stateFolder } = lab
 const old = join(scratch, 'release')
@@ -146,7 +146,8 @@ step('up changes the lab as it predicts, and a second one changes nothing', asyn
   expect(changedIds(first), 'actual and predicted changes').toEqual(predicted)
   expect(await listBoots(), 'no host has restarted').toEqual(boots)
   // The parts of earlier releases have other versions.
-  if (commit === '118efce7') expect(predicted.join('\n')).not.toContain('mirror kernel, packages and images')
+  if (['118efce7', 'd3028871'].includes(commit))
+    expect(predicted.join('\n')).not.toContain('mirror kernel, packages and images')
   figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
 })
 

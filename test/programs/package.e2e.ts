@@ -133,8 +133,8 @@ for (const [name, address] of [
   })
 }
 
-step('its resources accept all that those of 0.3.0 and 0.4.0 accept', async () => {
-  for (const release of ['3b60f18', '118efce7'])
+step('its resources accept all that those of 0.3.0 to 0.5.0 accept', async () => {
+  for (const release of ['3b60f18', '118efce7', 'd3028871'])
     await writeFile(
       join(installed, `${release}.d.mts`),
       await succeeds(project, ['git', 'show', `${release}:playbooks/lib/index.d.mts`]),
@@ -144,8 +144,9 @@ step('its resources accept all that those of 0.3.0 and 0.4.0 accept', async () =
     `import { resources } from 'andamio'
 import type * as third from './3b60f18.mjs'
 import type * as fourth from './118efce7.mjs'
+import type * as fifth from './d3028871.mjs'
 type Calls<All> = { [Name in keyof All]: All[Name] extends (...args: infer Args) => unknown ? (...args: Args) => unknown : unknown }
-export const calls: Calls<typeof third.resources> & Calls<typeof fourth.resources> = resources`,
+export const calls: Calls<typeof third.resources> & Calls<typeof fourth.resources> & Calls<typeof fifth.resources> = resources`,
   )
   const flags = [
     '--noEmit',
