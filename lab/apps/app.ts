@@ -8,6 +8,7 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { counted } from '../../engine/report/text.ts'
 import { refOf } from '../../kube/api/objects.ts'
 import { type AppImage, isFolder, listInputs } from '../../kube/images/context.ts'
+import { isUrl } from '../../kube/manifest/read/download.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
 import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
 import {
@@ -18,7 +19,7 @@ import {
   showPath,
 } from '../../kube/manifest/read/reading.ts'
 import type { Progress } from '../../kube/manifest/read/renderers.ts'
-import { readManifests } from '../../kube/manifest/read/sources.ts'
+import { readManifests, showSource } from '../../kube/manifest/read/sources.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
@@ -95,7 +96,7 @@ async function readApp(
     const { objects: all, mistakes, notes } = await readObjects(name, entry, progress)
     const from = [entry.chart ?? [], entry.manifests ?? []]
       .flat()
-      .map(path => (existsSync(path) ? showPath(path) : path))
+      .map(path => (existsSync(path) || isUrl(path) ? showSource(path) : path))
     findings.mistakes.push(...mistakes)
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
@@ -123,7 +124,7 @@ function resolvePaths(entry: AppEntry, base: string): AppEntry {
   return {
     ...entry,
     folder: folder && absolute(folder),
-    manifests: manifests?.map(absolute),
+    manifests: manifests?.map(source => (isUrl(source) ? source : absolute(source))),
     chart: chart && (repository || chart.includes('://') ? chart : absolute(chart)),
     valuesFiles: valuesFiles?.map(absolute),
     images: Object.fromEntries(
@@ -171,7 +172,11 @@ function chooseDeployment(folder: string, base: string, { place, notes }: Findin
 }
 
 function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry, builds: readonly AppImage[]) {
-  const sources = [...manifests, ...valuesFiles, ...[folder, chart].filter(path => path !== undefined)]
+  const sources = [
+    ...manifests.filter(source => !isUrl(source)),
+    ...valuesFiles,
+    ...[folder, chart].filter(path => path !== undefined),
+  ]
   const ofSource = (path: string): readonly string[] => {
     if (!isFolder(path)) return [path]
     if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProject)

@@ -8,10 +8,11 @@ import { valuesAt } from '../references.ts'
 import { findDatabaseProblems } from './databases.ts'
 import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
+import { findUnknownKinds } from './kinds.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
 import { findEarlyHooks, findLostPaths, findUnmatchedSelectors } from './services.ts'
-import { findUnknownKinds, findUnresolved } from './unresolved.ts'
+import { findUnresolved } from './unresolved.ts'
 import { findInvalidFields } from './validate.ts'
 import { findVariableProblems } from './variables.ts'
 import { findVolumeProblems } from './volumes.ts'
@@ -58,9 +59,10 @@ export function lint(
   )
   return [
     ...(mayBeCompleted ? invalid.map(finding => ({ ...finding, isInvalid: false, isFatal: false })) : invalid),
-    ...findUnknownKinds(catalog, unknown, isApp),
-    ...findUnresolved(catalog, objects, isApp, buildOf),
-    ...findUnmatchedSelectors(catalog, objects),
+    ...findUnknownKinds(catalog, unknown, isApp, [
+      ...findUnresolved(catalog, objects, isApp, buildOf),
+      ...findUnmatchedSelectors(catalog, objects),
+    ]),
     ...findUnschedulable(catalog, objects, nodes),
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),

@@ -1,6 +1,6 @@
 /** The way of a request: from a host name or an Ingress to a Service, from its selector to pods, and on to their ports. */
 import { kindOf } from '../../api/kinds.ts'
-import { type AnyObject, keyOf, type ObjectRef } from '../../api/objects.ts'
+import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt, type Mapping } from '../read/reading.ts'
 import {
@@ -114,6 +114,13 @@ const selectorFields: Readonly<Record<string, string>> = {
   NetworkPolicy: 'podSelector',
 }
 
+/** Groups whose objects only configure their controller. */
+const makesNothing = /^((\w+\.)?(istio|traefik)\.io|gateway\.networking\.k8s\.io)$/
+
+/** Whether an operator may create Secrets, Services or pods for this custom resource. */
+export const mayMakeObjects = ({ ref }: Declared): boolean =>
+  !makesNothing.test(groupOf(ref)) && !/(Monitor|PrometheusRule)$/.test(ref.kind)
+
 /** Labels that controllers add to pods. */
 const controllerLabel = /(statefulset|apps|batch)\.kubernetes\.io\/|job-name/
 
@@ -126,7 +133,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
   ]
   const index = indexBy(workloads, workload => indexKeys(workload, podLabelsOf(workload.object)))
   // Operators and kubeadm create pods that no file has.
-  const operated = catalog.ofKind('custom').filter(({ ref }) => catalog.crdOf(ref))
+  const operated = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayMakeObjects(each))
   const hasOtherPods = new Set(['kube-system', ...operated.map(({ ref }) => ref.namespace)])
 
   return objects.flatMap(declared => {

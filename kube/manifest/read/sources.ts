@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
+import { fetchManifest, isUrl, showUrl } from './download.ts'
 import {
   access,
   findBases,
@@ -22,7 +23,7 @@ interface Kustomize {
   readonly loadRestrictor: string | undefined
 }
 
-/** Reads files, folders and kustomizations. */
+/** Reads files, folders, kustomizations and URLs. */
 export async function readManifests(
   paths: readonly string[],
   progress?: Progress,
@@ -31,12 +32,15 @@ export async function readManifests(
   const readings: Reading[] = []
   for (const path of paths)
     readings.push(
-      requireObjects(await readPath(path, { progress, loadRestrictor }).catch(failedReading), showPath(path)),
+      requireObjects(await readPath(path, { progress, loadRestrictor }).catch(failedReading), showSource(path)),
     )
   return joinReadings(readings)
 }
 
+export const showSource = (source: string): string => (isUrl(source) ? showUrl(source) : showPath(source))
+
 async function readPath(path: string, kustomize: Kustomize): Promise<Reading> {
+  if (isUrl(path)) return readManifestFile(await fetchManifest(path, kustomize.progress))
   if (!access(path, entry => statSync(entry)).isDirectory())
     return kustomizationNames.includes(basename(path))
       ? readKustomization(dirname(path), kustomize)

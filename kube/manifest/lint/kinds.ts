@@ -1,0 +1,108 @@
+/** Objects of kinds that the lab lacks, and the way to their operators. */
+import { counted } from '../../../engine/report/text.ts'
+import { isUnknownKind } from '../../api/errors.ts'
+import { isCustom } from '../../api/kinds.ts'
+import { groupOf, type ObjectRef } from '../../api/objects.ts'
+import type { ClusterReader } from '../../api/reader.ts'
+import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { fieldAt } from '../read/reading.ts'
+import { stringsAt, valuesAt } from '../references.ts'
+import type { Finding } from './finding.ts'
+import { mayMakeObjects } from './services.ts'
+import { findCreators } from './unresolved.ts'
+
+/** Operators whose GitHub releases have one file that installs them, by API group. */
+const operators: Readonly<Record<string, readonly [name: string, repository: string, file: string]>> = {
+  'cert-manager.io': ['cert-manager', 'cert-manager/cert-manager', 'cert-manager.yaml'],
+  'monitoring.coreos.com': ['prometheus-operator', 'prometheus-operator/prometheus-operator', 'bundle.yaml'],
+  'rabbitmq.com': ['rabbitmq-operator', 'rabbitmq/cluster-operator', 'cluster-operator.yml'],
+}
+
+/** Their operators would need the key or the vault of the project's authors. */
+const secretStandIn = /^(SealedSecret|ExternalSecret|(Cluster)?SecretStore)$/
+
+/**
+ * Findings for `objects`, which have no schema, followed by the `others`. An app gets one for all kinds that need an
+ * operator. It takes the place of those about what the operator would make.
+ */
+export function findUnknownKinds(
+  catalog: Catalog,
+  objects: readonly Declared[],
+  isApp: (declared: Declared) => boolean,
+  others: readonly Finding[],
+): readonly Finding[] {
+  if (objects.length === 0) return others
+  const installers = findCreators(catalog).get('customresourcedefinitions') ?? []
+  // An operator that installs its own CRDs also has rights in their group.
+  const groups = catalog.objects.flatMap(({ object, bundle }) => [
+    ...(object.kind === 'APIService' ? stringsAt(object, 'spec.group') : []),
+    ...(installers.some(installer => installer.bundle === bundle) ? stringsAt(object, 'rules.apiGroups') : []),
+  ])
+  const needsOperator = ({ ref }: Declared) => isCustom(ref) && !catalog.crdOf(ref)
+  const unknown = objects.filter(each => !needsOperator(each) || !groups.includes(groupOf(each.ref)))
+  const makers = unknown.filter(needsOperator).filter(mayMakeObjects)
+  const causeOf = (each: Declared) => [`${each.bundle.name} ${needsOperator(each) ? '' : each.ref.apiVersion}`]
+  const findings = [...indexBy(unknown, causeOf).values()].map((group): Finding => {
+    const [declared] = group as readonly [Declared]
+    const kinds = [...new Map(group.map(({ ref }) => [`${ref.apiVersion} ${ref.kind}`, ref])).values()]
+    const names = [...indexBy(kinds, ({ apiVersion }) => [apiVersion])].map(
+      ([apiVersion, refs]) => `${refs.map(({ kind }) => kind).join(', ')} of ${apiVersion}`,
+    )
+    const more = group.length > 1 ? ` and ${counted(group.length - 1, 'other object')}` : ''
+    const made = others.filter(other => group.some(each => makers.includes(each) && wouldResolve(each, other)))
+    return {
+      declared,
+      path: ['kind'],
+      message: `${declared.id}${more} cannot be applied: nothing in the lab defines the kind${kinds.length > 1 ? 's' : ''} ${names.join('; ')}`,
+      next: needsOperator(declared)
+        ? adviseOnOperators(kinds, made, isApp(declared) ? declared.bundle.name : undefined)
+        : adviseOnVersion(declared, catalog),
+      isFatal: true,
+      isResolved: async reader => (await Promise.all(kinds.map(kind => isServed(reader, kind)))).every(Boolean),
+    }
+  })
+  return [...findings, ...others.filter(other => !makers.some(maker => wouldResolve(maker, other)))]
+}
+
+/** Operators name what they create after the custom resource, or as it says. */
+function wouldResolve({ ref, object }: Declared, { missing: [kind, name] = [], declared }: Finding): boolean {
+  if (!kind || (declared.ref.namespace ?? ref.namespace) !== ref.namespace) return false
+  if (/Secret$|^Certificate$/.test(ref.kind))
+    return kind === 'Secret' && name === (stringsAt(object, 'spec.secretName', 'spec.target.name')[0] ?? ref.name)
+  // For a selector without pods, the selecting object has the telling name.
+  return `${kind === 'containers' ? declared.ref.name : name}-`.startsWith(`${ref.name}-`)
+}
+
+function adviseOnVersion({ ref }: Declared, catalog: Catalog): string {
+  const served = valuesAt(catalog.crdOf(ref)?.object, 'spec.versions').findLast(version => fieldAt(version, ['served']))
+  return served
+    ? `Write \`apiVersion: ${groupOf(ref)}/${fieldAt(served, ['name'])}\`.`
+    : 'Correct `apiVersion` or `kind`.'
+}
+
+function adviseOnOperators(kinds: readonly ObjectRef[], made: readonly Finding[], app: string | undefined): string {
+  const groups = [...new Set(kinds.filter(({ kind }) => !secretStandIn.test(kind)).map(groupOf))]
+  const additions = groups.map(group => {
+    const [name, repository, file] = operators[group] ?? []
+    return name
+      ? `Add under apps: \`${name}: { manifests: https://github.com/${repository}/releases/download/VERSION/${file} }\``
+      : `Add the operator of ${group} as an app, from its URL or chart: docs/guides/operators.md`
+  })
+  if (!app) return additions.join('\n') || 'Add the operator as an app.'
+  const lost = made.map(({ missing: [kind, name] = [], declared }) =>
+    kind === 'containers' ? `the pods of ${declared.id}` : `${kind} ${name}`,
+  )
+  const supply = lost.some(name => name.startsWith('Secret ')) ? '; supply a Secret under `secrets`' : ''
+  const cost =
+    lost.length > 0 ? `Then nothing makes ${lost.join(', ')}${supply}` : 'The app then runs without what they do'
+  const omit = `\`omit: [${[...new Set(kinds.map(({ kind }) => kind))].join(', ')}]\``
+  return [...additions, `${additions.length > 0 ? 'Or write' : 'Write'} under apps.${app}: ${omit}. ${cost}.`].join(
+    '\n',
+  )
+}
+
+const isServed = (reader: ClusterReader, ref: ObjectRef): Promise<boolean> =>
+  reader.get(ref).then(
+    () => true,
+    error => (isUnknownKind(error) ? false : Promise.reject(error)),
+  )
