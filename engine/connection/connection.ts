@@ -71,6 +71,8 @@ export interface SshEndpoint {
   readonly revokedHostKeys?: readonly string[]
   /** Name of the host in known_hosts, if not `[address]:port`: a lab's host keeps it when its address changes. */
   readonly hostKeyAlias?: string
+  /** Called if the host does not answer at once. A result ends the attempts to connect. */
+  readonly findLockout?: () => Promise<Lockout | undefined>
   /** Where the password for sudo comes from: `ask`, or a file. */
   readonly sudoPassword?: string
   /** Jump hosts, outermost first. */
@@ -104,3 +106,9 @@ export const isFile = (entry: UploadEntry): entry is UploadFile => 'content' in 
 
 export const bytesOf = (content: string | Uint8Array): Uint8Array =>
   typeof content === 'string' ? Buffer.from(content) : content
+
+/** Why a firewall drops this machine's connections, and how to get in. */
+export interface Lockout {
+  readonly cause: string
+  readonly next: string
+}

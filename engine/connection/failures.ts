@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { AndamioError, exitCode } from '../errors.ts'
+import type { Lockout } from './connection.ts'
 
 /** A host gave no answer. It is unknown whether a command that was running has had its effect. */
 export function unreachable(host: string, cause: string, options?: { place?: string; next?: string }): AndamioError {
@@ -13,6 +14,13 @@ export function unreachable(host: string, cause: string, options?: { place?: str
     },
     exitCode.unreachable,
   )
+}
+
+/** An `unreachable` error whose cause is known, and is the same for all hosts. */
+export class LockedOut extends AndamioError {
+  constructor(host: string, place: string, { cause, next }: Lockout) {
+    super(unreachable(host, cause, { place, next }).failure, exitCode.unreachable)
+  }
 }
 
 export function commandTimeout(

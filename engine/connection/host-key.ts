@@ -86,6 +86,11 @@ export class HostKeyCheck {
     return this.#sources.flatMap(({ trusted }) => trusted)
   }
 
+  /** Whether `verify` can accept any key. */
+  get canSucceed(): boolean {
+    return this.#acceptNew || this.#trusted.length + this.#withoutPort.length > 0
+  }
+
   /** Resolves if the key is trusted; else rejects with an error that is not retried. */
   async verify(key: Buffer): Promise<void> {
     const same = ({ key: known }: { key: Buffer }): boolean => known.equals(key)

@@ -13,7 +13,7 @@ const longestLoginText = 64 * 1024
 
 /** Starts a simple command in a new session. Rejects if none is opened within `milliseconds`. */
 export async function startOn(link: SshLink, command: string, milliseconds: number): Promise<Running> {
-  const opening = link.open(`echo ${loginEnd}; exec ${command}`, channel => runningOn(channel, link))
+  const opening = link.open(`echo ${loginEnd}; exec ${forAnyShell(command)}`, channel => runningOn(channel, link))
   let timer: NodeJS.Timeout | undefined
   const limit = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(noSession), milliseconds)
@@ -26,6 +26,19 @@ export async function startOn(link: SshLink, command: string, milliseconds: numb
   } finally {
     clearTimeout(timer)
   }
+}
+
+/** Words of sh that fish and csh read alike: between single quotes, they differ in `\`, `!` and line breaks. */
+const isPortable = (command: string): boolean => !/[\\!\n]/.test(command)
+
+/** Runs its arguments, joined by line breaks. A new sh sets IFS to a space, a tab and a line break. */
+const joinAndRun = `sh -c 'IFS=\${IFS#??}; eval "exec $*"' sh`
+
+/** sshd passes a command to the user's login shell, which may not be a POSIX shell. */
+function forAnyShell(command: string): string {
+  if (isPortable(command)) return command
+  const quoteLine = (line: string) => `'${line.replace(/['\\!]+/g, run => `'${run.replace(/./g, '\\$&')}'`)}'`
+  return [joinAndRun, ...command.split('\n').map(quoteLine)].join(' ')
 }
 
 /**

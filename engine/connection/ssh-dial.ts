@@ -3,13 +3,13 @@ import type { Duplex } from 'node:stream'
 import type { LimitFunction } from 'p-limit'
 import pLimit from 'p-limit'
 import { AbortError } from 'p-retry'
-import type { AnyAuthMethod, ConnectConfig } from 'ssh2'
+import type { AnyAuthMethod, ConnectConfig, ParsedKey, SignCallback, SigningRequestOptions } from 'ssh2'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { SshEndpoint } from './connection.ts'
-import { firstLine, unreachable, within } from './failures.ts'
+import { firstLine, LockedOut, unreachable, within } from './failures.ts'
 import { HostKeyCheck } from './host-key.ts'
 import { SshLink } from './ssh-channel.ts'
-import { KeyRing } from './ssh-keys.ts'
+import { findUnsupportedKeys, KeyLocked, KeyRing } from './ssh-keys.ts'
 
 export interface DialOptions {
   /** Shared by the hosts of a run. */
@@ -52,43 +52,51 @@ const algorithms = {
 export async function dial(host: string, endpoint: SshEndpoint, options: DialOptions, via?: SshLink): Promise<SshLink> {
   const keys = options.keys ?? new KeyRing()
   const { ready, lockedFiles, notes } = await keys.logins(endpoint)
+  const logInWith = (methods: readonly AnyAuthMethod[]) =>
+    throttleLogin(endpoint, () => logIn(host, endpoint, methods, options, via))
   if (ready.length > 0) {
     try {
-      return await throttleLogin(endpoint, () => logIn(host, endpoint, ready, options, via))
+      return await logInWith(ready)
     } catch (error) {
       if (lockedFiles().length === 0 || !(error instanceof LoginRefused))
-        throw explainError(error, host, endpoint, notes)
+        throw await explainError(error, host, endpoint, notes)
     }
   }
   const locked = lockedFiles()
-  if (ready.length === 0 && locked.length === 0) throw nothingToLogInWith(host, endpoint, notes)
   // A passphrase that was not given is not asked for again.
   const unlocked = await keys.unlock(locked, endpoint.user).catch(error => {
     throw new AbortError(error)
   })
-  if (unlocked.length === 0) throw loginRefused(host, endpoint, { notes, locked: locked[0] })
-  try {
-    return await throttleLogin(endpoint, () => logIn(host, endpoint, unlocked, options, via))
-  } catch (error) {
-    throw explainError(error, host, endpoint, notes)
-  }
+  if (unlocked.length > 0)
+    return logInWith(unlocked).catch(async error => Promise.reject(await explainError(error, host, endpoint, notes)))
+  // The host may need no key. Any failure of this attempt is less useful to the user than the missing key.
+  const isWorthTrying =
+    ready.length === 0 && (await HostKeyCheck.read(host, endpoint, options.acceptNewHostKeys)).canSucceed
+  const link = isWorthTrying && (await logInWith([]).catch(() => undefined))
+  if (link) return link
+  throw await loginRefused(host, endpoint, { notes, locked: locked[0], hadNoKey: locked.length === 0 })
 }
 
 /** The host accepted none of the keys. */
 class LoginRefused extends Error {
   /** Number of keys that it allowed, if it closed the connection before it had seen all of them. */
   readonly shown: number | undefined
+  /** The host accepted a key of the agent, which then did not sign. */
+  readonly unsigned: string | undefined
 
-  constructor(shown?: number) {
+  constructor(shown: number | undefined, unsigned: string | undefined) {
     super('login refused')
     this.shown = shown
+    this.unsigned = unsigned
   }
 }
 
 const hungUp = 'it closed the connection during the handshake'
 
 const explainError = (error: unknown, host: string, endpoint: SshEndpoint, notes: readonly string[]): unknown =>
-  error instanceof LoginRefused ? loginRefused(host, endpoint, { notes, shown: error.shown }) : error
+  error instanceof LoginRefused
+    ? loginRefused(host, endpoint, { notes, shown: error.shown, unsigned: error.unsigned })
+    : error
 
 async function logIn(
   host: string,
@@ -101,6 +109,7 @@ async function logIn(
   const check = await HostKeyCheck.read(host, endpoint, options.acceptNewHostKeys)
   const seconds = options.handshakeSeconds ?? 10
   const sock = via ? await forward(via, host, endpoint, seconds) : sshSocket(endpoint.address, endpoint.port)
+  if (sock instanceof Socket) watchForLockout(sock, host, endpoint)
   const client = new Client()
   let greeting = ''
   sock.once('data', (chunk: Buffer) => {
@@ -108,6 +117,9 @@ async function logIn(
   })
   let refusal: unknown
   let shown = 0
+  const limit = new HandshakeLimit(seconds, error => client.emit('error', error))
+  // ssh tries `none` first, which costs every ordinary host a round trip.
+  const all = [...methods.map(method => limit.watchAgent(method)), { type: 'none', username: endpoint.user } as const]
   try {
     await new Promise<void>((resolve, reject) => {
       client.on('ready', resolve)
@@ -117,7 +129,7 @@ async function logIn(
       client.connect({
         username: endpoint.user,
         // The types of ssh2 lack `false`, which ends the login.
-        authHandler: (_left, _partial, next) => next(methods[shown++] ?? (false as never)),
+        authHandler: (_left, _partial, next) => next(all[shown++] ?? (false as never)),
         algorithms: { ...algorithms, serverHostKey: [...check.algorithms] } as NonNullable<ConnectConfig['algorithms']>,
         hostVerifier: (key: Buffer, verdict: (trusted: boolean) => void) => {
           check.verify(key).then(
@@ -128,7 +140,7 @@ async function logIn(
             },
           )
         },
-        readyTimeout: seconds * 1000,
+        readyTimeout: 0,
         keepaliveInterval: (options.keepaliveSeconds ?? 10) * 1000,
         keepaliveCountMax: 2,
         sock,
@@ -139,15 +151,78 @@ async function logIn(
     client.destroy()
     sock.destroy()
     const { level, message } = error as { level?: string; message: string }
-    if (level === 'client-authentication') throw new LoginRefused()
+    const { unsigned } = limit
+    // Trying again would ask the person again.
+    if (level === 'client-authentication' || unsigned) throw new LoginRefused(undefined, unsigned)
     // A host that allows no more keys (MaxAuthTries) ends like this: sshd says so, others just close the connection.
     // Trying again would not help.
     if (/too many authentication failures/i.test(message) || (shown > 1 && message === hungUp))
-      throw new LoginRefused(shown)
+      throw new LoginRefused(shown > methods.length ? undefined : shown, undefined)
     throw dialFailure(error, host, endpoint, { check, greeting })
+  } finally {
+    limit.stop()
   }
   client.removeAllListeners()
   return new SshLink(host, client, sock)
+}
+
+/** sshd's own default limit for a login (LoginGraceTime). */
+const approvalSeconds = 120
+
+/** The time limit of a login. An agent gets longer to sign, because it may wait for a person's approval. */
+class HandshakeLimit {
+  /** Why the agent has not signed, if it was asked to. */
+  unsigned: string | undefined
+  readonly #seconds: number
+  readonly #fail: (error: Error) => void
+  #timer: NodeJS.Timeout | undefined
+  #isStopped = false
+
+  constructor(seconds: number, fail: (error: Error) => void) {
+    this.#seconds = seconds
+    this.#fail = fail
+    this.#restart(seconds)
+  }
+
+  watchAgent(method: AnyAuthMethod): AnyAuthMethod {
+    if (method.type !== 'agent' || typeof method.agent === 'string') return method
+    const { agent } = method
+    const sign = (key: ParsedKey, data: Buffer, options: SigningRequestOptions, answer: SignCallback): void => {
+      this.unsigned = 'the agent did not sign in time; it may be waiting for your approval'
+      this.#restart(approvalSeconds)
+      agent.sign(key, data, options, (error, signature) => {
+        if (this.#isStopped) return
+        this.unsigned = error && !(error instanceof KeyLocked) ? 'the agent refused to sign' : undefined
+        this.#restart(this.#seconds)
+        answer(error, signature)
+      })
+    }
+    return { ...method, agent: Object.assign(Object.create(agent), { sign }) }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearTimeout(this.#timer)
+  }
+
+  #restart(seconds: number): void {
+    clearTimeout(this.#timer)
+    const timeout = Object.assign(new Error('timeout'), { level: 'client-timeout' })
+    this.#timer = setTimeout(() => this.#fail(timeout), seconds * 1000)
+  }
+}
+
+/** A connection is open sooner than this, unless packets are dropped. */
+const lockoutSeconds = 2
+
+/** Destroys a socket that still connects when the host's provider knows why. */
+function watchForLockout(socket: Socket, host: string, endpoint: SshEndpoint): void {
+  if (!endpoint.findLockout) return
+  const check = async (): Promise<void> => {
+    const lockout = socket.connecting && (await endpoint.findLockout?.())
+    if (lockout && socket.connecting) socket.destroy(new LockedOut(host, placeOf(host, endpoint), lockout))
+  }
+  setTimeout(check, lockoutSeconds * 1000).unref()
 }
 
 /** For an address that drops all packets, the jump host would wait as long as its kernel does, which is minutes. */
@@ -234,8 +309,21 @@ export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint,
   if (level === 'handshake' && check && /host key (format|algorithm)/i.test(message))
     return new AbortError(check.noneOffered())
   if (code === 'ENOTFOUND') return new AbortError(unreachable(host, unknownName(endpoint), { place, next: nameIt }))
-  if (level === 'handshake') return new AbortError(unreachable(host, message, { place }))
+  if (level === 'handshake') return new AbortError(unreachable(host, message, { place, ...adviseOnAlgorithm(message) }))
   return unreachable(host, message, { place })
+}
+
+/** For ssh2's `no matching key exchange algorithm`, `no matching C->S cipher` and `no matching C->S MAC`. */
+function adviseOnAlgorithm(message: string): { readonly next?: string } {
+  const [, kind] = /no matching .*(key exchange|cipher|MAC)/.exec(message) ?? []
+  const add = (name: string | undefined, setting: string) =>
+    `Add ${name} to ${setting} in the host's sshd_config, and reload sshd.`
+  if (kind === undefined) return {}
+  if (kind === 'cipher') return { next: add(algorithms.cipher[0], 'Ciphers') }
+  if (kind === 'MAC') return { next: add(algorithms.hmac[0], 'MACs') }
+  return {
+    next: `andamio has no post-quantum key exchange, and none with SHA-1. ${add(algorithms.kex[0], 'KexAlgorithms')}`,
+  }
 }
 
 const privateAddress = /^(10|192\.168|172\.(1[6-9]|2\d|3[01]))\./
@@ -260,20 +348,45 @@ interface Refused {
   readonly shown?: number | undefined
   /** An encrypted key file without a passphrase. */
   readonly locked?: string | undefined
+  readonly unsigned?: string | undefined
+  readonly hadNoKey?: boolean
 }
 
-function loginRefused(host: string, endpoint: SshEndpoint, { notes, shown, locked }: Refused): Error {
-  const { user } = endpoint
-  const cause = `tried: ${notes.join(', ')}`
-  const failure = {
-    code: 'login-refused',
-    message: `${host} accepts none of the keys for ${user}`,
-    place: placeOf(host, endpoint),
-    cause:
-      shown === undefined ? cause : `it allows ${shown} keys a login (MaxAuthTries), which were not enough; ${cause}`,
-    next: nextAfter(host, user, shown, locked),
+async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refused): Promise<Error> {
+  const failure = { code: 'login-refused', place: placeOf(host, endpoint), ...describeRefusal(host, endpoint, refused) }
+  const isExplained = refused.unsigned ?? refused.shown
+  const unsupported = isExplained ? [] : await findUnsupportedKeys(endpoint)
+  if (unsupported.length > 0) {
+    const { user, address, port } = endpoint
+    const file = '~/.ssh/id_andamio'
+    const ordinary = `ssh-keygen -t ed25519 -f ${file} && ssh-copy-id -f -i ${file} -p ${port} ${user}@${address}`
+    failure.cause = `andamio cannot use ${unsupported.join(', or ')}; ${failure.cause}`
+    if (!refused.locked)
+      failure.next = `If ssh logs in with that, let it add an ordinary key, and set it as \`key\` in the inventory:\n${ordinary}`
   }
   return new AbortError(new AndamioError(failure, exitCode.unreachable))
+}
+
+function describeRefusal(host: string, { user }: SshEndpoint, { notes, shown, locked, unsigned, hadNoKey }: Refused) {
+  if (unsigned && !locked)
+    return {
+      message: `The SSH agent did not sign the login to ${host}`,
+      cause: unsigned,
+      next: 'Run the same command again, and approve the request of the agent. It asks once for each host.',
+    }
+  if (hadNoKey)
+    return {
+      message: `There is no key to log in to ${host} with`,
+      cause: notes.join(', ') || 'no agent and no key file is set',
+      next: 'Set a key in the inventory, or add one to an agent with ssh-add.',
+    }
+  const tried = `tried: ${notes.join(', ')}`
+  return {
+    message: `${host} accepts none of the keys for ${user}`,
+    cause:
+      shown === undefined ? tried : `it allows ${shown} keys a login (MaxAuthTries), which were not enough; ${tried}`,
+    next: nextAfter(host, user, shown, locked),
+  }
 }
 
 /** Name of a jump host in messages. */
@@ -289,16 +402,4 @@ function nextAfter(host: string, user: string, shown: number | undefined, locked
     ? `name its user as \`jump: [USER@HOST]\` in the inventory, and its key as ${file}`
     : 'name the right key in the inventory'
   return `Add the public key to ~${user}/.ssh/authorized_keys on ${host}, or ${name}.`
-}
-
-/** There was no key to try, so the host was not contacted. */
-function nothingToLogInWith(host: string, endpoint: SshEndpoint, notes: readonly string[]): Error {
-  const failure = {
-    code: 'login-refused',
-    message: `There is no key to log in to ${host} with`,
-    place: placeOf(host, endpoint),
-    cause: notes.join(', ') || 'no agent and no key file is set',
-    next: 'Set a key in the inventory, or add one to an agent with ssh-add.',
-  }
-  return new AbortError(new AndamioError(failure, exitCode.unreachable))
 }

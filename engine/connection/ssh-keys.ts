@@ -1,6 +1,9 @@
+import { createPrivateKey } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { AgentAuthMethod, AnyAuthMethod, BaseAgent, ParsedKey } from 'ssh2'
 import ssh2 from 'ssh2'
+import { runProgram } from '../process/run.ts'
 import type { Secret } from '../shell/secret.ts'
 import type { SshEndpoint } from './connection.ts'
 
@@ -36,6 +39,7 @@ export class KeyRing {
   readonly #ask: AskPassphrase | undefined
   readonly #unlocked = new Map<string, Promise<ParsedKey | undefined>>()
   readonly #files = new Map<string, KeyFile>()
+  readonly #agents = new Map<string | undefined, Agent>()
 
   constructor(ask?: AskPassphrase) {
     this.#ask = ask
@@ -50,7 +54,7 @@ export class KeyRing {
   async logins(endpoint: SshEndpoint): Promise<Logins> {
     const { user: username, identityFiles, identitiesOnly, identityFilesFirst, borrowedFiles = [] } = endpoint
     const files = await Promise.all(identityFiles.map(path => this.#read(path)))
-    const agent = await agentOf(endpoint)
+    const agent = await this.#agent(endpoint)
     const isIn = (some: readonly KeyFile[]) => (key: ParsedKey) => some.some(({ shown }) => isSame(shown, key))
     const isNamed = isIn(files.filter(({ path }) => !borrowedFiles.includes(path)))
     const ofAgent = (key: ParsedKey): AgentAuthMethod => ({ type: 'agent', username, agent: agent.showing(key) })
@@ -95,6 +99,14 @@ export class KeyRing {
     return methods
   }
 
+  /** An agent that waits for a person's approval answers nothing else meanwhile, so its keys are listed once. */
+  async #agent(endpoint: SshEndpoint): Promise<Agent> {
+    const socket = agentSocketOf(endpoint)
+    const agent = this.#agents.get(socket) ?? (await agentOf(endpoint))
+    if (agent.keys.length > 0) this.#agents.set(socket, agent)
+    return agent
+  }
+
   async #read(path: string): Promise<KeyFile> {
     const found = this.#files.get(path) ?? (await readKey(path))
     if (found.private) this.#files.set(path, found)
@@ -134,11 +146,58 @@ async function readKey(path: string, passphrase?: Secret): Promise<KeyFile> {
     const why = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'no such file' : String(error)
     return withShown({ path, why }, await beside())
   }
-  const key = utils.parseKey(content, passphrase?.reveal())
+  if (content.includes('BEGIN ENCRYPTED PRIVATE KEY') && !passphrase)
+    return withShown({ path, isLocked: true }, await beside())
+  if (isSecurityKey(publicHalf(content))) return { path, why: 'a security key (FIDO), which is not supported' }
+  const key = utils.parseKey(fromPkcs8(content, passphrase) ?? content, passphrase?.reveal())
   if (!(key instanceof Error))
     return key.isPrivateKey() ? { path, private: key, shown: key } : { path, shown: key, why: 'not a private key' }
   if (!/no passphrase given/i.test(key.message)) return { path, why: key.message }
   return withShown({ path, isLocked: true }, (await beside()) ?? parse(publicHalf(content)))
+}
+
+const isSecurityKey = (publicKey: Buffer | undefined): boolean => publicKey?.toString('latin1', 4, 7) === 'sk-'
+
+/** Converts a PKCS8 key, which ssh2 cannot read. Undefined for another format, or a wrong passphrase. */
+function fromPkcs8(key: Buffer, passphrase: Secret | undefined): string | Buffer | undefined {
+  if (!/BEGIN (ENCRYPTED )?PRIVATE KEY/.test(key.toString('latin1'))) return undefined
+  try {
+    const parsed = createPrivateKey({ key, passphrase: passphrase?.reveal() })
+    const type = parsed.asymmetricKeyType
+    if (type !== 'ed25519') return parsed.export({ format: 'pem', type: type === 'rsa' ? 'pkcs1' : 'sec1' })
+    const { d = '', x = '' } = parsed.export({ format: 'jwk' })
+    return formatEd25519(Buffer.from(d, 'base64url'), Buffer.from(x, 'base64url'))
+  } catch {
+    return undefined
+  }
+}
+
+/** An unencrypted key file, as in OpenSSH's PROTOCOL.key. */
+function formatEd25519(seed: Buffer, point: Buffer): string {
+  const strings = (...all: (string | Buffer)[]) =>
+    Buffer.concat(all.flatMap(one => [Buffer.of(0, 0, 0, one.length), Buffer.from(one)]))
+  const pair = strings('ssh-ed25519', point, Buffer.concat([seed, point]), '')
+  const secret = Buffer.concat([Buffer.alloc(8), pair, Buffer.of(1, 2, 3, 4, 5)])
+  const head = [Buffer.from('openssh-key-v1\0'), strings('none', 'none', ''), Buffer.of(0, 0, 0, 1)]
+  const body = Buffer.concat([...head, strings(strings('ssh-ed25519', point), secret)]).toString('base64')
+  return `-----BEGIN OPENSSH PRIVATE KEY-----\n${body}\n-----END OPENSSH PRIVATE KEY-----\n`
+}
+
+/** Security keys and certificates that `ssh` would offer. ssh2 cannot use them, and leaves them out of an agent's list. */
+export async function findUnsupportedKeys(endpoint: SshEndpoint): Promise<readonly string[]> {
+  const socket = agentSocketOf(endpoint)
+  const env = { ...process.env, SSH_AUTH_SOCK: socket }
+  const list = () => runProgram('ssh-add', ['-L'], { env, timeoutSeconds: agentSeconds }).catch(() => undefined)
+  const inAgent = (socket && (await list())?.stdout.toString()) ?? ''
+  const inFiles = endpoint.identityFiles.map(async path => [
+    isSecurityKey(await readFile(path).then(publicHalf, () => undefined)) && `the security key ${path}`,
+    existsSync(`${path}-cert.pub`) && `the certificate ${path}-cert.pub`,
+  ])
+  return [
+    /^sk-/m.test(inAgent) && 'a security key in the agent',
+    /^\S+-cert-v01@/m.test(inAgent) && 'a certificate in the agent',
+    ...(await Promise.all(inFiles)).flat(),
+  ].filter(found => found !== false)
 }
 
 const withShown = (file: KeyFile, shown: ParsedKey | undefined): KeyFile => (shown ? { ...file, shown } : file)
@@ -156,6 +215,9 @@ function publicHalf(content: Buffer): Buffer | undefined {
   return at + 4 <= bytes.length ? bytes.subarray(at + 4, at + 4 + bytes.readUInt32BE(at)) : undefined
 }
 
+/** A host has accepted a key whose file is still encrypted. */
+export class KeyLocked extends Error {}
+
 type OneKeyAgent = BaseAgent<ParsedKey>
 
 interface Agent {
@@ -167,9 +229,12 @@ interface Agent {
   locked(key: ParsedKey, onAccepted: () => void): OneKeyAgent
 }
 
-async function agentOf({ agent, agentSocket }: SshEndpoint): Promise<Agent> {
+const agentSocketOf = ({ agent, agentSocket }: SshEndpoint): string | undefined =>
+  agent ? (agentSocket ?? process.env.SSH_AUTH_SOCK) : undefined
+
+async function agentOf(endpoint: SshEndpoint): Promise<Agent> {
   const { OpenSSHAgent } = (await import('ssh2')).default
-  const socket = agent ? (agentSocket ?? process.env.SSH_AUTH_SOCK) : undefined
+  const socket = agentSocketOf(endpoint)
   const showing = (key: ParsedKey): OneKeyAgent =>
     Object.assign(new OpenSSHAgent(socket ?? ''), {
       getIdentities: (answer: (error: undefined, keys: ParsedKey[]) => void) => answer(undefined, [key]),
@@ -178,14 +243,15 @@ async function agentOf({ agent, agentSocket }: SshEndpoint): Promise<Agent> {
     Object.assign(showing(key), {
       sign: (_key: ParsedKey, _data: Buffer, _options: unknown, answer: (error: Error) => void) => {
         onAccepted()
-        answer(new Error('its passphrase is asked for later'))
+        answer(new KeyLocked('its passphrase is asked for later'))
       },
     })
   const none = { keys: [], showing, locked }
-  if (!agent) return { ...none, notes: [] }
+  if (!endpoint.agent) return { ...none, notes: [] }
   if (!socket) return { ...none, notes: ['no agent: SSH_AUTH_SOCK is not set'] }
   try {
-    return { ...none, keys: await identitiesOf(new OpenSSHAgent(socket)), notes: [] }
+    const keys = await identitiesOf(new OpenSSHAgent(socket))
+    return { ...none, keys, notes: keys.length > 0 ? [] : ['the agent has no usable key'] }
   } catch {
     return { ...none, notes: [`no agent answers at ${socket}`] }
   }
