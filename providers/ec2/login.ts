@@ -53,9 +53,14 @@ export function findHosts(
   lab: Ec2Lab,
   hosts: readonly string[],
   seen: readonly SeenInstance[],
+  findLockout: NonNullable<SshEndpoint['findLockout']>,
 ): ReadonlyMap<string, Found> {
   const alive = seen.filter(isAlive)
-  return new Map(hosts.map(host => [host, findHost(lab, host, ownInstancesOf(lab, alive, host))]))
+  const find = (host: string): Found => {
+    const found = findHost(lab, host, ownInstancesOf(lab, alive, host))
+    return found.is === 'running' ? { ...found, endpoint: { ...found.endpoint, findLockout } } : found
+  }
+  return new Map(hosts.map(host => [host, find(host)]))
 }
 
 function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {

@@ -23,12 +23,13 @@ const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.6
  * Whether a network is private, so that no traffic from the internet has such a source. `network` is IPv4 in the form
  * 10.20.0.0/24.
  */
-export const isPrivate = (network: string): boolean => {
-  const [address = '', prefix = ''] = network.split('/')
-  return privateNetworks.some(one => {
-    const [, length = ''] = one.split('/')
-    return Number(prefix) >= Number(length) && networkOf(`${address}/${length}`) === one
-  })
+export const isPrivate = (network: string): boolean => privateNetworks.some(one => isSubnetOf(network, one))
+
+/** Also true for equal networks. */
+export function isSubnetOf(inner: string, outer: string): boolean {
+  const [address = '', prefix = ''] = inner.split('/')
+  const [, length = ''] = outer.split('/')
+  return Number(prefix) >= Number(length) && networkOf(`${address}/${length}`) === networkOf(outer)
 }
 
 /** Explains why a network may not be allowed in; undefined if it may. `network` is IPv4 in the form 10.20.0.0/24. */

@@ -30,6 +30,7 @@ import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
 import { type Ec2Lab, findNameConflict, groupsOf, labId, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
 import { gibibytes, type HostSpec } from './launch.ts'
+import { findLockout } from './lockout.ts'
 import { findHosts, loginOf, answers as realAnswers } from './login.ts'
 import { isPrivate } from './needs.ts'
 import { noOwnNetwork, ownNetwork } from './network.ts'
@@ -199,7 +200,8 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     },
     async find(also = []) {
       const [seen] = await Promise.all([account.instances.now(), account.groups.now()])
-      return findHosts(lab, [...names, ...also], seen)
+      const up = commandFor(context.lab, 'up')
+      return findHosts(lab, [...names, ...also], seen, () => findLockout(lab, settings.operators !== undefined, up))
     },
     refresh: () => account.instances.outdated(),
     expiryWarning: () =>

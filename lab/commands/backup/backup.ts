@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { LockedOut } from '../../../engine/connection/failures.ts'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
@@ -150,7 +151,10 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
   const reasons: string[] = []
   for (const host of hosts) {
     const reading = run.reach().readOn(host, script, 60)
-    const answer = await reading.catch((error: Error) => unknown(error.message))
+    const answer = await reading.catch((error: Error) => {
+      if (error instanceof LockedOut) throw error
+      return unknown(error.message)
+    })
     if (answer.is === 'present') return { host, output: answer.state }
     reasons.push(answer.is === 'unknown' ? answer.why : `${host} does not exist`)
   }

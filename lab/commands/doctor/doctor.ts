@@ -1,8 +1,10 @@
+import { LockedOut } from '../../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import { askHosts, type Check, lookAt } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { isUnreachable, RunStopped } from '../../../engine/play/stop.ts'
+import type { Failure } from '../../../engine/report/events.ts'
 import { proxyChecks } from '../../steps/host-proxy.ts'
 import { hostChecks, notAsked } from './hosts.ts'
 import { answering, machineChecks } from './machine.ts'
@@ -19,6 +21,13 @@ export function doctor(plays: readonly Step[]): Step {
     groups: plays.flatMap(({ groups }) => groups),
     async perform(run: Run): Promise<void> {
       let failed = await lookAt(run, machineChecks)
+      const lockout = await findLockout(run)
+      if (lockout) {
+        const text = `The hosts were not checked: ${lockout.cause}.\n${lockout.next}`
+        run.emit({ type: 'notice', level: 'warning', text, data: { notAsked: run.lab.hosts.map(({ name }) => name) } })
+        if (failed > 0) throw new RunStopped(exitCode.failed)
+        return
+      }
       for (const step of plays)
         failed += await lookAt(
           run,
@@ -34,6 +43,13 @@ export function doctor(plays: readonly Step[]): Step {
       if (failed > 0 || hasFailed(run)) throw new RunStopped(exitCode.failed)
     },
   }
+}
+
+/** A firewall that keeps this machine out does not stop `up`, which changes its rules before it connects. */
+async function findLockout(run: Run): Promise<Failure | undefined> {
+  const [host] = [...run.found].find(([, found]) => found.is === 'running' && found.endpoint.findLockout) ?? []
+  const error = host && (await run.session(host).catch((error: unknown) => error))
+  return error instanceof LockedOut ? error.failure : undefined
 }
 
 const hasFailed = ({ failures, counts }: Run): boolean =>
