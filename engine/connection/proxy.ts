@@ -22,11 +22,13 @@ const proxies = new Map<string, Promise<URL | undefined>>()
 export function reportProxiesTo(receiver: (text: string) => void): void {
   warn = receiver
   proxies.clear()
-  // A revealed secret is masked in all output. Other programs quote these URLs, also one that we cannot parse.
-  for (const text of configured()) {
-    const [, password] = /:(.+)@/.exec(text.replace(/^\w+:\/\//, '')) ?? []
-    if (password) for (const form of [password, decode(password)]) new Secret(form).reveal()
-  }
+  for (const text of configured()) maskPassword(text)
+}
+
+/** A revealed secret is masked in all output. Other programs quote a proxy's URL, also one that we cannot parse. */
+export function maskPassword(url: string): void {
+  const [, password] = /:(.+)@/.exec(url.replace(/^\w+:\/\//, '')) ?? []
+  if (password) for (const form of [password, decode(password)]) new Secret(form).reveal()
 }
 
 const configured = (): readonly string[] =>

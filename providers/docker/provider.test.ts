@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
@@ -19,6 +19,7 @@ const state = join(useEmptyFolder(), 'test')
 let standIn: DockerStandIn
 beforeEach(async () => {
   mkdirSync(state)
+  vi.stubEnv('DOCKER_CONFIG', state)
   standIn = new DockerStandIn()
   // Answers as a host's sshd until the provider has seen it.
   standIn.sshPort = await listen(createServer(socket => socket.end('SSH-2.0-test\r\n')))
@@ -135,6 +136,28 @@ describe('a lab', () => {
     expect(calls).not.toContain('hunter2')
     expect(seed).toContain('HTTPS_PROXY=http://ada:hunter2@proxy.example:3128')
     expect(seed).not.toContain(':8118')
+  })
+
+  // The format is that of docs.docker.com/engine/cli/proxy.
+  const campus = { httpsProxy: 'http://ada:sesame77@campus.example:3128', noProxy: '.example.edu' }
+  const other = { httpsProxy: 'http://other.example:3128' }
+  it.each([
+    ['its default', async () => ({ default: campus, 'tcp://elsewhere:2376': other })],
+    ['that of the daemon', async () => ({ default: other, [await client().place()]: campus })],
+  ])("gets a proxy that only Docker's config.json has: %s", async (_, proxies) => {
+    for (const name of ['http_proxy', 'HTTP_PROXY', 'HTTPS_PROXY']) vi.stubEnv(name, undefined)
+    vi.stubEnv('https_proxy', 'http://127.0.0.1:8118')
+    writeFileSync(join(state, 'config.json'), JSON.stringify({ auths: {}, proxies: await proxies() }))
+    await convergeHere((await provider()).create())
+    const seed = standIn.containers.get('andamio-test-cp')?.seed
+    expect(seed).toContain(`HTTPS_PROXY=${campus.httpsProxy}\n`)
+    expect(seed).toMatch(/NO_PROXY=localhost,.*\.cluster\.local,.*,\.example\.edu\n/)
+    expect(standIn.calls.join()).not.toContain('sesame77')
+  })
+
+  it('ignores a config.json that Docker cannot read', async () => {
+    writeFileSync(join(state, 'config.json'), '{ "proxies":')
+    expect(await convergeHere((await provider()).create())).toContain('docker-host cp')
   })
 
   it('shows how limits differ, and the command that changes them', async () => {

@@ -19,7 +19,7 @@ import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman }
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
 import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
-import { proxyFiles } from './proxy.ts'
+import { findProxyVariables, proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
 export interface Needs {
@@ -55,8 +55,9 @@ export async function dockerProvider(
     resolvedWay = await wayTo(client)
     return resolvedWay
   })
+  const proxyVariables = () => (client.tool.name === 'docker' ? findProxyVariables(() => client.place()) : process.env)
   const files = once(async () => [
-    ...(lab.source === 'upstream' ? proxyFiles(process.env, needs.proxied ?? []) : []),
+    ...(lab.source === 'upstream' ? proxyFiles(await proxyVariables(), needs.proxied ?? []) : []),
     ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
   ])
   const needsImage = async () => {

@@ -1,4 +1,9 @@
+import { readFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import * as z from 'zod'
 import type { TarEntry } from '../../engine/archive/tar.ts'
+import { maskPassword } from '../../engine/connection/proxy.ts'
 
 /** The lab's own traffic: hosts, pods, Services and the registry. */
 const unproxied = 'localhost,127.0.0.1,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,.svc,.cluster.local,.internal'
@@ -10,6 +15,30 @@ export function usableProxies(env: NodeJS.ProcessEnv): Readonly<Record<string, s
     return url && !/(^|\/\/|@)(localhost\b|127\.|\[::1\])/.test(url) ? [[name, url]] : []
   })
   return Object.fromEntries(usable)
+}
+
+const configShape = z.object({
+  proxies: z.record(
+    z.string(),
+    z.object({ httpProxy: z.string(), httpsProxy: z.string(), noProxy: z.string() }).partial(),
+  ),
+})
+
+/**
+ * The proxy variables for hosts: this machine's if containers can use them, otherwise those of Docker's config.json.
+ * Docker passes those only to a container's first process, and systemd does not pass them on.
+ */
+export async function findProxyVariables(daemonHost: () => Promise<string>): Promise<NodeJS.ProcessEnv> {
+  if (Object.keys(usableProxies(process.env)).length > 0) return process.env
+  const file = join(process.env.DOCKER_CONFIG || join(homedir(), '.docker'), 'config.json')
+  // Docker warns of a file that it cannot read, and goes on without it.
+  const config = await readFile(file, 'utf8')
+    .then(text => configShape.parse(JSON.parse(text)))
+    .catch(() => undefined)
+  if (!config) return {}
+  const { httpProxy, httpsProxy, noProxy } = config.proxies[await daemonHost()] ?? config.proxies.default ?? {}
+  for (const url of [httpProxy, httpsProxy]) maskPassword(url ?? '')
+  return { http_proxy: httpProxy, https_proxy: httpsProxy, no_proxy: noProxy }
 }
 
 /** Files that set the proxy for these services and all root commands. A proxy URL may contain a password. */
