@@ -43,6 +43,20 @@ test('an expired key is extended from a later folder, in spite of server errors 
   expect(expiresWithin(key, 30)).toBe(false)
 })
 
+const expiredUpTo = (last: number) =>
+  Object.fromEntries(Array.from({ length: last - 36 }, (_, later) => [37 + later, [keys.expired]]))
+
+test('the search goes on as long as there are later minors', async () => {
+  expect(expiresWithin(await readWith({ ...expiredUpTo(45), 46: [keys.extended] }), 30)).toBe(false)
+})
+
+test.each([
+  ['at a minor that is missing', 41, 46],
+  ['on a server that has every folder', 199, 200],
+])('the search ends %s', async (_, last, beyond) => {
+  expect(await readWith({ ...expiredUpTo(last), [beyond]: [keys.extended] })).toBe(keys.expired)
+})
+
 test('the extended key keeps the self-signature with which sqv accepts older lists', async () => {
   const signatures = (key: string) => gpg('--list-packets', key).match(/created \d+, md5len/g) ?? []
   const merged = await readWith({ 38: [keys.extended] })

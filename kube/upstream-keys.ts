@@ -59,7 +59,7 @@ export function isPinned(key: string, pinned: string): boolean {
 }
 
 /**
- * The key's URLs in the folders of the next minors. One key signs all minors of Kubernetes, but a folder gets its
+ * The key's URLs in the folders of the next three minors. One key signs all minors of Kubernetes, but a folder gets its
  * extension only with its next packages (kubernetes/release#3818).
  */
 export function laterKeyUrls(url: string): readonly string[] {
@@ -67,10 +67,13 @@ export function laterKeyUrls(url: string): readonly string[] {
   return minor === undefined ? [] : [1, 2, 3].map(later => `${before}${Number(minor) + later}${after}`)
 }
 
-/** Returns the expired key itself only if every later folder has answered. */
+/** Twenty years of releases. It ends the search on a server that answers for every folder. */
+const mostMinors = 60
+
+/** Searches until a minor is missing. Returns the expired key itself only if every later folder has answered. */
 async function extend(expired: string, url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
   const found = new AbortController()
-  const lookIn = async (later: string): Promise<string | KeyUnreadable | undefined> => {
+  const lookIn = async (later: string): Promise<string | KeyUnreadable | Missing | undefined> => {
     try {
       const key = await download(later, AbortSignal.any([signal, found.signal]))
       if (expiresWithin(key, 0) || !isPinned(key, fingerprint)) return undefined
@@ -78,13 +81,18 @@ async function extend(expired: string, url: string, fingerprint: string, signal:
       return key
     } catch (error) {
       const context = `the key has expired, and its extension may be at ${later}: `
-      return error instanceof Missing ? undefined : new KeyUnreadable(later, error, context)
+      return error instanceof Missing ? error : new KeyUnreadable(later, error, context)
     }
   }
-  const answers = await Promise.all(laterKeyUrls(url).map(lookIn))
-  const extended = answers.find(answer => typeof answer === 'string')
-  if (extended) return mergeKeys(expired, extended)
-  const unread = answers.find(answer => answer instanceof KeyUnreadable)
+  let unread: KeyUnreadable | undefined
+  for (let urls = laterKeyUrls(url), searched = 0; urls.length > 0 && searched < mostMinors; searched += urls.length) {
+    const answers = await Promise.all(urls.map(lookIn))
+    const extended = answers.find(answer => typeof answer === 'string')
+    if (extended) return mergeKeys(expired, extended)
+    unread ??= answers.find(answer => answer instanceof KeyUnreadable)
+    if (answers.at(-1) instanceof Error) break
+    urls = laterKeyUrls(urls.at(-1) ?? '')
+  }
   if (unread) throw unread
   return expired
 }
