@@ -75,6 +75,15 @@ test.each([
   expect([await readSecret('db'), await readSecret('api'), drafts()]).toEqual(['one', 'hunter2', []])
 })
 
+test('names the values that YAML does not keep as they were typed, without showing them', async () => {
+  expect(await edit(['cut: abc #def', 'amp: &Xy9 z', 'hash: #Zq81', 'fine: "a #b" # why'].map(add).join('\n'))).toBe(0)
+  expect(output).toMatch(
+    /cut in line 3 ends before the #.*amp in line 4 loses its first word.*hash in line 5 is empty/s,
+  )
+  expect(output).not.toMatch(/abc |Xy9|Zq81|fine in/)
+  await expect(readSecret('hash')).rejects.toMatchObject({ failure: { cause: 'its value for hash is empty' } })
+})
+
 test('a repeated name is refused at its line', async () => {
   await edit(add('db: one'))
   expect([await edit(add('db: two')), await readSecret('db')]).toEqual([70, 'one'])

@@ -81,11 +81,14 @@ async function editSecrets(file: string): Promise<string> {
   }
   if ((await versionOf(file)) !== version)
     throw await refuse('something else has changed it meanwhile', `Copy from it: ${again} ${quote(draft)}`)
-  const values = parseSecrets(text)
+  const slips: string[] = []
+  const values = parseSecrets(text, slip => slips.push(slip))
   if (typeof values === 'string') throw await refuse(values, `${secretsForm} To correct it: ${again} ${quote(file)}`)
   await writeEncrypted(target, text, recipients)
   await listRecipients(file, recipients)
   await rm(draft, { force: true })
+  if (slips.length > 0)
+    process.stderr.write(`warning: ${slips.join('\n')}\nPut such a value in quotes: ${again} ${quote(file)}\n`)
   return `Saved ${file} for ${counted(recipients.length, 'key')}, with ${[...values.keys()].join(', ')}.`
 }
 

@@ -85,6 +85,11 @@ export class InventoryDocument {
     return describeChangedNumbers(this.#document, keys).map(({ offset, message }) => `${this.#at(offset)}: ${message}`)
   }
 
+  /** Whether the text at `path` is written without quotes. */
+  isUnquoted(path: Path): boolean {
+    return isPlain(this.#find(path).node)
+  }
+
   /** Whether there is no problem at the matching paths, whose parts are joined by `.`. */
   soundAt(paths: RegExp): boolean {
     return !this.#problems.some(({ path }) => paths.test(path))
@@ -105,6 +110,10 @@ export class InventoryDocument {
 
   /** Returns `file:line:col` of the value at `path`, or of the nearest one around it. */
   placeOf(path: Path, on: 'key' | 'value' = 'value'): string {
+    return this.#at(this.#find(path, on).offset)
+  }
+
+  #find(path: Path, on: 'key' | 'value' = 'value'): { readonly node: Node | null; readonly offset: number } {
     let node = this.#document.contents as Node | null
     let offset = node?.range?.[0] ?? 0
     for (const [depth, step] of path.entries()) {
@@ -121,7 +130,7 @@ export class InventoryDocument {
         offset = node?.range?.[0] ?? offset
       } else break
     }
-    return this.#at(offset)
+    return { node: isAlias(node) ? (node.resolve(this.#document) ?? null) : node, offset }
   }
 
   /** The entry whose value counts: the last with that name, or else the first that a merge key brings. */
@@ -260,6 +269,8 @@ export function describeChangedNumbers(
   })
   return found
 }
+
+export const isPlain = (node: unknown): boolean => isScalar(node) && node.type === 'PLAIN'
 
 /** The parser turns `<<` into a symbol. */
 const isMergeKey = (key: unknown): boolean => isScalar(key) && typeof key.value === 'symbol'

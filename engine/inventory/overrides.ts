@@ -4,7 +4,7 @@ import { usageError } from '../errors.ts'
 import type { Json } from '../report/events.ts'
 import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
-import { describeChangedNumbers } from './document.ts'
+import { describeChangedNumbers, isPlain } from './document.ts'
 import { allVarsOf, type LabHosts } from './lab.ts'
 import { checkRoleVars, type GivenVars, mergeVars, type RoleVars, secretsIn, type VarsOptions } from './variables.ts'
 
@@ -71,8 +71,12 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
       cause: "a command line shows in the list of processes, in the shell's history and in saved plans",
       next: 'Change it in its file, with andamio secrets edit.',
     })
-  checkRoleVars(role, { [name]: value }, options, (_, message, hint = 'Correct the value.') => {
-    throw usageError({ message: `${place}: ${message}`, place, next: hint })
+  checkRoleVars(role, { [name]: value }, options, {
+    problem(_, message, hint = 'Correct the value.') {
+      throw usageError({ message: `${place}: ${message}`, place, next: hint })
+    },
+    placeOf: () => place,
+    isUnquoted: ([, ...path]) => isPlain(parseDocument(override.text).getIn(path, true)),
   })
   return value
 }

@@ -8,7 +8,7 @@ import type { ProviderName } from './provider-fields.ts'
 import { checkRoleTargets, checkWaits, roleEntries } from './roles.ts'
 import { type Shaped, shaped } from './shape.ts'
 import { findTypoInKey } from './typos.ts'
-import { checkRoleVars, checkVars, mergeVars, type VarsOptions } from './variables.ts'
+import { checkRoleVars, checkVars, mergeVars, sourceAt, type VarsOptions } from './variables.ts'
 
 /** A variable of a role, for a problem with its value. */
 export interface VariableOf {
@@ -75,12 +75,12 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   checkRoleTargets(document, roles ?? [], new Set(targets))
   checkEntries(document, roles ?? [], options)
 
-  checkVars(document, ['vars'], inventory.vars, options)
+  checkVars(document, ['vars'], inventory.vars, options, roles)
   for (const [group, { vars }] of Object.entries(inventory.groups)) {
-    checkVars(document, ['groups', group, 'vars'], vars, options)
+    checkVars(document, ['groups', group, 'vars'], vars, options, roles)
   }
   for (const [host, { vars }] of Object.entries(inventory.hosts)) {
-    checkVars(document, ['hosts', host, 'vars'], vars, options)
+    checkVars(document, ['hosts', host, 'vars'], vars, options, roles)
   }
   const written = (inventory as unknown as Readonly<Record<string, object | undefined>>)[provider] ?? {}
   refuseSharedAddresses(document, entries, written)
@@ -155,9 +155,7 @@ function checkEntries(document: InventoryDocument, entries: readonly RoleEntry[]
   if (entryRoles === undefined) return
   checkWaits(document, entries, entryRoles)
   for (const [index, { vars = {} }] of entries.entries())
-    checkRoleVars(entryRoles[index] ?? '', vars, options, (at, ...problem) =>
-      document.problem(['roles', index, 'vars', ...at], ...problem),
-    )
+    checkRoleVars(entryRoles[index] ?? '', vars, options, sourceAt(document, ['roles', index, 'vars']))
 }
 
 const refusal = (

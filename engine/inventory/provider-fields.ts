@@ -84,6 +84,16 @@ const jump = listOf(
   z.string({ error: jumpWhat }).refine(isJump, { error: jumpWhat }),
 )
 
+const passwordSource = 'ask, or a file such as ~/.sudo-password or secrets.age#sudo'
+/** A secret may also be named as in a variable. */
+const sudoPassword = z.union(
+  [
+    matching(passwordSource, /^ask$|^[~.]*\/.|\.age#./),
+    z.strictObject({ secret: matching(passwordSource, /\.age#./) }).transform(({ secret }) => secret),
+  ],
+  { error: passwordSource },
+)
+
 /** Login settings, for all hosts of a lab or one of them. */
 const login = {
   port: port.optional(),
@@ -92,10 +102,7 @@ const login = {
   /** Use the agent at $SSH_AUTH_SOCK. */
   agent: yesOrNo.optional(),
   /** Never the password itself. */
-  sudoPassword: matching(
-    'ask, or a file such as ~/.sudo-password or secrets.age#sudo',
-    /^ask$|^[~.]*\/.|\.age#./,
-  ).optional(),
+  sudoPassword: sudoPassword.optional(),
   jump: jump.optional(),
 }
 

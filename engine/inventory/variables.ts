@@ -1,8 +1,9 @@
+import { parse } from 'node:path'
 import type { Json } from '../report/events.ts'
 import { Secret } from '../shell/secret.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import type { InventoryDocument, Path } from './document.ts'
-import { AddressesOf } from './lab.ts'
+import { AddressesOf, type RoleEntry } from './lab.ts'
 import { said } from './shape.ts'
 
 /** Defaults by role and variable, which define the variables that an inventory may set, and their types. */
@@ -28,15 +29,22 @@ export type GivenVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
  * Refuses unknown variables, and values of another type than the default. An undeclared role belongs to another
  * playbook, unless its name and variables show which one was meant.
  */
-export function checkVars(document: InventoryDocument, path: Path, given: GivenVars, options: VarsOptions): void {
+export function checkVars(
+  document: InventoryDocument,
+  path: Path,
+  given: GivenVars,
+  options: VarsOptions,
+  entries: readonly RoleEntry[] = [],
+): void {
   const { roleVars: declared, warn } = options
   for (const [role, vars] of Object.entries(given)) {
     if (Object.hasOwn(declared, role)) {
-      checkRoleVars(role, vars, options, (at, ...problem) => document.problem([...path, role, ...at], ...problem))
+      checkRoleVars(role, vars, options, sourceAt(document, [...path, role]))
       continue
     }
     const meant = roleMeant(role, vars, declared)
-    const near = meant === undefined && nearRole(role, vars, declared)
+    const near =
+      options.entryRoles?.[entries.findIndex(entry => isNamedIn(entry, role))] ?? nearRole(role, vars, declared)
     if (meant) document.problem([...path, role], `unknown role ${role}`, `did you mean ${meant}?`, 'key')
     else if (near)
       warn?.(
@@ -46,12 +54,25 @@ export function checkVars(document: InventoryDocument, path: Path, given: GivenV
   }
 }
 
-/** Checks the variables of a known role. The paths of its problems begin with a variable's name. */
+/** Whether the entry's file or folder has this name, which need not be that of its role. */
+const isNamedIn = ({ role }: RoleEntry, name: string): boolean =>
+  parse(role.replace(/\/role\.m?[jt]s$/, '')).name === name
+
+/** Where the variables of one role are written. Its paths begin with a variable's name. */
+export type VarsSource = Pick<InventoryDocument, 'problem' | 'placeOf' | 'isUnquoted'>
+
+export const sourceAt = (document: InventoryDocument, path: Path): VarsSource => ({
+  problem: (at, ...problem) => document.problem([...path, ...at], ...problem),
+  placeOf: at => document.placeOf([...path, ...at]),
+  isUnquoted: at => document.isUnquoted([...path, ...at]),
+})
+
+/** Checks the variables of a known role. */
 export function checkRoleVars(
   role: string,
   vars: GivenVars[string],
-  { roleVars, setElsewhere = {}, secretRoles = [] }: VarsOptions,
-  problem: InventoryDocument['problem'],
+  { roleVars, setElsewhere = {}, secretRoles = [], warn }: VarsOptions,
+  { problem, placeOf, isUnquoted }: VarsSource,
 ): void {
   const known = roleVars[role] ?? {}
   for (const [name, value] of Object.entries(vars)) {
@@ -65,12 +86,39 @@ export function checkRoleVars(
       problem([name], `${role} takes no secret`, 'only variables of your own roles can name one')
       continue
     }
+    for (const text of secretRoles.includes(role) ? textsIn(value, known[name], [name]) : []) {
+      const slip = describeSlip(text, isUnquoted)
+      if (slip) warn?.(`${placeOf(text.path)}: ${slip}`)
+    }
     const misfit = mismatch(value, known[name] as Sample)
     if (misfit === undefined) continue
     const at = [name, ...misfit.path]
     if ('key' in misfit) problem(at, 'unknown key', `did you mean ${misfit.meant}?`, 'key')
     else problem(at, `expected ${misfit.expected}, got ${misfit.got}`, misfit.hint)
   }
+}
+
+interface Text {
+  readonly path: Path
+  readonly value: string
+  /** Whether a default says what type it must have. */
+  readonly isTyped: boolean
+}
+
+function textsIn(value: Json, sample: unknown, path: Path): readonly Text[] {
+  if (typeof value === 'string') return [{ path, value, isTyped: sample !== undefined && sample !== null }]
+  if (Array.isArray(value)) return value.flatMap((item, i) => textsIn(item, Object(sample)[0], [...path, i]))
+  if (!isMap(value) || secretNamedBy(value)) return []
+  return Object.entries(value).flatMap(([key, item]) => textsIn(item, Object(sample)[key], [...path, key]))
+}
+
+/** Recognises text that was meant as something else: a boolean of YAML 1.1, which Ansible reads, or a secret. */
+function describeSlip({ path, value, isTyped }: Text, isUnquoted: VarsSource['isUnquoted']): string | undefined {
+  if (/^\S+\.age#\S+$/.test(value))
+    return `${value} is taken as plain text. For the secret of that name, write { secret: ${value} }`
+  if (isTyped || !/^(yes|no|on|off)$/i.test(value) || !isUnquoted(path)) return undefined
+  const meant = /^(yes|on)$/i.test(value)
+  return `YAML reads ${value} as text, which a condition takes as true. Write ${meant}, or "${value}" if it is text`
 }
 
 export interface SecretName {

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { isMap, isScalar, LineCounter, type Node, parseDocument } from 'yaml'
+import { isMap, isScalar, LineCounter, type Node, parseDocument, type Scalar } from 'yaml'
 import { AndamioError, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
@@ -22,6 +22,7 @@ export async function ageSecrets(path: URL | string): Promise<(name: string) => 
   return name => {
     const value = values.get(name)
     if (value) return new Secret(value)
+    if (value === '') throw unreadable(file, `its value for ${name} is empty`, secretsForm, calledFrom())
     throw unreadable(file, `it has no value for ${name}`, didYouMean(name, [...values.keys()], 'it has'), calledFrom())
   }
 }
@@ -76,9 +77,9 @@ export async function decrypt(content: Uint8Array, identities: readonly string[]
 
 /**
  * Returns the values, or else what is wrong. Every value stays text, so that 0123 keeps its zero. The parser's messages
- * are dropped: they quote the secrets.
+ * are dropped: they quote the secrets. `warn` gets the values that may not arrive as they were typed.
  */
-export function parseSecrets(text: string): ReadonlyMap<string, string> | string {
+export function parseSecrets(text: string, warn?: (text: string) => void): ReadonlyMap<string, string> | string {
   if (text.length > 16 * 2 ** 20) return 'it has more than 16 MiB'
   const lineCounter = new LineCounter()
   // The parser's own search for repeated keys takes quadratic time.
@@ -93,6 +94,14 @@ export function parseSecrets(text: string): ReadonlyMap<string, string> | string
     if (values.has(String(key))) return `${place} repeats a name`
     if (!isScalar(value)) return `the value in ${place} is not text`
     values.set(String(key), String(value))
+    const slip = describeSlip(value)
+    if (slip) warn?.(`The value of ${key} in ${place} ${slip}.`)
   }
   return values
+}
+
+function describeSlip({ value, type, anchor, comment }: Scalar): string | undefined {
+  if (value === '') return 'is empty'
+  if (anchor) return 'loses its first word, which YAML reads as an anchor because of the &'
+  return type === 'PLAIN' && comment ? 'ends before the #, which begins a comment' : undefined
 }

@@ -4,9 +4,17 @@ import type { Change, Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
 import { convergeList } from '../resource/converge.ts'
 import { NotConverged } from '../resource/converge-errors.ts'
-import { type Answer, type AnyResource, lossesOf, operator, type Ref, unknown } from '../resource/resource.ts'
+import {
+  type Answer,
+  type AnyResource,
+  isCondition,
+  lossesOf,
+  operator,
+  type Ref,
+  unknown,
+} from '../resource/resource.ts'
 import { evaluateRoles, mergeDuplicates, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
-import { declaredAt, PlaybookError, playbookFailure } from './playbook-error.ts'
+import { declaredAt, PlaybookError, playbookFailure, reportSlips } from './playbook-error.ts'
 import type { Reading } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
@@ -61,6 +69,7 @@ export async function playList(
     const early = await run.ahead.take(play, target)
     for (const { resource, role } of early?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
+    reportSlips(run)
     refuseUnseenChanges(list)
     const sources = await sourcesOf(run, target, isHost)
     const consent = (changes: readonly Change[]): Promise<void> =>
@@ -92,6 +101,7 @@ export async function playList(
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: { ...(attempt && { attempt }), ...child } }))
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
+          reportSlips(run)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
           for (const child of admitted) {
             roleOf.set(child, role)
@@ -101,7 +111,7 @@ export async function playList(
         },
         claim: async resource => {
           run.ahead.end()
-          if (!run.gate.isBackingUp) requirePlanned(run, target, resource, parentOf)
+          if (!run.gate.isBackingUp && !isCondition(resource)) requirePlanned(run, target, resource, parentOf)
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()

@@ -24,10 +24,11 @@ export interface PlayOptions {
  */
 export function play(title: string, options: PlayOptions): Step {
   validateOptions(title, options)
-  const { on, roles, serial } = options
+  const { on, roles, serial, ...ignored } = options
+  const place = calledFrom()
   return {
     title,
-    place: calledFrom(),
+    place,
     roles: roles as readonly Role<Readonly<Record<string, Var>>>[],
     groups: typeof on === 'string' ? [on] : [],
     rolesOn: (run, target) => ((typeof on === 'string' ? run.hostsIn(on) : [on.name]).includes(target) ? roles : []),
@@ -39,6 +40,10 @@ export function play(title: string, options: PlayOptions): Step {
       for (const target of targets) run.ahead.start(title, target, () => readRoles(run, target, isHost, roles))
     },
     async perform(run: Run): Promise<void> {
+      for (const option of Object.keys(ignored)) {
+        const text = `the play "${title}" ignores ${option}: its options are on, roles and serial (docs/guides/roles.md#from-ansible)`
+        run.warnOnce(place ? `${place}: ${text}` : text)
+      }
       const { onlyRoles } = run.options
       const played = onlyRoles ? roles.filter(({ name }) => onlyRoles.includes(name)) : roles
       if (played.length < roles.length && played.length === 0) return

@@ -2,6 +2,7 @@ import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
+import { takeSlips } from '../resources/declaring.ts'
 import { cacheFolder } from './folders.ts'
 
 /** A mistake in a playbook or role that the engine detects itself, as opposed to an exception in their code. */
@@ -42,6 +43,14 @@ export const calledFrom = (): string | undefined => placeInPlaybook(new Error().
 
 /** Returns the line that declared a resource, also in a role that is an npm package. */
 export const declaredAt = ({ site }: AnyResource): string | undefined => placeInPlaybook(site?.stack ?? '', () => false)
+
+/** Warns of the slips in the user's roles that were evaluated so far, each with its line. */
+export function reportSlips(run: { warnOnce(text: string): void }): void {
+  for (const { text, stack } of takeSlips()) {
+    const place = placeInPlaybook(stack)
+    if (place !== undefined) run.warnOnce(`${place}: ${text}`)
+  }
+}
 
 /** Folders of the npm packages that the inventory names as roles: their lines count as the user's. */
 export const rolePackages = new Set<string>()

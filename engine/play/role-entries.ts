@@ -30,6 +30,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
   async perform(run: Run): Promise<void> {
     reportVainWaits(run, assignments)
     const selected = assignments.filter(entry => isSelected(run, entry))
+    reportSplitRollouts(run, selected)
     // A check changes nothing, so nothing has to wait. In one list, a resource knows what earlier ones would create.
     const plays = run.options.check ? [{ title, entries: selected }] : splitIntoPlays(title, selected)
     const remaining = [...plays]
@@ -62,6 +63,19 @@ function reportVainWaits(run: Run, assignments: readonly Assignment[]): void {
   for (const { role, after = [] } of assignments.filter(entry => isSelected(run, entry)))
     for (const name of after.filter(name => leftOut.includes(name)))
       run.emit({ type: 'notice', level: 'info', text: `${role.name} does not wait for ${name}, which is left out` })
+}
+
+/** An entry that waits for its own rollout is no health check of it: the release reaches all hosts first. */
+function reportSplitRollouts(run: Run, assignments: readonly Assignment[]): void {
+  const plays = splitIntoPlays('', assignments).map(({ entries }) => entries)
+  for (const [index, [entry]] of plays.entries()) {
+    const before = plays[index - 1]
+    if (!before || entry?.serial === undefined || !canJoin(before, { ...entry, after: [] })) continue
+    run.warnOnce(
+      `${entry.place}: because of after, ${namesOf(before)} reaches all its hosts before ${entry.role.name} starts on the first. ` +
+        'Without after, they go through the batches together.',
+    )
+  }
 }
 
 interface Play {

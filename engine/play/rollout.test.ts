@@ -112,6 +112,21 @@ describe('after', () => {
     expect((await run([onDb, onWeb])).plays).toEqual(['Apply'])
   })
 
+  it.each([true, false])('warns before any change if it splits a rollout (check: %s)', async check => {
+    const rollout = { on: ['pair'], serial: 1, place: 'lab.yaml:7:5' }
+    const { events, notices } = await run(
+      [
+        { ...rollout, role: release },
+        { ...rollout, role: healthy(), after: ['release'] },
+      ],
+      { check },
+    )
+    expect(notices).toEqual([
+      expect.stringContaining('lab.yaml:7:5: because of after, release reaches all its hosts before health'),
+    ])
+    expect(events[1]?.type).toBe('notice')
+  })
+
   it('names what a failure has kept from starting', async () => {
     const { exit, notices } = await run([onDb, waiting], { lost: 'web1' })
     expect([exit, released(), notices]).toEqual([69, [], ['Not started: release on web2']])

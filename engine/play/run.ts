@@ -10,6 +10,7 @@ import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
 import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
+import { noteSlip } from '../resources/declaring.ts'
 import { didYouMean } from '../suggest.ts'
 import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
@@ -69,6 +70,7 @@ export class Run implements RunCore {
   readonly #factNames: readonly string[] | undefined
   readonly #counters: (() => number)[] = []
   readonly #turns = new Map<string, Promise<unknown>>()
+  readonly #warnings = new Set<string>()
   #isClosed = false
 
   constructor(parts: RunParts) {
@@ -240,6 +242,12 @@ export class Run implements RunCore {
     return this.gate.consent(losses, question)
   }
 
+  /** For a warning that every host would repeat. */
+  warnOnce(text: string): void {
+    if (!this.#warnings.has(text)) this.emit({ type: 'notice', level: 'warning', text })
+    this.#warnings.add(text)
+  }
+
   remind(text: string): void {
     this.reminders.push(text)
   }
@@ -290,7 +298,7 @@ export class Run implements RunCore {
         name: this.lab.name,
         key: this.lab.key,
         source: this.lab.source,
-        hostsOf: group => this.lab.groups.get(group) ?? [],
+        hostsOf: group => this.#membersOf(group),
         addressOf: name => {
           if (!this.#hasHost(name)) throw this.#noHost(name)
           return new Late(`address of ${name}`, () => this.#addressAmongHosts(name))
@@ -313,6 +321,15 @@ export class Run implements RunCore {
       varsOf: role => view.lab.varsOf(host, role),
     }
     return view
+  }
+
+  #membersOf(group: string): readonly string[] {
+    const { groups } = this.lab
+    if (!groups.has(group)) {
+      const peopled = [...groups].flatMap(([name, members]) => (members.length > 0 ? name : []))
+      noteSlip(`the inventory has no group ${group}, so it has no hosts; ${didYouMean(group, peopled, 'there are')}`)
+    }
+    return groups.get(group) ?? []
   }
 
   #hasHost = (host: string): boolean => this.found.has(host) || this.lab.hosts.some(({ name }) => name === host)

@@ -6,7 +6,15 @@ import { runBatch } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import { notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
-import type { Absent, Answer, AnyResource, Present, Ref, WillChange } from './resource.ts'
+import {
+  type Absent,
+  type Answer,
+  type AnyResource,
+  isCondition,
+  type Present,
+  type Ref,
+  type WillChange,
+} from './resource.ts'
 import { type Explain, readTexts } from './show-texts.ts'
 import { hasUndetectedChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
 
@@ -92,6 +100,8 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   const left = resource.diff(after, nothing)
   if (left.length > 0) throw notConverged(resource, left, output)
   const warnings = resource.warnings?.(now, pending)
+  // It held at the start and holds again, as the health check of a service that was restarted.
+  if (isCondition(resource) && changes.length === 0) return { outcome: 'ok', changes, warnings }
   return { outcome: 'changed', changes: changes.length > 0 ? changes : pending, warnings, ...(output && { output }) }
 }
 
@@ -158,6 +168,9 @@ const differs = (resource: AnyResource, is: Present<Json> | Absent): boolean => 
 
 /** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
 const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
+
+/** Its state is the result of a script, which may read any file. */
+const isScripted = (resource: AnyResource): boolean => isCondition(resource) || resource.kind === 'command'
 
 /** Only a failure of the resource itself can be rescued: not a lost host or lease, an outdated plan or a bug. */
 const isRescuable = (error: unknown): error is AndamioError =>
@@ -390,7 +403,8 @@ class ListRun {
 
   /**
    * Probes what was applied and what it may have altered, in one round trip. The lab's own roles declare what they
-   * alter; users need not, so all their later resources are probed after anything with side effects.
+   * alter; users need not, so their later resources are probed after anything with side effects, and their scripts
+   * after every change.
    */
   async #probeAfterApply(index: number, applied: readonly [AnyResource, ...AnyResource[]]): Promise<Answer<Json>> {
     const [resource] = applied
@@ -404,7 +418,7 @@ class ListRun {
         distance === 0 ||
         altered.has(keyOf(other)) ||
         other.after?.some(ref => written.has(keyOf(ref))) ||
-        (other.site && hasSideEffects(resource)),
+        (other.site && (hasSideEffects(resource) || isScripted(other))),
     )
     await this.#refresh([resource, ...dependants])
     return this.#answerOf(resource)

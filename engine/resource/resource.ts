@@ -104,6 +104,9 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
 // biome-ignore lint/suspicious/noExplicitAny: a list of resources mixes states and writers; each resource checks its own.
 export type AnyResource = Resource<any, any>
 
+/** A wait or an assertion: it changes nothing, so no plan forbids it. */
+export const isCondition = ({ kind }: Ref): boolean => kind === 'wait' || kind === 'assertion'
+
 export const lossesOf = (changes: readonly Change[]): readonly Loss[] => changes.flatMap(({ loses = [] }) => loses)
 
 /** Resources as a role lists them: lists may be nested, and `condition && resource` may be false. */

@@ -1,6 +1,8 @@
 import { didYouMean } from '../suggest.ts'
 import { declaring } from './declaring.ts'
+import type { FirewallRule } from './firewall-rules.ts'
 import * as functions from './index.ts'
+import type { Edit } from './text-edits.ts'
 
 type Functions = typeof functions
 type Name = { [N in keyof Functions]: Functions[N] extends (...args: never) => unknown ? N : never }[keyof Functions]
@@ -261,13 +263,22 @@ function refuseSlips(name: string, given: unknown, options: Taken['options'], re
   if (missing) throw new TypeError(`${name} needs the option ${missing}`)
 }
 
-const editOptions = {
-  line: { line: 'any', match: 'RegExp', unique: 'boolean', after: 'RegExp', before: 'RegExp' },
+type OptionsOfEdit<Form extends string> = Record<keyof Extract<Edit, Record<Form, unknown>>, Kind>
+
+const editOptions: { readonly [Form in 'line' | 'block' | 'key' | 'replace' | 'remove']: OptionsOfEdit<Form> } = {
+  line: { line: 'any', match: 'RegExp', first: 'boolean', unique: 'boolean', after: 'RegExp', before: 'RegExp' },
   block: { block: 'any', name: 'string', comment: 'string', after: 'RegExp', before: 'RegExp' },
   key: { section: 'string', key: 'string', value: 'any', syntax: 'string' },
   replace: { replace: 'RegExp', with: 'any' },
   remove: { remove: 'string|RegExp' },
-} as const
+}
+
+const ruleOptions: Record<keyof FirewallRule, Kind> = {
+  port: 'string|number',
+  protocol: 'string',
+  from: 'any',
+  interface: 'string',
+}
 
 function refuseBadEdit(edit: unknown): void {
   const [form, options] = Object.entries(editOptions).find(([name]) => Object.hasOwn(Object(edit), name)) ?? []
@@ -279,5 +290,5 @@ function refuseBadEdit(edit: unknown): void {
 }
 
 function refuseBadRule(rule: unknown): void {
-  refuseSlips('a firewall rule', rule, { port: 'string|number', protocol: 'string', from: 'any', interface: 'string' })
+  refuseSlips('a firewall rule', rule, ruleOptions)
 }

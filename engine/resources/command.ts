@@ -9,6 +9,7 @@ import { quote } from '../shell/quote.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { bytes, type Content, compare, sha256 } from './content.ts'
+import { noteSlip } from './declaring.ts'
 import { pathProbe } from './file.ts'
 import { checkName, checkPath } from './names.ts'
 import { sumInputs } from './systemd-probe.ts'
@@ -64,6 +65,7 @@ export function command(options: CommandOptions): Command {
     checkName('environment variable', name, /^[A-Za-z_]\w*$/)
     if (value === undefined || value === null) throw new TypeError(`command ${id}: env.${name} is ${value}`)
   }
+  noteIgnoredGuards(options)
   const common = {
     kind: 'command',
     id,
@@ -76,8 +78,29 @@ export function command(options: CommandOptions): Command {
     ...common,
     probe: guardOf(options),
     diff: is => compare({ done: true }, { done: is.is === 'present' }),
+    warnings: () => describeUnsetSecrets(options),
     apply: on => execute(on, options, scriptOf(options)),
   }
+}
+
+/** The first of these that a command has is its guard. */
+const guards = ['freshAfter', 'creates', 'done']
+
+function noteIgnoredGuards(options: CommandOptions): void {
+  const [used, ...ignored] = guards.filter(name => ![undefined, null].includes(Reflect.get(options, name)))
+  if (ignored.length > 0)
+    noteSlip(`the command ${options.id} has ${used}, so it ignores ${ignored.join(' and ')}. Keep one guard.`)
+}
+
+/** Probes are logged, so they get no secrets. */
+function describeUnsetSecrets(options: CommandOptions): readonly string[] {
+  const done = ('done' in options && options.done) || ''
+  return Object.entries(options.env ?? {})
+    .filter(([name, value]) => known(value) instanceof Secret && new RegExp(`\\$\\{?${name}\\b`).test(done))
+    .map(
+      ([name]) =>
+        `$${name} is empty in done, which gets no secrets. With freshAfter: [], the command runs whenever the secret changes.`,
+    )
 }
 
 function guardOf(options: CommandOptions): Command['probe'] {

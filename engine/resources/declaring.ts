@@ -27,6 +27,21 @@ export function declaring(make: Make): Make {
   }
 }
 
+/** A likely mistake in a role. It is only a warning, because released roles have such mistakes, and get a result. */
+export interface Slip {
+  readonly text: string
+  readonly stack: string
+}
+
+const slips: Slip[] = []
+
+export function noteSlip(text: string): void {
+  slips.push({ text, stack: new Error().stack ?? '' })
+}
+
+/** Returns the slips since the last call. */
+export const takeSlips = (): readonly Slip[] => slips.splice(0)
+
 let suspects: string[] | undefined
 
 /** Runs `declare`, and also returns the texts with the word `undefined` that it gave to the catalogue. */

@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs'
+import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Eta } from 'eta'
 import { AndamioError } from '../errors.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import { Secret } from '../shell/secret.ts'
 import type { Content } from './content.ts'
+import { noteSlip } from './declaring.ts'
 
 /** Data for a template: plain values, with late values and secrets at any depth. */
 export type TemplateData = { readonly [name: string]: unknown }
@@ -35,8 +37,12 @@ export function template(path: URL | string, data: TemplateData): Content {
 }
 
 /** Like `template`, but for a text. `name` is for errors. */
-export const render = (source: string, data: TemplateData, name = 'template'): Content =>
-  combine(data, plain => renderNow(source, plain, name))
+export function render(source: string, data: TemplateData, name = 'template'): Content {
+  const [jinja] = (!source.includes('<%') && /\{\{-?\s*[A-Za-z_].*?\}\}|\{%.*?%\}/.exec(source)) || []
+  if (jinja)
+    noteSlip(`${basename(name)} is not rendered as Jinja, so ${jinja} stays as it is. Write Eta tags: <%= name %>`)
+  return combine(data, plain => renderNow(source, plain, name))
+}
 
 /**
  * A template tag that joins text, secrets and late values: text`password=${secret}`. The result is late if a part is

@@ -10,7 +10,7 @@ import type { Options } from '../../engine/play/options.ts'
 import type { Json, Reporter } from '../../engine/report/events.ts'
 import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
 import { counted, shortened } from '../../engine/report/text.ts'
-import type { Ref } from '../../engine/resource/resource.ts'
+import { isCondition, type Ref } from '../../engine/resource/resource.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
 
 const name = { host: z.string(), role: z.string(), kind: z.string(), id: z.string() }
@@ -215,7 +215,9 @@ function gone(from: ReadonlyMap<string, Part>, to: ReadonlyMap<string, Part>): r
 function partsOf({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string, Part> {
   const parts = [
     { of: `lab ${lab}`, how: hosts.join(', ') },
-    ...changes.map(change => ({ of: thing(change), how: howOf(change), exact: [change.before, change.after] })),
+    ...changes
+      .filter(change => !isCondition(change))
+      .map(change => ({ of: thing(change), how: howOf(change), exact: [change.before, change.after] })),
     ...unknown.map(each => ({ of: thing(each), how: `unknown, ${each.why}` })),
   ]
   return new Map(parts.map(part => [JSON.stringify(part), part]))

@@ -102,7 +102,7 @@ function renderFunction({ name, node, comment, source }: Declaration): string {
   const parameters = (node.params ?? []).map(parameter => {
     const { left, argument, optional } = parameter
     const label = argument ? `...${argument.name}` : ((left ?? parameter).name ?? 'options')
-    return `${label}${left || optional ? '?' : ''}: ${typeOf(left ?? parameter, source)}`
+    return `${label}${left || optional ? '?' : ''}: ${typeOf(left ?? parameter, source) || 'string'}`
   })
   const tables = renderTypes(parameters.join().replace(/(Omit|Pick)<.*?>/g, ''), source, new Set())
   return [`## ${name}\n\`${name}(${parameters.join(', ')})\``, comment, ...tables].join('\n\n')

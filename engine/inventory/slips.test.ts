@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest'
+import { parseOverride } from './overrides.ts'
+import { parseInventory } from './parse.ts'
+
+const proxy = { users: [], tls: { on: false }, permitRoot: 'no', anything: null, password: '', port: 80 }
+
+function parse(lines: string, ...overrides: readonly string[]) {
+  const warnings: string[] = []
+  const lab = parseInventory('lab.yaml', `${lines}\nlab: a\nprovider: static\nhosts: { a: { address: 192.0.2.1 } }`, {
+    roleVars: { proxy },
+    secretRoles: ['proxy'],
+    entryRoles: ['proxy'],
+    overrides: overrides.map(parseOverride),
+    warn: text => warnings.push(text),
+  })
+  return { lab, warnings }
+}
+
+test.each([
+  [
+    'vars: { proxy: { users: [{ sudo: no }] } }',
+    '1:34: YAML reads no as text, which a condition takes as true. Write false',
+  ],
+  ['vars: { proxy: { tls: { strict: Off } } }', '1:33: YAML reads Off as text'],
+  ['groups: { web: { vars: { proxy: { anything: yes } } } }', 'Write true, or "yes" if it is text'],
+  ['roles: [{ role: ./proxy, vars: { users: [on] } }]', '1:42: YAML reads on as text'],
+  ['vars: { proxy: { password: secrets.age#db } }', '1:28: secrets.age#db is taken as plain text'],
+  ['roles: [./nginx.mjs]\nvars: { nginx: { port: 443 } }', '2:9: variables of nginx are ignored'],
+  ['roles: [./nginx/role.ts]\nvars: { nginx: { port: 443 } }', 'Did you mean proxy?'],
+])('warns of %j', (lines, warning) => {
+  expect(parse(lines).warnings).toEqual([expect.stringContaining(warning)])
+})
+
+test.each([
+  'vars: { proxy: { permitRoot: no } }',
+  'vars: { proxy: { users: [{ country: "no", sudo: false }] } }',
+  'vars: { proxy: { password: { secret: secrets.age#db } } }',
+  'roles: [./nginx.mjs]\nvars: { another: { port: 443 } }',
+])('does not warn of %j', lines => {
+  expect(parse(lines).warnings).toEqual([])
+})
+
+test('warns of the same in --var', () => {
+  expect(parse('', 'proxy.users=[{ sudo: no, country: "no" }]', 'proxy.password=secrets.age#db').warnings).toEqual([
+    expect.stringContaining('--var proxy.users: YAML reads no as text'),
+    expect.stringContaining('--var proxy.password: secrets.age#db is taken as plain text'),
+  ])
+})
+
+test.each(['secrets.age#sudo', '{ secret: secrets.age#sudo }'])('sudoPassword takes %s', written => {
+  expect(parse(`static: { sudoPassword: ${written} }`).lab.settings.sudoPassword).toBe('secrets.age#sudo')
+})
