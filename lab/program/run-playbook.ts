@@ -30,7 +30,7 @@ import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { builderFact } from '../../roles/images/builder.ts'
-import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
+import { healthOnlyFact, movingVolumesFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
 import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
@@ -57,6 +57,7 @@ const labFacts = [
   upgradeFact,
   fillsExportFact,
   healthOnlyFact,
+  movingVolumesFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
