@@ -21,6 +21,7 @@ export interface ObjectMeta {
   readonly annotations?: Readonly<Record<string, string>>
   readonly deletionTimestamp?: string
   readonly ownerReferences?: readonly {
+    readonly apiVersion?: string
     readonly kind: string
     readonly name: string
     readonly uid?: string

@@ -15,6 +15,7 @@ import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { readiness, restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { isSetByUs } from '../manifest/ownership.ts'
 import { controlPlaneRole } from './cluster-parts.ts'
 import {
   findForeignAddress,
@@ -147,7 +148,6 @@ function differences(worker: Worker): readonly Change[] {
   const changes: Change[] = []
   if (kubelet !== 'active') changes.push({ attribute: 'kubelet', before: kubelet, after: 'active' })
   if (!node?.ready) changes.push({ attribute: 'node', before: 'not ready', after: 'ready' })
-  // Left by an interrupted removal or a manual drain: pods that only fit here would never start.
   if (node?.cordoned) changes.push({ attribute: 'scheduling', before: 'cordoned', after: 'open' })
   return changes
 }
@@ -379,6 +379,7 @@ type NodeEvidence = {
     readonly machineId: string
     readonly ready: boolean
     readonly why: string
+    /** By an interrupted removal or upgrade. A user's own cordon stays. */
     readonly cordoned: boolean
     /** What a new join would lose. Read only for a node that is not ready or changes its role, to save a round trip. */
     readonly losses?: readonly Readonly<HostLoss>[]
@@ -430,7 +431,7 @@ const nodeEvidence = (name: string, isControlPlane: boolean): ApiProbe<NodeEvide
 const seen = (node: Node): NonNullable<NodeEvidence['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
-  cordoned: node.spec.unschedulable ?? false,
+  cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),
   ...readiness(node),
 })
 

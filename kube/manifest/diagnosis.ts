@@ -122,6 +122,12 @@ const faults: readonly Fault[] = [
     seconds: 20,
     next: "Correct the pod's node selector or affinity, or label a node.",
   },
+  {
+    pattern:
+      /^Unschedulable:(?!.*(topology spread|pod affinity))(.*were unschedulable| 0\/(\d+) nodes are available: \3 node\(s\) had untolerated)/,
+    seconds: 20,
+    next: 'Open a worker for pods with kubectl uncordon, or remove its taint.',
+  },
   { pattern: /^Unschedulable:/, quietSeconds: 10, next: 'Provide what the scheduler names.' },
 ]
 
@@ -135,7 +141,7 @@ export function faultOf(pod: Pod): Fault | undefined {
  * that pass within seconds: a new namespace's ServiceAccount, and a node authorizer that has not seen the pod yet.
  */
 export const obstacle =
-  /MountVolume.* not found|is forbidden(?![^;]*("default" not found|no relationship found))|ProvisioningFailed/
+  /MountVolume.* not found|is forbidden(?![^;]*("default" not found|no relationship found))|ProvisioningFailed|failed calling webhook/
 
 const shownEvents = 3
 const shownLogLines = 10

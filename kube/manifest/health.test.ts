@@ -37,6 +37,20 @@ test('a workload whose pods are refused gives the reason', () => {
   expect(findProblem(deployment(1), live)?.state).toBe('has no pod: exceeded quota')
 })
 
+test('a rollout that was paused half way is named, and is an outage without an available pod', () => {
+  const paused = (status: object) =>
+    object('Deployment', {
+      spec: { replicas: 1, paused: true },
+      status: { observedGeneration: 1, replicas: 1, ...status },
+    })
+  expect(findProblem(deployment(1), paused({ updatedReplicas: 1 }))).toEqual({
+    state: 'has a paused rollout, with 0 of 1 available',
+    next: ['kubectl', '-n', 'shop', 'rollout', 'resume', 'deployment/web'],
+  })
+  expect(findProblem(deployment(1), paused({ availableReplicas: 1 }))).toMatchObject({ isHarmless: true })
+  expect(findProblem(deployment(1), paused({ updatedReplicas: 1, availableReplicas: 1 }))).toBeUndefined()
+})
+
 test('a claim that has lost its volume is an outage', () => {
   const claim = (phase: string) =>
     object('PersistentVolumeClaim', { spec: { storageClassName: '' }, status: { phase } })

@@ -9,7 +9,7 @@ import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { Declared } from './catalog.ts'
 import { fieldAt } from './read/reading.ts'
-import { statusOf } from './status.ts'
+import { isPausedByHand, statusOf } from './status.ts'
 
 /** Pods run and answer without these. */
 const optionalKinds = new Set(
@@ -79,6 +79,12 @@ function findIdle(declared: AnyObject, live: AnyObject): Problem | undefined {
   // `up` leaves the number alone if the manifest has none.
   if (count('spec', 'replicas') === 0)
     return { state: 'is scaled to 0', ...(wanted === undefined && { next: kubectl('scale', '--replicas', '1') }) }
+  if (isPausedByHand(live) && !statusOf(live).ready)
+    return {
+      state: `has a paused rollout, with ${statusOf(live).why}`,
+      next: ['kubectl', '-n', namespace, 'rollout', 'resume', `deployment/${name}`],
+      ...(count('status', 'availableReplicas') > 0 && { isHarmless: true }),
+    }
   if (count('status', 'replicas') > 0) return undefined
   return { state: `has no pod: ${statusOf(live).why || 'its rollout is paused'}`, next: kubectl('describe') }
 }

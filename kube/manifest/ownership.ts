@@ -82,12 +82,15 @@ export function appliedKeys({ metadata }: KubeObject, field: string): readonly s
   return steps.flatMap(step => (step.startsWith('f:') ? [step.slice(2)] : []))
 }
 
+/** Whether we gave the field its value, by an apply or a patch. */
+export const isSetByUs = (object: KubeObject, ...path: readonly string[]): boolean =>
+  managersOf(object, setPath(...path)).some(({ manager }) => manager === fieldManager)
+
 /**
  * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML pass it on to others,
  * and the API server then records them as its manager, even if the copy includes our `managedFields`.
  */
-export const isLabelledByUs = (object: KubeObject): boolean =>
-  managersOf(object, setPath('metadata', 'labels', ownerLabel)).some(({ manager }) => manager === fieldManager)
+export const isLabelledByUs = (object: KubeObject): boolean => isSetByUs(object, 'metadata', 'labels', ownerLabel)
 
 /** Whether the lab may delete or change the object although no file names it. */
 export const isOurs = (lab: string, object: KubeObject): boolean =>

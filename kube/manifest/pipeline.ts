@@ -58,7 +58,7 @@ export function applied(catalog: Catalog, { readySeconds, only, prune, writes }:
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    return [manifestReady(id, awaited, { limitSeconds: readySeconds, makeRoom, unblock })]
+    return [manifestReady(id, awaited, { inventory: catalog.inventory, limitSeconds: readySeconds, makeRoom, unblock })]
   })
   return prune ? [...resources, pruned(catalog, prune)] : resources
 }

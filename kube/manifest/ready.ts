@@ -1,10 +1,12 @@
 import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podStanding } from '../api/readiness.ts'
 import type { ClusterWriter, Met } from '../api/writer.ts'
+import { isOfCondition, isOpen } from '../nodes/labels.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
 import type { Declared } from './catalog.ts'
 import {
@@ -18,8 +20,7 @@ import {
   readWarnings,
 } from './diagnosis.ts'
 import { fieldAt } from './read/reading.ts'
-import { stringsAt } from './references.ts'
-import { type Status, statusOf } from './status.ts'
+import { isObserved, isPausedByHand, needsOnlyOpenNodes, type Status, statusOf } from './status.ts'
 
 /** Objects that are not ready, with the reason. */
 type Reasons = { readonly [object: string]: string }
@@ -33,12 +34,26 @@ interface Unready {
 async function findUnready(reader: ClusterReader, objects: readonly Declared[]): Promise<readonly Unready[]> {
   const all = objects.map(async (declared): Promise<Unready> => {
     const live = await reader.find(declared.ref)
-    return { declared, live, status: live ? statusOf(live) : { ready: false, why: 'it is not there' } }
+    return { declared, live, status: live ? await readStatus(reader, live) : { ready: false, why: 'it is not there' } }
   })
   return (await Promise.all(all)).filter(({ status }) => !status.ready)
 }
 
+const listNodes = (reader: ClusterReader) => reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })
+
+async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Status> {
+  const status = statusOf(live)
+  if (status.ready || !needsOnlyOpenNodes(live) || !isObserved(live)) return status
+  const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
+  const open = (await listNodes(reader)).filter(isOpen).length
+  return open < count('spec', 'replicas') && count('status', 'availableReplicas') >= open
+    ? { ready: true, why: '' }
+    : status
+}
+
 interface Wait {
+  /** For the commands in the advice. */
+  readonly inventory?: string | undefined
   readonly limitSeconds: number
   /** Called once if a pod finds no room, which a workload that has left the files may still take. */
   makeRoom(on: ClusterWriter): Promise<void>
@@ -83,6 +98,9 @@ const mostExamined = 12
 /** A healthy rollout is often over by then, and those requests would slow a small control plane down. */
 const secondsBeforeExamining = 3
 
+/** The controllers still scale a paused Deployment and replace its pods, which takes a moment to show. */
+const pausedSeconds = 20
+
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
 class Rollout {
   readonly #on: ClusterWriter
@@ -94,6 +112,8 @@ class Rollout {
   readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
   readonly #shown = new Set<string>()
   readonly #wait: Wait
+  /** Since when a paused Deployment has had no pod that is starting. */
+  readonly #stalled = new Map<Declared, number>()
   #hasMadeRoom = false
 
   constructor(on: ClusterWriter, objects: readonly Declared[], wait: Wait) {
@@ -124,7 +144,8 @@ class Rollout {
     }
     await this.#unblockStatefulSet(live, outdated)
     const faulty = current.find(faultOf)
-    if (faulty) await this.#judge(declared, faulty)
+    if (isPausedByHand(live)) this.#judgePause(declared, status, [...current, ...outdated])
+    else if (faulty) await this.#judge(declared, faulty)
     else if (current.every(pod => podStanding(pod).restarts === 0)) this.#faults.delete(declared)
 
     const pods = [...current, ...outdated]
@@ -135,6 +156,21 @@ class Rollout {
     const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
     if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#warn(reason)
     return reason
+  }
+
+  #judgePause(declared: Declared, { why }: Status, pods: readonly Pod[]): void {
+    const isStarting = pods.some(pod => !podStanding(pod).ready && !faultOf(pod))
+    if (isStarting || !this.#stalled.has(declared)) this.#stalled.set(declared, performance.now())
+    if (performance.now() - (this.#stalled.get(declared) ?? 0) < pausedSeconds * 1000) return
+    const { namespace = '', name } = declared.ref
+    const lab = { asked: { inventory: this.#wait.inventory } }
+    const resume = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'resume', `deployment/${name}`)
+    throw new AndamioError({
+      code: 'workload-failed',
+      message: `${declared.id} cannot become ready`,
+      cause: `its rollout is paused, with ${why}`,
+      next: `Resume it, then run the command again: ${resume}`,
+    })
   }
 
   async #judge(declared: Declared, pod: Pod): Promise<void> {
@@ -168,9 +204,7 @@ class Rollout {
     // A numbered file may depend on anything outside its wait, and a Job has its own limit of retries.
     if (seconds === undefined || (mayPass && (bundle.numbered || ref.kind === 'Job'))) return false
     if (performance.now() - Math.max(since, mayPass ? this.#lastProgress : 0) < seconds * 1000) return false
-    const nodes = await this.#on.list({ apiVersion: 'v1', kind: 'Node' })
-    // The cluster taints a node that is not ready yet, cordoned, or short of memory or disk.
-    return !nodes.some(node => stringsAt(node, 'spec.taints.key').some(key => key.startsWith('node.kubernetes.io/')))
+    return !(await listNodes(this.#on)).some(({ spec }) => spec.taints?.some(isOfCondition))
   }
 
   /** A StatefulSet waits for a broken pod to become ready before it replaces it, even by a corrected one. */

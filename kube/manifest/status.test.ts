@@ -71,7 +71,21 @@ test.each<[string, AnyObject, string]>([
     'no bulb',
   ],
   ['a suspended Job', object('Job', { suspend: true }, {}), ''],
-  ['a paused Deployment', object('Deployment', { paused: true }, {}), ''],
+  [
+    'a Deployment that its manifest pauses',
+    object(
+      'Deployment',
+      { paused: true },
+      {},
+      { managedFields: [{ manager: 'andamio', fieldsV1: { 'f:spec': { 'f:paused': {} } } }] },
+    ),
+    '',
+  ],
+  [
+    'one that was paused by hand',
+    object('Deployment', { paused: true }, { observedGeneration: 2 }),
+    '0 of 1 available',
+  ],
   ['a ReplicaSet without pods', object('ReplicaSet', {}, { observedGeneration: 2 }), '0 of 1 available'],
   [
     'a StatefulSet with OnDelete',

@@ -1,7 +1,8 @@
 /** Whether an object is ready, by the rules of kstatus (sigs.k8s.io/cli-utils), with one table of exceptions. */
 import { kindOf } from '../api/kinds.ts'
-import { type AnyObject, type Condition, conditionOf } from '../api/objects.ts'
+import { type AnyObject, type Condition, conditionOf, type KubeObject } from '../api/objects.ts'
 import type { Readiness } from '../api/readiness.ts'
+import { isSetByUs } from './ownership.ts'
 import { fieldAt, type Mapping } from './read/reading.ts'
 
 /** `failed`: it will not become ready unless it is changed. */
@@ -18,8 +19,15 @@ export function statusOf(object: AnyObject): Status {
   if (isEnding(object)) return pending('it is being deleted')
   if (!isObserved(object)) return pending('its controller has not seen the change yet')
   const kind = kindOf(object)
+  if (kind === 'Deployment' && spec.paused && !isPausedByHand(object)) return ready
   return (exceptions[kind] ?? rules[kind] ?? byConditions)(spec, status)
 }
+
+/** By `kubectl rollout pause`. A manifest that says `paused: true` asks for no rollout, so there is none to wait for. */
+export const isPausedByHand = (object: AnyObject): boolean =>
+  kindOf(object) === 'Deployment' &&
+  fieldAt(object, ['spec', 'paused']) === true &&
+  !isSetByUs(object, 'spec', 'paused')
 
 /** A deleted volume goes on working for as long as its claim exists. */
 export const isEnding = (object: AnyObject): boolean =>
@@ -32,9 +40,15 @@ export function isObserved(object: AnyObject): boolean {
   return typeof seen !== 'number' || seen >= (object.metadata.generation ?? 0)
 }
 
+const waitAnnotation = 'andamio.dev/wait'
+
 /** Objects to wait for; all others are ready as soon as they exist, or their annotation says so. */
 export const isAwaited = ({ kind, metadata }: AnyObject): boolean =>
-  !readyAtOnce.has(kind) && metadata.annotations?.['andamio.dev/wait'] !== 'false'
+  !readyAtOnce.has(kind) && metadata.annotations?.[waitAnnotation] !== 'false'
+
+/** A Deployment with at most one pod per node, which does without those of cordoned and tainted nodes. */
+export const needsOnlyOpenNodes = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[waitAnnotation] === 'open-nodes'
 
 const readyAtOnce = new Set(
   `ConfigMap Secret Service ServiceAccount ClusterRole ClusterRoleBinding Role RoleBinding StorageClass PriorityClass
@@ -118,9 +132,8 @@ const rules: Readonly<Record<string, Rule>> = {
 }
 
 const exceptions: Readonly<Record<string, Rule>> = {
-  // A paused rollout never ends. One that has missed its deadline goes on, and on slow hosts it often succeeds.
+  // A rollout that has missed its deadline goes on, and on slow hosts it often succeeds.
   Deployment(spec, status) {
-    if (spec.paused) return ready
     const progress = conditionIn(status, 'Progressing')
     if (progress?.reason === 'ProgressDeadlineExceeded') return pending(progress.message ?? 'it does not progress')
     const replicas = replicasOf(spec)

@@ -32,6 +32,14 @@ export function parseMarks(labels: { readonly [key: string]: unknown }, taints: 
 
 const nameOf = ({ key, effect }: Taint): string => `taint ${key}:${effect}`
 
+/** Kubernetes sets these taints itself while a node is not ready, or short of memory or disk. */
+export const isOfCondition = ({ key }: Taint): boolean =>
+  key.startsWith('node.kubernetes.io/') && key !== 'node.kubernetes.io/unschedulable'
+
+/** False if a cordon, or a taint that will not pass by itself, keeps ordinary pods off the node. */
+export const isOpen = ({ spec }: Node): boolean =>
+  !spec.unschedulable && (spec.taints ?? []).every(taint => taint.effect === 'PreferNoSchedule' || isOfCondition(taint))
+
 type State = { readonly marks: Marks; readonly owned: readonly string[] }
 
 export const stateOf = ({ metadata, spec }: Node): State => ({

@@ -18,8 +18,8 @@ import { recordedEtcd } from '../../kube/control-plane/testing/recorded.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
 import { components } from '../../kube/kubeadm/config.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
-import { ownerLabel } from '../../kube/manifest/ownership.ts'
 import { isMapping } from '../../kube/manifest/read/reading.ts'
+import { labelledBy } from '../../kube/manifest/testing/objects.ts'
 import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 
 const ready = [{ type: 'Ready', status: 'True' }]
@@ -37,25 +37,28 @@ function application(namespace: string, name: string, labels: Record<string, str
     { name, ports: [{ name: 'http', containerPort: 8080 }], resources: { requests: { cpu: '100m' } } },
   ]
   const ports = [{ port: 80, targetPort: 8080, protocol: 'TCP' }]
-  const owner = namespace === 'default' ? { [ownerLabel]: 'test.web' } : {}
+  const owner = namespace === 'default' ? labelledBy('test.web') : {}
+  const deployment = name.replace('kube-dns', 'coredns')
+  // Without a ReplicaSet between them.
+  const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'Deployment', name: deployment, controller: true }]
   return [
     {
       apiVersion: 'v1',
       kind: 'Service',
-      metadata: { namespace, name, labels: owner },
+      metadata: { namespace, name, ...owner },
       spec: { selector: labels, ports },
     },
     {
       apiVersion: 'v1',
       kind: 'Pod',
-      metadata: { namespace, name: `${name}-1`, labels },
+      metadata: { namespace, name: `${name}-1`, labels, ownerReferences },
       spec: { nodeName, containers },
       status: { phase: 'Running', podIP: '10.244.1.2', conditions: ready },
     },
     {
       apiVersion: 'apps/v1',
       kind: 'Deployment',
-      metadata: { namespace, name: name.replace('kube-dns', 'coredns') },
+      metadata: { namespace, name: deployment, ...owner },
       spec: { replicas: 1, template: { metadata: { labels }, spec: { containers } } },
       status: { observedGeneration: 1, replicas: 1, updatedReplicas: 1, readyReplicas: 1, availableReplicas: 1 },
     },
@@ -158,10 +161,12 @@ export class FakeLab {
   }
 
   run(options: Partial<Run['options']> = {}): Run {
+    const get = (ref: ObjectRef) => this.#answer(`get ${ref.kind}`, () => this.objects.get(keyOf(ref)))
     const reader = {
       list: ({ kind }: ObjectRef) =>
         this.#answer(`list ${kind}`, () => [...this.objects.values()].filter(object => object.kind === kind)),
-      get: (ref: ObjectRef) => this.#answer(`get ${ref.kind}`, () => this.objects.get(keyOf(ref))),
+      get,
+      find: get,
     }
     const patch = (ref: ObjectRef, change: unknown) =>
       this.#answer(`patch ${ref.kind}`, () => this.edit(ref.kind, ref.name, change))

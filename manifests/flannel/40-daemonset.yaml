@@ -17,10 +17,9 @@ spec:
       serviceAccountName: flannel
       hostNetwork: true
       priorityClassName: system-node-critical
-      # Also on nodes that are not ready: they only become ready with this pod.
+      # On every node, whatever its taints: a node only becomes ready with this pod.
       tolerations:
         - operator: Exists
-          effect: NoSchedule
       initContainers:
         - name: install-plugin
           image: <%= it.images.flannelCniPlugin %>

@@ -5,6 +5,8 @@ kind: Deployment
 metadata:
   namespace: probe
   name: probe
+  annotations:
+    andamio.dev/wait: open-nodes
 spec:
   replicas: <%= Math.min(3, it.workers) %>
   selector:

@@ -29,10 +29,6 @@ function moveAside(lab: FakeLab, host: string, name: string): void {
 
 const notReady = { status: { conditions: [{ type: 'Ready', status: 'Unknown', message: 'Kubelet stopped posting' }] } }
 const unschedulable = {
-  metadata: {
-    labels: { 'pod-template-hash': '5d9f' },
-    ownerReferences: [{ kind: 'ReplicaSet', name: 'web-5d9f', controller: true }],
-  },
   status: { phase: 'Pending', conditions: [{ type: 'PodScheduled', status: 'False', message: 'Insufficient cpu' }] },
 }
 const creating = (seconds: number) => ({
@@ -261,7 +257,61 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     'a pod that is stuck',
     lab => lab.edit('Pod', 'web-1', creating(90)),
     70,
+    'Deployment default/web > kubectl -n default describe pod web-1',
+  ],
+  [
+    'a failed pod that was started by hand',
+    lab => lab.edit('Pod', 'web-1', { metadata: { ownerReferences: null }, status: { phase: 'Failed' } }),
+    0,
     'Pod default/web-1 > kubectl -n default describe pod web-1',
+  ],
+  [
+    'a stuck pod of a copy of our Deployment',
+    lab => {
+      lab.edit('Deployment', 'web', { metadata: labelledBy('test.web', 'kubectl-create') })
+      lab.edit('Pod', 'web-1', creating(90))
+    },
+    0,
+    'Deployment default/web > kubectl -n default describe pod web-1',
+  ],
+  [
+    'an evicted pod, which its controller replaces',
+    lab => lab.edit('Pod', 'web-1', { status: { phase: 'Failed', reason: 'Evicted' } }),
+    0,
+    'Deployment default/web > kubectl -n default describe pod web-1',
+  ],
+  [
+    "a pod without a node, of a Deployment like the probe's",
+    lab => {
+      lab.edit('Deployment', 'web', { metadata: { annotations: { 'andamio.dev/wait': 'open-nodes' } } })
+      lab.edit('Pod', 'web-1', unschedulable)
+    },
+    0,
+    'Deployment default/web > kubectl -n default describe pod web-1',
+  ],
+  [
+    'a stuck pod of CoreDNS, behind a ReplicaSet',
+    lab => {
+      const set = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'coredns-5d9f' }
+      const ownerReferences = [{ ...set, kind: 'Deployment', name: 'coredns', controller: true }]
+      lab.objects.set('apps/ReplicaSet/kube-system/coredns-5d9f', {
+        ...set,
+        metadata: { namespace: 'kube-system', name: set.name, ownerReferences },
+      })
+      const metadata = { labels: { 'pod-template-hash': '5d9f' }, ownerReferences: [{ ...set, controller: true }] }
+      lab.edit('Pod', 'kube-dns-1', { ...unschedulable, metadata })
+    },
+    70,
+    'Deployment kube-system/coredns > kubectl -n kube-system describe pod kube-dns-1',
+  ],
+  [
+    'a Node that was deleted',
+    lab => {
+      lab.objects.delete('/Node//worker1')
+      lab.edit('Pod', 'web-1', unschedulable)
+    },
+    70,
+    'Node worker1 > up',
   ],
   ['a workload without pods', lab => lab.objects.delete('/Pod/default/web-1'), 0],
   ...[81, 'htpp'].map((port): [string, (lab: FakeLab) => unknown, ...unknown[]] => [

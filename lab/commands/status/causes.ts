@@ -215,6 +215,8 @@ export async function apiServerCauses(
 export interface ClusterObjects {
   readonly nodes: readonly Node[]
   readonly pods: readonly Pod[]
+  /** The pods that are not ready, and that the lab needs. */
+  readonly failing: readonly Pod[]
   readonly addons: readonly (AddonState & { readonly name: AddonName })[]
 }
 
@@ -225,14 +227,21 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
   const isExplained = ({ metadata: { name, labels } }: Node): boolean =>
     known.some(({ part }) => part.endsWith(` ${name}`)) ||
     (lacksEtcd && labels?.['node-role.kubernetes.io/control-plane'] !== undefined)
-  const ofNodes = objects.nodes.filter(node => !isExplained(node)).flatMap(node => nodeCauses(lab, node))
+  const deleted = (lab.groups.get('cluster') ?? [])
+    .filter(host => !objects.nodes.some(({ metadata }) => metadata.name === host))
+    .filter(host => !known.some(({ part, isWarning }) => part.endsWith(` ${host}`) && !isWarning))
+    .map((host): Cause => ({ part: `Node ${host}`, text: `Node ${host} does not exist`, next: commandFor(lab, 'up') }))
+  const ofNodes = [
+    ...deleted,
+    ...objects.nodes.filter(node => !isExplained(node)).flatMap(node => nodeCauses(lab, node)),
+  ]
   const closed = closedNodes(lab, objects.nodes)
   const arePodsExplained = [...known, ...ofNodes, ...closed].some(({ isWarning }) => !isWarning)
   return [
     ...ofNodes,
     ...closed,
     ...objects.addons.flatMap(addon => addonCause(lab, addon) ?? []),
-    ...(arePodsExplained ? [] : podCauses(lab, objects.pods)),
+    ...(arePodsExplained ? [] : podCauses(lab, objects)),
     ...findCrowdedPods(objects.pods, objects.nodes).map((crowded): Cause => {
       const { namespace, name } = crowded.pod.metadata
       const next = kubectl(lab, `-n ${namespace} delete pod ${name}`)
@@ -296,9 +305,9 @@ function isStarting(pod: Pod, reason: string): boolean {
 export const isEnding = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
   deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
 
-/** One for each workload. A pod that is only starting or ending has none. */
-function podCauses(lab: Lab, pods: readonly Pod[]): readonly Cause[] {
-  const causes = pods.flatMap(pod => {
+/** One for each workload, those that the lab needs first. A pod that is only starting or ending has none. */
+function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[] {
+  const causes = [...new Set([...failing, ...pods])].flatMap((pod): Cause[] => {
     const { ready, reason, container, restarts } = podStanding(pod)
     if (ready || isEnding(pod) || isStarting(pod, reason)) return []
     const { namespace, name } = pod.metadata
@@ -306,11 +315,16 @@ function podCauses(lab: Lab, pods: readonly Pod[]): readonly Cause[] {
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))
     const look = hasCrashed ? `logs ${name} -c ${container}` : `describe pod ${name}`
     const part = workloadOf(pod)
-    return [
-      { part, text: `${part}: ${clip(podReadiness(pod).why, 300)}`, next: kubectl(lab, `-n ${namespace} ${look}`) },
-    ]
+    const cause = {
+      part,
+      text: `${part}: ${clip(podReadiness(pod).why, 300)}`,
+      next: kubectl(lab, `-n ${namespace} ${look}`),
+    }
+    return [failing.includes(pod) ? cause : { ...cause, isWarning: true }]
   })
-  return [...new Map(causes.map(cause => [cause.part, cause])).values()].slice(0, mostWorkloads)
+  return causes
+    .filter((cause, index) => causes.findIndex(({ part }) => part === cause.part) === index)
+    .slice(0, mostWorkloads)
 }
 
 function workloadOf({ metadata: { namespace = '', name, labels = {}, ownerReferences }, spec }: Pod): string {

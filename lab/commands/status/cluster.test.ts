@@ -18,7 +18,7 @@ const node = (name: string, ready = true): Node => ({
 })
 
 function pod(name: string, containers: Pod['status']['containerStatuses'] = [], ready = false): Pod {
-  const metadata = { namespace: 'kube-system', name }
+  const metadata = { namespace: 'kube-system', name, labels: { tier: 'control-plane' } }
   const status = { phase: 'Running' as const, conditions: condition(ready), containerStatuses: containers }
   return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status }
 }

@@ -7,16 +7,17 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
-import { podStanding, readiness } from '../../../kube/api/readiness.ts'
+import { readiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { newestBackup } from '../backup/history.ts'
 
-import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, isEnding, objectCauses } from './causes.ts'
+import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'
 
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
 import { diskCauses } from './disks.ts'
 import type { Outages } from './outages.ts'
+import { findFailingPods } from './pods.ts'
 import { serviceCauses } from './services.ts'
 import { findDeletedClaims, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
 
@@ -110,11 +111,8 @@ const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
     return readiness(node).ready ? [] : [`node ${host} is not Ready`]
   })
 
-/** A pod that is ending is no fault: its workload has another, or is gone too. */
-function podsUnready({ pods }: Seen): readonly string[] {
-  const unready = pods.filter(pod => !podStanding(pod).ready && !isEnding(pod)).length
-  return unready === 0 ? [] : [`${unready} of ${counted(pods.length, 'pod')} not ready`]
-}
+const podsUnready = ({ pods, failing }: Seen): readonly string[] =>
+  failing.length === 0 ? [] : [`${failing.length} of ${counted(pods.length, 'pod')} not ready`]
 
 /** Problems with the nodes' firewalls that affect pods; nodes that do not answer are reported separately. */
 async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
@@ -170,6 +168,7 @@ async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Un
   return {
     nodes,
     pods,
+    failing: await findFailingPods(reader, pods),
     services,
     addons: states,
     serviceCauses: await serviceCauses(run, reader, services, pods),

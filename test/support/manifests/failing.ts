@@ -42,6 +42,33 @@ export const failing: Cases = {
     await cluster.converge(lab('web:1'))
   },
 
+  async 'a rollout that was paused by hand ends the wait, and stays paused'(cluster) {
+    const lab = shop(deployment('web', { spec: { strategy: { type: 'Recreate' } } }))
+    await cluster.up(lab)
+    cluster.kubectl('set image deployment/web main=missing')
+    await expect.poll(() => cluster.kubectl('get pods'), { timeout: 60_000 }).toMatch(/ImagePull/)
+    cluster.kubectl('rollout pause deployment/web')
+    const { next = '' } = await expectFailure(cluster.up(lab), 'workload-failed', /its rollout is paused/)
+    cluster.kubectl(next.replace(/.*kubectl\S* /, ''))
+    await cluster.up(lab)
+  },
+
+  async 'closed workers end the wait for an app, and never hold up the probe'(cluster) {
+    const vars = { manifests: { folders: ['probe'] } }
+    const lab = { ...shop(deployment('web')), vars }
+    cluster.kubectl('cordon worker1 worker2')
+    cluster.kubectl('taint node worker3 repair:NoSchedule')
+    try {
+      await expectFailure(cluster.up(lab), 'workload-failed', /Deployment default\/web/, /kubectl uncordon/)
+      cluster.kubectl('uncordon worker1')
+      await cluster.up(lab)
+      expect(await cluster.up(lab), 'changes of a second run').toEqual([])
+    } finally {
+      cluster.kubectl('uncordon worker1 worker2')
+      cluster.kubectl('taint node worker3 repair-')
+    }
+  },
+
   async 'a crash loop is shown at once with its events and log, and may recover'(cluster) {
     const lab = (image: string) => shop(deployment('web', { container: { image } }))
     const brief = { ...lab('crash'), vars: { manifests: { readySeconds: 8 } } }

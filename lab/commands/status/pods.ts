@@ -1,0 +1,50 @@
+// Which pods decide whether the lab works. Those that a user has started by hand do not.
+
+import { type AnyObject, type KubeObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { podStanding } from '../../../kube/api/readiness.ts'
+import { addons } from '../../../kube/kubeadm/addons.ts'
+import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
+import { needsOnlyOpenNodes, statusOf } from '../../../kube/manifest/status.ts'
+import { isEnding } from './causes.ts'
+
+/** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
+export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly Pod[]> {
+  // A pod that is ending is no fault: its workload has another, or is gone too.
+  const unready = pods.filter(pod => !podStanding(pod).ready && !isEnding(pod))
+  const owners = await Promise.all(unready.map(pod => readControllers(reader, pod)))
+  return unready.filter((pod, index) => isNeeded(pod, owners[index] ?? []))
+}
+
+function isNeeded(pod: Pod, controllers: readonly AnyObject[]): boolean {
+  if (pod.metadata.namespace === 'kube-system' && pod.metadata.labels?.tier === 'control-plane') return true
+  const [controller] = controllers
+  // A controller replaces a pod that has failed or was evicted, and leaves the old one for its logs.
+  if (pod.status.phase === 'Failed' && controller && !statusOf(controller).failed) return false
+  if (podStanding(pod).reason === 'Unschedulable' && controllers.some(needsOnlyOpenNodes)) return false
+  return [pod, ...controllers].some(object => isLabelledByUs(object) || isAddon(object))
+}
+
+const isAddon = (object: KubeObject): boolean =>
+  Object.values(addons).some(({ workload }) => keyOf(workload) === keyOf(refOf(object)))
+
+/** Owner references may form a circle. */
+const mostControllers = 5
+
+/** The object's controller, that one's controller, and so on: a ReplicaSet, then its Deployment. */
+async function readControllers(
+  reader: ClusterReader,
+  { metadata }: KubeObject,
+  most = mostControllers,
+): Promise<readonly AnyObject[]> {
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller)
+  if (!owner || most === 0) return []
+  const { apiVersion = 'v1', kind, name } = owner
+  const found = await reader.find({
+    apiVersion,
+    kind,
+    name,
+    ...(metadata.namespace && { namespace: metadata.namespace }),
+  })
+  return found ? [found, ...(await readControllers(reader, found, most - 1))] : []
+}
