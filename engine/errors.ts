@@ -33,6 +33,9 @@ export class AndamioError extends Error {
   }
 }
 
+/** Advice that also works with a Node of nvm, which sudo's own PATH lacks. */
+export const sudoAdvice = 'the same command with sudo. Put this before it: sudo env "PATH=$PATH"'
+
 /** Bad usage or a bad inventory: no host has been contacted yet. */
 export function usageError(failure: Omit<Failure, 'code'> & { code?: string }): AndamioError {
   return new AndamioError({ code: 'usage', ...failure }, exitCode.usage)

@@ -1,5 +1,6 @@
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import type { DebianRelease } from '../engine/provider/apt-sources.ts'
 import { minorOf, versions } from '../kube/versions.ts'
 import { buildPackage } from './apt/package.ts'
@@ -42,7 +43,7 @@ export const aptKeys: MirrorStep = {
 
 /** Debian releases that can install from here. */
 const codenames = ['bookworm', 'trixie'] as const
-const sources = ['./packages/', './apt/'].map(folder => new URL(folder, import.meta.url).pathname)
+const sources = ['./packages/', './apt/'].map(folder => fileURLToPath(new URL(folder, import.meta.url)))
 
 const kubernetesPath = (version: string): string => `pkgs.k8s.io/core:/stable:/v${minorOf(version)}/deb`
 
@@ -80,12 +81,19 @@ export const aptWith = (name: string, kubernetes: ReadonlyMap<string, MirrorStep
 export const apt = aptWith('apt', new Map([[versions.kubernetes.version, kubernetesPrograms]]))
 
 /** Both repositories as apt sources (deb822) on this machine, for an image that is built here. */
-export function localRepositories(work: Pick<StepWork, 'of'>, release: DebianRelease): string {
-  const source = (path: string, suites: string, vendor: Vendor) =>
-    `Types: deb\nURIs: copy:${join(work.of(apt), path)}\n${suites}\nSigned-By: ${join(work.of(apt), aptKeyPaths[vendor])}\n`
+export async function localRepositories(
+  work: Pick<StepWork, 'of' | 'scratch'>,
+  release: DebianRelease,
+): Promise<string> {
+  async function describe(vendor: Vendor, suites: string): Promise<string> {
+    // apt 3 with gpgv ignores an armoured key unless its name ends in .asc.
+    const key = join(work.scratch, publicKeyFile(vendor))
+    await cp(join(work.of(apt), aptKeyPaths[vendor]), key)
+    return `Types: deb\nURIs: copy:${join(work.of(apt), aptPaths[vendor])}\n${suites}\nSigned-By: ${key}\n`
+  }
   return [
-    source(aptPaths.kubernetes, 'Suites: ./', 'kubernetes'),
-    source(aptPaths.docker, `Suites: ${release}\nComponents: stable`, 'docker'),
+    await describe('kubernetes', 'Suites: ./'),
+    await describe('docker', `Suites: ${release}\nComponents: stable`),
   ].join('\n')
 }
 

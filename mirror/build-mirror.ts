@@ -5,6 +5,7 @@ import pRetry from 'p-retry'
 import { AndamioError } from '../engine/errors.ts'
 import type { GoSupply, GoVariables } from '../kube/images/program.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
+import { checkCacheFolder } from './cache-folder.ts'
 import { type CommandOptions, runCommand } from './command.ts'
 import { checkMachine } from './debian.ts'
 import { debianGo, fetchGo, findGo } from './go-toolchain.ts'
@@ -41,6 +42,7 @@ export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): 
   const steps = await findMissingWithNeeds(options.cacheFolder, wanted)
   if (steps.length === 0) return
   await checkMachine()
+  checkCacheFolder(options.cacheFolder, steps)
   await preparePackages(steps, options)
   const env = steps.some(({ usesGo }) => usesGo) ? await provideGo(options) : {}
   const progress = trackBuild(steps, options.emit)

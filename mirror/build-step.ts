@@ -2,7 +2,7 @@ import { mkdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Emit } from '../engine/report/events.ts'
 import { runCommand } from './command.ts'
-import type { MirrorStep, StepWork } from './step.ts'
+import type { ChoiceWork, MirrorStep, StepWork } from './step.ts'
 import { folderOf, isBuilt } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
 
@@ -32,7 +32,7 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
   const since = Date.now()
   const tell: Tell = fields =>
     emit({ type: 'progress', task: step.name, seconds: (Date.now() - since) / 1000, ...fields })
-  const say = (text: string) => emit({ type: 'notice', level: 'info', text })
+  const say: ChoiceWork['say'] = (text, level = 'info') => emit({ type: 'notice', level, text })
   try {
     const choice = join(cacheFolder, 'mirror', step.name, 'choice')
     if (step.choose) await alone(choice, step, options, tell, async work => step.choose?.({ ...work, say }))

@@ -19,6 +19,10 @@ test('returns stdout, reports every line, and logs both streams', async () => {
   expect(log).toContain('err\n')
 })
 
+test("finds programs in sbin, which a user's PATH lacks", async () => {
+  expect(await run('command -v ldconfig', { env: { PATH: '/usr/bin:/bin' } })).toMatch(/sbin\/ldconfig\n$/)
+})
+
 test('ignores EPIPE if a program ends without reading its input', async () => {
   expect(await run('echo done', { stdin: 'x'.repeat(1e6) })).toBe('done\n')
 })

@@ -1,6 +1,6 @@
 import { createWriteStream } from 'node:fs'
 import { AndamioError } from '../engine/errors.ts'
-import { runProgram } from '../engine/process/run.ts'
+import { runProgram, withSbin } from '../engine/process/run.ts'
 
 export interface CommandOptions {
   readonly cwd?: string
@@ -52,11 +52,12 @@ export async function runCommand(
     ? [program, ...args]
     : ['setpriv', '--pdeathsig', 'TERM', program, ...args]
   const limit = options.silenceSeconds ?? defaultSilenceSeconds
+  const env: NodeJS.ProcessEnv = { ...process.env, LC_ALL: 'C', ...place.env, ...options.env }
   const tail: string[] = []
   try {
     const { code, signal, stdout, stopped, startError } = await runProgram(file, rest, {
       cwd: options.cwd,
-      env: { ...process.env, LC_ALL: 'C', ...place.env, ...options.env },
+      env: { ...env, PATH: withSbin(env.PATH) },
       stdin: options.stdin,
       ownGroup: true,
       descriptors: place.lock === undefined ? [] : [place.lock],

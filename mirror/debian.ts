@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { AndamioError } from '../engine/errors.ts'
+import { AndamioError, sudoAdvice } from '../engine/errors.ts'
 
 /** Keys of Debian's own archive, from the package `debian-archive-keyring`. */
 const debianKeyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
@@ -58,6 +58,6 @@ export function requireRoot(why: string): void {
   throw new AndamioError({
     code: 'mirror-needs-root',
     message: `The mirror needs root: ${why}`,
-    next: 'Run the same command with sudo.',
+    next: `Run ${sudoAdvice}`,
   })
 }

@@ -1,6 +1,7 @@
 import { readdir, readFile, rename } from 'node:fs/promises'
 import { availableParallelism, totalmem } from 'node:os'
 import { basename, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { goEnvironment, goTags } from '../kube/images/go-program.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
@@ -32,7 +33,7 @@ interface GoModule {
 /** What the compiler or the linker may take for a large package. */
 const bytesOfJob = 1.5 * 2 ** 30
 
-const pathOf = (folder: string): string => new URL(`./go/${folder}/`, import.meta.url).pathname
+const pathOf = (folder: string): string => fileURLToPath(new URL(`./go/${folder}/`, import.meta.url))
 
 /**
  * Programs of one Go module, built from the module proxy's copy. go.sum pins all downloads (`-mod=readonly` keeps it

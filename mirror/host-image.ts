@@ -38,9 +38,10 @@ function imageStep(release: DebianRelease, flavour: ImageFlavour): MirrorStep {
     summary: `base disk of local hosts: Debian ${debianReleases[release]} with systemd, sshd and ${has}`,
     needs: packaged ? [apt, aptKeys] : [],
     debianPackages: imagePackages,
+    needsPlainPath: packaged,
     coldSeconds,
     inputs: () => imageInputs(image),
-    build: work => buildImage(image, work, packaged ? localRepositories(work, release) : ''),
+    build: async work => buildImage(image, work, packaged ? await localRepositories(work, release) : ''),
   }
 }
 

@@ -1,5 +1,6 @@
 import { access, chmod, copyFile, mkdir, readdir, readFile, readlink, symlink } from 'node:fs/promises'
 import { basename, dirname, join, normalize } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { openSuite } from './debian-archive.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
@@ -63,7 +64,7 @@ async function copyFileInto(root: string, to: string, from: string, path: string
   await copyFile(join(root, from), join(to, path))
 }
 
-const source = new URL('./images/pause.c', import.meta.url)
+const source = fileURLToPath(new URL('./images/pause.c', import.meta.url))
 
 /** Program of the sandbox image; the only part of a cluster that is not published as a Go module. Creates `pause`. */
 export const pauseProgram: MirrorStep = {
@@ -74,7 +75,7 @@ export const pauseProgram: MirrorStep = {
   coldSeconds: 1,
   inputs: async () => ['revision 1', await readFile(source, 'utf8')],
   build: async work => {
-    await work.run('gcc', ['-Os', '-Wall', '-static', '-s', '-o', join(work.out, 'pause'), source.pathname])
+    await work.run('gcc', ['-Os', '-Wall', '-static', '-s', '-o', join(work.out, 'pause'), source])
   },
 }
 

@@ -25,6 +25,7 @@ export const kernel: MirrorStep = {
     ...['gcc', 'make', 'flex', 'bison', 'bc', 'xz-utils', 'kmod', 'binutils'],
     ...['libelf-dev', 'libssl-dev', 'patch', 'debian-archive-keyring'],
   ],
+  needsPlainPath: true,
   coldSeconds: 385,
   choose: work => chooseSource(work),
   inputs: async cacheFolder => {
@@ -43,8 +44,11 @@ export const kernel: MirrorStep = {
       })
 
     await make(['defconfig'])
-    const fragments = [wanted.pathname, omitted.pathname]
-    await work.run('./scripts/kconfig/merge_config.sh', ['-m', '-Q', '.config', ...fragments], { cwd: tree })
+    // Copies, because the script splits its arguments at spaces, which the path of a checkout may have.
+    await cp(wanted, join(tree, 'lab.config'))
+    await cp(omitted, join(tree, 'omitted.config'))
+    const merge = ['-m', '-Q', '.config', 'lab.config', 'omitted.config']
+    await work.run('./scripts/kconfig/merge_config.sh', merge, { cwd: tree })
     await make(['olddefconfig'])
     const missing = missingOptions(await readFile(wanted, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
     if (missing.length > 0) throw new Error(`the kernel's configuration did not take: ${missing.join(', ')}`)

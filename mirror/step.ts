@@ -16,6 +16,8 @@ export interface MirrorStep {
   readonly debianPackages: readonly string[]
   /** Whether `build` runs `go`. */
   readonly usesGo?: boolean
+  /** Its tools, make or apt, split a path at spaces and give characters like `:` and `$` a meaning. */
+  readonly needsPlainPath?: boolean
   /** Its share of a first build on 2 cores, in seconds, for the time left; the longest steps start first. */
   readonly coldSeconds: number
   /**
@@ -35,7 +37,7 @@ export interface MirrorStep {
 
 export interface ChoiceWork extends Omit<StepWork, 'out' | 'of'> {
   /** Prints a message once. */
-  say(text: string): void
+  say(text: string, level?: 'info' | 'warning'): void
 }
 
 export interface StepWork {

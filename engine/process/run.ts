@@ -39,6 +39,9 @@ export interface ProgramResult {
   readonly startError: Error | undefined
 }
 
+/** A PATH that also finds the administrator's programs. A user's lacks them on Debian, also when sudo passes it on. */
+export const withSbin = (path: string = process.env.PATH ?? '/usr/bin:/bin'): string => `${path}:/usr/sbin:/sbin`
+
 const maxOutputBytes = 256 * 1024 * 1024
 
 /** For callers that need its streams; all others use `runProgram`. */

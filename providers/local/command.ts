@@ -1,7 +1,7 @@
 import { commandTimeout, lastLines, unreachable } from '../../engine/connection/failures.ts'
 import { exitOf } from '../../engine/connection/local.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { runProgram } from '../../engine/process/run.ts'
+import { runProgram, withSbin } from '../../engine/process/run.ts'
 
 export interface ScriptOptions {
   /** Default 120: on a busy machine a command may take many times longer than usual. */
@@ -19,7 +19,7 @@ const here = 'this machine'
 export async function runHere(what: string, script: string, options: ScriptOptions = {}): Promise<string> {
   const { timeoutSeconds = 120, signal } = options
   const { stopped, startError, ...result } = await runProgram('sh', ['-eu', '-s'], {
-    env: { ...process.env, LC_ALL: 'C', PATH: `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/sbin:/sbin` },
+    env: { ...process.env, LC_ALL: 'C', PATH: withSbin() },
     // One compound command: sh reads all of it before it runs any of it.
     stdin: `{\n${script}\n}\n`,
     cwd: '/',

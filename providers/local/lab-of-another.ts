@@ -1,6 +1,7 @@
 import { access, readlink } from 'node:fs/promises'
 import { networkInterfaces } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import { sudoAdvice } from '../../engine/errors.ts'
 import { identify } from '../../engine/process/identity.ts'
 import { orphanAdvice } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -55,7 +56,7 @@ const adviceForRoot = {
 
 const adviceForNonRoot = {
   cause: 'local labs belong to root, and this user cannot read them',
-  next: 'Run the same command with sudo. For a second lab, give this one another name in its inventory.',
+  next: `For a second lab, give this one another name in its inventory. Otherwise run ${sudoAdvice}`,
 }
 
 /** Names of all users' local labs whose network was created since boot. */

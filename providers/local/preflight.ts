@@ -1,6 +1,6 @@
 import { access, constants, mkdir, open, readFile, stat } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, sudoAdvice } from '../../engine/errors.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -41,7 +41,7 @@ export function cannotBe(
 ): string | undefined {
   if (platform !== 'linux') return `they need Linux, and this is ${platform}`
   if (arch !== 'x64') return `they need an x86-64 CPU, and this one is ${arch}`
-  if (uid !== 0) return 'they need root, for network namespaces: run the same command with sudo'
+  if (uid !== 0) return `they need root, for network namespaces: run ${sudoAdvice}`
   return undefined
 }
 

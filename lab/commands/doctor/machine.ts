@@ -13,6 +13,7 @@ import { counted } from '../../../engine/report/text.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
+import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
 import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
@@ -72,7 +73,7 @@ export const machineChecks: readonly Check[] = [
       const missing = await stepsToBuild(cacheFolder(), steps)
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
-      if (!archive) await checkMachine()
+      if (!archive) await checkMachine().then(() => checkCacheFolder(cacheFolder(), missing))
       const free = await freeBytesAt(cacheFolder())
       const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
