@@ -11,15 +11,22 @@ const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) 
 /** Seconds of work in one second on an idle machine; steps state their seconds for two processors. */
 const expectedRate = (processors: number): number => Math.min(processors, processorsUsed) / 2
 
-const aboutMinutes = (seconds: number): string => `about ${Math.max(1, Math.round(seconds / 60))} min`
+const inMinutes = (seconds: number): number => Math.max(1, Math.round(seconds / 60))
+const aboutMinutes = (seconds: number): string => `about ${inMinutes(seconds)} min`
 
 /** Estimated duration of these steps on an idle machine. */
 export const expectedSeconds = (steps: readonly MirrorStep[], processors = availableParallelism()): number =>
   sum(steps.map(({ coldSeconds }) => coldSeconds)) / expectedRate(processors)
 
-/** `about 20 min` */
-export const expectedTime = (steps: readonly MirrorStep[], processors?: number): string =>
-  aboutMinutes(expectedSeconds(steps, processors))
+/** Steps state their seconds for a fast CPU; a 2 GHz one with other work takes this many times as long. */
+const slowestFactor = 2.5
+
+/** `17 to 43 min` */
+export function expectedTime(steps: readonly MirrorStep[], processors?: number): string {
+  const seconds = expectedSeconds(steps, processors)
+  const [least, most] = [inMinutes(seconds), inMinutes(seconds * slowestFactor)]
+  return least === most ? aboutMinutes(seconds) : `${least} to ${most} min`
+}
 
 export const interruptHint = 'Ctrl-C keeps the finished parts'
 

@@ -56,11 +56,11 @@ test('estimates the time to build, and suggests something faster', () => {
   const lab = labWith({ cp: {} })
   const all = mirrorStepsOf(lab)
   const message = timeToBuild(lab, all, 2)
-  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes about 1\d min with 2 CPUs, /)
+  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes 1\d to [34]\d min with 2 CPUs, /)
   expect(message).toMatch(
-    /Quicker: .*up.* --source upstream builds only kernel and host-image \(about \d min\) and takes/,
+    /Quicker: .*up.* --source upstream builds only kernel and host-image \(\d to \d\d min\) and takes/,
   )
-  const minutes = (processors: number) => Number(/about (\d+) min/.exec(timeToBuild(lab, all, processors))?.[1])
+  const minutes = (processors: number) => Number(/takes (\d+) to/.exec(timeToBuild(lab, all, processors))?.[1])
   expect(Math.abs(minutes(1) - minutes(4) * 4)).toBeLessThanOrEqual(2)
   expect(message).toContain('Ctrl-C keeps the finished parts')
 
