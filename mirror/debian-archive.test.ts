@@ -1,9 +1,13 @@
+import { createHash } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { serve } from '../engine/connection/testing/http.ts'
 import { AndamioError } from '../engine/errors.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { openSuite } from './debian-archive.ts'
+import { runCommand } from './command.ts'
+import { fetchPinned, openSuite, urlsOf } from './debian-archive.ts'
 
 const folder = useEmptyFolder()
 
@@ -47,4 +51,38 @@ test("uses Debian's own archive for a suite that this machine's does not have", 
     'apt-cache search --names-only ^linux-source- from http://deb.debian.org/debian',
     'apt-get download linux-source-7.2 from http://deb.debian.org/debian',
   ])
+})
+
+describe('a pinned package', () => {
+  suiteNeeds('/usr/lib/apt/apt-helper')
+  const hash = (kind: string) => createHash(kind).update('the package').digest('hex')
+  const pinned = { path: 'pool/main/l/linux/sample_1_all.deb', sha256: hash('sha256'), sha1: hash('sha1') }
+  const [inPool, inSnapshot] = [`/debian/${pinned.path}`, `/file/${pinned.sha1}`]
+
+  /** One server stands in for the archive and for the snapshot service, which names files by their SHA-1. */
+  async function fetchFrom(files: Record<string, string>): Promise<string> {
+    const url = await serve((request, response) => {
+      const content = files[request.url ?? '']
+      response.writeHead(content ? 200 : 404, { 'content-length': content?.length ?? 0 }).end(content)
+    })
+    const { signal } = new AbortController()
+    const place = { step: 'sample', logFile: join(folder, 'log'), signal, env: { no_proxy: '127.0.0.1' } }
+    const run = (program: string, args: readonly string[]) => runCommand(program, args, place)
+    const work = { scratch: folder, run, signal, progress: () => undefined }
+    return readFile(await fetchPinned(work, pinned, urlsOf(pinned, `${url}/debian`, url)), 'utf8')
+  }
+
+  test.each([
+    ['comes from the archive', { [inPool]: 'the package' }],
+    ['comes from the snapshot once the archive has dropped it', { [inSnapshot]: 'the package' }],
+    ["comes from the snapshot if the archive's is altered", { [inPool]: 'a login page', [inSnapshot]: 'the package' }],
+  ])('%s', async (_, files) => {
+    expect(await fetchFrom(files)).toBe('the package')
+  })
+
+  test('is refused with the reason for each place', async () => {
+    await expect(fetchFrom({ [inSnapshot]: 'altered' })).rejects.toMatchObject({
+      failure: { cause: expect.stringMatching(/: 404 .*; .*: Hash Sum mismatch$/) },
+    })
+  })
 })

@@ -1,5 +1,6 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { AndamioError } from '../engine/errors.ts'
 import { debianSite, debianSource, defaultDebianArchives } from './debian.ts'
 import type { StepWork } from './step.ts'
 
@@ -73,4 +74,49 @@ export async function openSuite(work: ArchiveWork, name: string, sites?: readonl
       return (await readdir(archives)).filter(name => name.endsWith('.deb')).map(name => join(archives, name))
     },
   }
+}
+
+/** One version of a package. */
+export interface PinnedPackage {
+  /** Below the archive's root. */
+  readonly path: string
+  readonly sha256: string
+  /** Its name at snapshot.debian.org, which keeps every file that the archive has ever had. */
+  readonly sha1: string
+}
+
+/** Archives drop a version once it is superseded; the snapshot service is slower, so it comes last. */
+export const urlsOf = (
+  { path, sha1 }: PinnedPackage,
+  site: string,
+  snapshot = 'https://snapshot.debian.org',
+): readonly string[] => [`${site}/${path}`, `${snapshot}/file/${sha1}`]
+
+/**
+ * Downloads the package from the first place that has it with the right checksum, and returns the file's path. apt does
+ * that, with this machine's proxy settings. Throws `mirror-step-failed` with the reason for each place.
+ */
+export async function fetchPinned(work: ArchiveWork, pinned: PinnedPackage, urls?: readonly string[]): Promise<string> {
+  const file = join(work.scratch, basename(pinned.path))
+  const reasons: string[] = []
+  for (const url of urls ?? urlsOf(pinned, await debianSite(work.run))) {
+    const { host } = new URL(url)
+    work.progress(`fetching ${basename(file)} from ${host}`)
+    const options = ['-o', 'APT::Sandbox::User=root', '-o', 'Acquire::Retries=3']
+    try {
+      await work.run('/usr/lib/apt/apt-helper', [...options, 'download-file', url, file, `SHA256:${pinned.sha256}`])
+      return file
+    } catch (error) {
+      work.signal.throwIfAborted()
+      if (!(error instanceof AndamioError)) throw error
+      const [, reason] = /^E: Failed to fetch \S+\s+(.+)$/m.exec(error.failure.stderr?.join('\n') ?? '') ?? []
+      reasons.push(`${host}: ${reason ?? error.failure.cause}`)
+    }
+  }
+  throw new AndamioError({
+    code: 'mirror-step-failed',
+    message: `Cannot download ${basename(file)}`,
+    cause: reasons.join('; '),
+    next: 'Check the network, and run the same command again.',
+  })
 }

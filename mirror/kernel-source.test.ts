@@ -1,14 +1,14 @@
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { AndamioError } from '../engine/errors.ts'
 import { writeFiles } from '../engine/testing/files.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { versions } from '../kube/versions.ts'
 import { runCommand } from './command.ts'
-import type { openSuite } from './debian-archive.ts'
 import { kernel } from './kernel.ts'
-import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
+import { chooseSource, type Debian, sourceInputs, unpackedSource } from './kernel-source.ts'
 import type { ChoiceWork } from './step.ts'
 import { keyOf } from './step-key.ts'
 
@@ -33,7 +33,7 @@ beforeEach(async () => {
     signal,
     run: (program, args, options) => runCommand(program, args, place, options),
     progress: () => undefined,
-    say: text => void reported.push(text),
+    say: (text, level = 'info') => void reported.push(`${level}: ${text}`),
   }
 })
 
@@ -67,10 +67,12 @@ async function sourcePackage(name: string, files: Record<string, string>): Promi
   return file
 }
 
-/** Suites with these versions; any other suite cannot be read. */
-const debian =
-  (offers: Record<string, readonly string[]>, broken: readonly string[] = []): typeof openSuite =>
-  async (_, name) => {
+const gone = new AndamioError({ code: 'mirror-step-failed', message: 'Cannot download it', cause: '404' })
+
+/** Without the pinned package. Suites have these versions, some with a rewritten file; any other cannot be read. */
+const debian = (offers: Record<string, readonly string[]>, rewritten: Record<string, string> = {}): Debian => ({
+  fetchPinned: () => Promise.reject(gone),
+  async openSuite(_, name) {
     const versions = offers[name]
     if (!versions) throw new Error(`the suite ${name} cannot be read`)
     return {
@@ -79,45 +81,71 @@ const debian =
       async fetch([wanted = '']) {
         fetched.push(`${name} ${wanted}`)
         const files = await sourceFiles()
-        if (broken.includes(wanted)) files['arch/um/kernel/irq.c'] = 'rewritten\n'
-        return [await sourcePackage(wanted, files)]
+        const path = rewritten[wanted.replace('linux-source-', '')]
+        return [await sourcePackage(wanted, { ...files, ...(path && { [path]: 'rewritten\n' }) })]
       },
     }
-  }
+  },
+})
 
-test('takes the tested version from the first suite that has it, and no key changes', async () => {
+const needed = 'arch/um/kernel/irq.c'
+const building = (version: string) =>
+  `info: Building the kernel of local hosts from Debian's source of Linux ${version}.5-1`
+const substituted = 'warning: Cannot download it: 404. Using another source that Debian has signed.'
+const unpack = () => unpackedSource({ ...work, out: '', of: () => '' })
+
+test('takes the pinned package, which has the tested version, and reads no suite', async () => {
   const before = await keyOf(kernel, cache)
-  await chooseSource(work, debian({ testing: [tested, '99.1'], 'stable-backports': ['99.2'] }))
+  const fetchPinned: Debian['fetchPinned'] = async (_, { path }) =>
+    sourcePackage(basename(path).split('_')[0] ?? '', await sourceFiles())
+  await chooseSource(work, { ...debian({}), fetchPinned })
+  expect(reported).toEqual([building(tested)])
+  expect(await keyOf(kernel, cache)).toBe(before)
+  expect(basename(await unpack())).toBe(`linux-source-${tested}`)
+})
+
+test('without it, takes the tested version from the first suite that has it, and no key changes', async () => {
+  const before = await keyOf(kernel, cache)
+  await chooseSource(work, debian({ testing: ['99.1', tested], 'stable-backports': ['99.2', tested] }))
   expect(fetched).toEqual([`testing linux-source-${tested}`])
-  expect(reported).toEqual([`Building the kernel of local hosts from Debian's source of Linux ${tested}.5-1 (testing)`])
+  expect(reported).toEqual([substituted, building(tested)])
   expect(await keyOf(kernel, cache)).toBe(before)
 })
 
-test('without the tested version, takes the newest to which the patches apply, and reports it', async () => {
+test('without the tested version, takes the closest later one to which the patches apply', async () => {
   const before = await keyOf(kernel, cache)
-  const offers = { sid: ['99.10'], testing: ['99.9'], 'stable-backports': ['6.12', '99.9'] }
-  await chooseSource(work, debian(offers, ['linux-source-99.10']))
-  expect(fetched).toEqual(['sid linux-source-99.10', 'testing linux-source-99.9'])
-  expect(reported).toEqual([
-    `Building the kernel of local hosts from Debian's source of Linux 99.9.5-1 (testing). Debian no longer offers ${tested}, which this project is tested with`,
-  ])
-  expect((await sourceInputs(cache)).version).toBe('99.9')
+  const offers = { sid: ['99.11', '99.10'], testing: ['99.9'], 'stable-backports': ['6.12', '99.9'] }
+  await chooseSource(work, debian(offers, { '99.9': needed }))
+  expect(fetched).toEqual(['testing linux-source-99.9', 'sid linux-source-99.10'])
+  expect(reported).toEqual([substituted, building('99.10')])
+  expect((await sourceInputs(cache)).version).toBe('99.10')
   expect(await keyOf(kernel, cache)).not.toBe(before)
 
   // The build uses the patched source; a second build does not contact Debian.
   await chooseSource(work, debian({}))
-  const tree = await unpackedSource({ ...work, out: '', of: () => '' })
-  expect(basename(tree)).toBe('linux-source-99.9')
-  expect(await readFile(join(tree, 'arch/um/kernel/irq.c'), 'utf8')).toContain('static bool running;')
+  const tree = await unpack()
+  expect(basename(tree)).toBe('linux-source-99.10')
+  expect(await readFile(join(tree, needed), 'utf8')).toContain('static bool running;')
+})
+
+test('leaves out all of a patch that only adds speed if a part of it does not apply, and warns', async () => {
+  await chooseSource(work, debian({ sid: ['99.9'] }, { '99.9': 'arch/um/kernel/skas/mmu.c' }))
+  expect(reported.at(-1)).toBe(
+    'warning: Local hosts will be slower: these patches do not apply to Linux 99.9.5-1: 04-read-the-clock-without-a-system-call.patch',
+  )
+  const tree = await unpack()
+  expect(await readFile(join(tree, 'arch/um/include/shared/as-layout.h'), 'utf8')).not.toContain('HOST_VDSO')
+  expect(await readFile(join(tree, needed), 'utf8')).toContain('static bool running;')
 })
 
 test('tries the next suite if the source is listed but missing in the pool', async () => {
-  const open: typeof openSuite = async (on, name) => {
-    const suite = await debian({ sid: [tested], testing: [tested] })(on, name)
+  const both = debian({ sid: [tested], testing: [tested] })
+  const openSuite: Debian['openSuite'] = async (on, name) => {
+    const suite = await both.openSuite(on, name)
     return name === 'sid' ? { ...suite, fetch: () => Promise.reject(new Error('404  Not Found')) } : suite
   }
-  await chooseSource(work, open)
-  expect(reported).toEqual([expect.stringContaining('(testing)')])
+  await chooseSource(work, { ...both, openSuite })
+  expect(fetched).toEqual([`testing linux-source-${tested}`])
 })
 
 test('chooses again if the downloaded source was deleted', async () => {
@@ -129,9 +157,8 @@ test('chooses again if the downloaded source was deleted', async () => {
 
 test('lists the versions that it tried, or why Debian cannot be read', async () => {
   const offers = { sid: ['99.9'], testing: ['99.8'], 'stable-backports': [] }
-  const unfit = debian(offers, ['linux-source-99.9', 'linux-source-99.8'])
-  await expect(chooseSource(work, unfit)).rejects.toMatchObject({
-    failure: { cause: 'The patches apply to none of Linux 99.9, 99.8.' },
+  await expect(chooseSource(work, debian(offers, { '99.9': needed, '99.8': needed }))).rejects.toMatchObject({
+    failure: { cause: expect.stringContaining('the patches apply to none of Linux 99.8, 99.9.') },
   })
   await expect(chooseSource(work, debian({}))).rejects.toThrow('stable-backports cannot be read')
 })

@@ -1,20 +1,38 @@
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+// Which source of Linux the kernel of local hosts is built from, and the patched tree.
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../engine/errors.ts'
+import { readJson, writeFileAtomically } from '../engine/state/atomic.ts'
 import { versions } from '../kube/versions.ts'
-import { type DebianSuite, openSuite } from './debian-archive.ts'
+import { type DebianSuite, fetchPinned, openSuite, type PinnedPackage } from './debian-archive.ts'
 import type { ChoiceWork, StepWork } from './step.ts'
 import { hashOf } from './step-key.ts'
 
 /** Fixes for this kernel as a guest under load; each patch describes its symptom. */
-const patches = fileURLToPath(new URL('./kernel/patches/', import.meta.url))
+const patchFolder = fileURLToPath(new URL('./kernel/patches/', import.meta.url))
 /** The version that this project is tested with. */
 const tested: string = versions.linux.version
+
+const pinned: PinnedPackage = {
+  path: 'pool/main/l/linux/linux-source-7.2_7.2.13-1_all.deb',
+  sha256: '30a8c5fc63f9028a62e6d7b3f7f43bee67425dbce2a05fceba83f9b87c92083d',
+  sha1: '60368f43b412a8b7a3d89caf48222aaa1c434364',
+}
+
 /** Debian suites with sources of recent kernels. Their versions change over time; the last one keeps several. */
 const suites = ['sid', 'testing', 'stable-backports']
 const packageOf = (version: string) => `linux-source-${version}`
 
+interface Patch {
+  readonly name: string
+  readonly text: string
+}
+
+const isOptional = ({ text }: Patch): boolean => /^Optional: /m.test(text)
+
+/** All fields are strings, as the manifest of a mirror archive requires. */
 interface Choice {
   /** `7.2`. */
   readonly version: string
@@ -22,115 +40,144 @@ interface Choice {
   readonly archive: string
   /** Hash of the patches; with other patches the choice must be repeated. */
   readonly patches: string
+  /** Names of the optional patches that do not apply, separated by spaces. */
+  readonly omitted?: string
 }
 
 export const choiceFile = (cacheFolder: string) => join(cacheFolder, 'mirror', 'kernel', 'source.json')
 
-async function patchFiles(): Promise<string[]> {
-  return (await readdir(patches))
-    .filter(name => name.endsWith('.patch'))
-    .sort()
-    .map(name => join(patches, name))
+async function readPatches(): Promise<readonly Patch[]> {
+  const names = (await readdir(patchFolder)).filter(name => name.endsWith('.patch')).sort()
+  return Promise.all(names.map(async name => ({ name, text: await readFile(join(patchFolder, name), 'utf8') })))
 }
 
-const patchTexts = async () => Promise.all((await patchFiles()).map(file => readFile(file, 'utf8')))
+const hashPatches = (patches: readonly Patch[]): string => hashOf([tested, ...patches.map(({ text }) => text)])
 
-async function chosen(cacheFolder: string, texts: readonly string[]): Promise<Choice | undefined> {
-  const text = await readFile(choiceFile(cacheFolder), 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined
-    throw error
-  })
-  const choice = text === undefined ? undefined : (JSON.parse(text) as Choice)
-  return choice?.patches === hashOf([tested, ...texts]) ? choice : undefined
+/** The choice that is recorded for this cache, if any, and the patches that apply to it. */
+async function readChoice(cacheFolder: string): Promise<{ choice?: Choice; patches: readonly Patch[] }> {
+  const patches = await readPatches()
+  const choice = readJson<Choice>(choiceFile(cacheFolder))
+  if (choice?.patches !== hashPatches(patches)) return { patches }
+  return { choice, patches: patches.filter(({ name }) => !choice.omitted?.includes(name)) }
 }
 
 /** Version and patches of the source: the one chosen for this cache, or else the tested version. */
 export async function sourceInputs(cacheFolder: string): Promise<{ version: string; patches: readonly string[] }> {
-  const texts = await patchTexts()
-  return { version: (await chosen(cacheFolder, texts))?.version ?? tested, patches: texts }
+  const { choice, patches } = await readChoice(cacheFolder)
+  return { version: choice?.version ?? tested, patches: patches.map(({ text }) => text) }
+}
+
+/** Tests have their own. */
+export interface Debian {
+  readonly fetchPinned: typeof fetchPinned
+  readonly openSuite: typeof openSuite
 }
 
 /**
- * Downloads a source package and records the choice: the tested version while a suite has it, then the newest one to
- * which the patches apply and that has the seccomp mode. Throws `mirror-step-failed` if Debian has none.
+ * Downloads a source package and records the choice. That is the pinned one, unless it cannot be had: then the version
+ * in Debian's suites that is closest to it and takes the patches. Throws `mirror-step-failed` if there is none.
  */
-export async function chooseSource(work: ChoiceWork, open = openSuite): Promise<void> {
-  const texts = await patchTexts()
-  const earlier = await chosen(work.cacheFolder, texts)
-  if (earlier && (await exists(earlier.archive))) return
-  const settle = async (version: string, archive: string, suite: string, why = '') => {
-    const choice: Choice = { version, archive, patches: hashOf([tested, ...texts]) }
-    const note = choiceFile(work.cacheFolder)
-    await writeFile(`${note}.new`, JSON.stringify(choice))
-    await rename(`${note}.new`, note)
-    const exact = basename(archive).split('_')[1] ?? version
-    work.say(`Building the kernel of local hosts from Debian's source of Linux ${exact} (${suite})${why}`)
-  }
+export async function chooseSource(work: ChoiceWork, debian: Debian = { fetchPinned, openSuite }): Promise<void> {
+  const earlier = (await readChoice(work.cacheFolder)).choice
+  if (earlier && existsSync(earlier.archive)) return
+  const patches = await readPatches()
+  const source = await debian.fetchPinned(work, pinned).then(
+    archive => ({ version: tested, archive }),
+    async (error: unknown) => {
+      work.signal.throwIfAborted()
+      if (!(error instanceof AndamioError)) throw error
+      const substitute = await findSubstitute(work, debian, patches)
+      work.say(`${error.message}: ${error.failure.cause}. Using another source that Debian has signed.`, 'warning')
+      return substitute
+    },
+  )
+  const choice: Choice = { ...source, patches: hashPatches(patches) }
+  writeFileAtomically(choiceFile(work.cacheFolder), JSON.stringify(choice))
+  const exact = basename(choice.archive).split('_')[1] ?? choice.version
+  work.say(`Building the kernel of local hosts from Debian's source of Linux ${exact}`)
+  if (choice.omitted)
+    work.say(`Local hosts will be slower: these patches do not apply to Linux ${exact}: ${choice.omitted}`, 'warning')
+}
 
-  const others = new Map<string, DebianSuite>()
+async function findSubstitute(
+  work: ChoiceWork,
+  debian: Debian,
+  patches: readonly Patch[],
+): Promise<Omit<Choice, 'patches'>> {
   let failure: unknown
   /** If a suite cannot be read, or a download fails, another suite may have the package. */
-  const unlessItFails = async (attempt: () => Promise<boolean>): Promise<boolean> =>
-    attempt().catch(error => {
-      work.signal.throwIfAborted()
-      failure = error
-      return false
-    })
+  function skip(error: unknown): undefined {
+    work.signal.throwIfAborted()
+    failure = error
+  }
+  const offers: { readonly version: string; readonly suite: DebianSuite }[] = []
   for (const name of suites) {
-    const settled = await unlessItFails(async () => {
-      const suite = await open(work, name)
-      for (const found of await suite.search('^linux-source-[0-9]+[.][0-9]+$')) {
-        const version = found.slice(packageOf('').length)
-        if (version !== tested && !others.has(version)) others.set(version, suite)
-        if (version !== tested) continue
-        const [archive = ''] = await suite.fetch([found])
-        await settle(version, archive, name)
-        return true
-      }
-      return false
-    })
-    if (settled) return
+    const suite = await debian.openSuite(work, name).catch(skip)
+    const packages = (await suite?.search('^linux-source-[0-9]+[.][0-9]+$')) ?? []
+    if (suite) offers.push(...packages.map(found => ({ version: found.slice(packageOf('').length), suite })))
   }
 
-  const newestFirst = [...others].sort(([one], [other]) => other.localeCompare(one, 'en', { numeric: true }))
-  for (const [version, suite] of newestFirst) {
-    const settled = await unlessItFails(async () => {
-      const [archive = ''] = await suite.fetch([packageOf(version)])
-      if (!(await suits(work, archive, version, texts))) return false
-      const why = `. Debian no longer offers ${tested}, which this project is tested with`
-      await settle(version, archive, suite.name, why)
-      return true
-    })
-    if (settled) return
+  const unfit = new Set<string>()
+  for (const { version, suite } of offers.sort((one, other) => compareCloseness(one.version, other.version))) {
+    if (unfit.has(version)) continue
+    const [archive] = (await suite.fetch([packageOf(version)]).catch(skip)) ?? []
+    if (archive === undefined) continue
+    const omitted = await tryPatches(work, archive, version, patches)
+    if (omitted) return { version, archive, omitted: omitted.map(({ name }) => name).join(' ') }
+    unfit.add(version)
   }
   if (failure) throw failure
   throw new AndamioError({
     code: 'mirror-step-failed',
     message: 'Debian has no suitable kernel source for local hosts',
-    cause: `The patches apply to none of Linux ${newestFirst.map(([version]) => version).join(', ')}.`,
-    next: 'Use a newer release of this project, or another provider: --inventory vagrant, multipass, static or ec2.',
+    cause: `The pinned source cannot be downloaded, and the patches apply to none of Linux ${[...unfit].join(', ')}.`,
+    next: 'Check that snapshot.debian.org can be reached, or use a newer release of andamio, a mirror archive, or another provider.',
   })
 }
 
-/** Whether the patches apply, tested on the files that they change, and the kernel has a mode faster than ptrace. */
-async function suits(work: ChoiceWork, archive: string, version: string, texts: readonly string[]): Promise<boolean> {
-  const tree = join(work.scratch, 'trial')
-  const startUp = 'arch/um/os-Linux/start_up.c'
-  const changed = texts.flatMap(text => [...text.matchAll(/^--- a\/(\S+)/gm)].map(([, path = '']) => path))
+/** The tested version, then later ones in ascending order, then earlier ones in descending order. */
+function compareCloseness(one: string, other: string): number {
+  const compare = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true })
+  const areLater = compare(one, tested) >= 0 && compare(other, tested) >= 0
+  return areLater ? compare(one, other) : compare(other, one)
+}
+
+/**
+ * Returns the optional patches that do not apply. Undefined if another one does not, or if the kernel has no mode that is
+ * faster than ptrace.
+ */
+async function tryPatches(
+  work: ChoiceWork,
+  archive: string,
+  version: string,
+  patches: readonly Patch[],
+): Promise<readonly Patch[] | undefined> {
+  const folder = join(work.scratch, 'trial')
+  const tree = join(folder, packageOf(version))
   work.progress(`trying the patches on Linux ${version}`)
   try {
-    await unpack(work, archive, version, tree, [...new Set([startUp, ...changed])])
-    await applyPatches(work, join(tree, packageOf(version)))
-    return (await readFile(join(tree, packageOf(version), startUp), 'utf8')).includes('seccomp=')
-  } catch (error) {
-    work.signal.throwIfAborted()
-    // tar and patch exit with a status if a file is missing or differs from what the patches expect.
-    if (error instanceof AndamioError && /^exit status/.test(error.failure.cause ?? '')) return false
-    throw error
+    await unpack(work, archive, version, folder, ['arch/um', 'arch/x86/um'])
+    const startUp = await readFile(join(tree, 'arch/um/os-Linux/start_up.c'), 'utf8').catch(() => '')
+    if (!startUp.includes('seccomp=')) return undefined
+    const omitted: Patch[] = []
+    for (const patch of patches) {
+      if (await applies(work, tree, patch)) await applyPatch(work, tree, patch)
+      else omitted.push(patch)
+    }
+    return omitted.every(isOptional) ? omitted : undefined
   } finally {
-    await rm(tree, { recursive: true, force: true })
+    await rm(folder, { recursive: true, force: true })
   }
 }
+
+const applies = (work: ChoiceWork, tree: string, patch: Patch): Promise<boolean> =>
+  applyPatch(work, tree, patch, '--dry-run').then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof AndamioError && error.failure.cause === 'exit status 1') return false
+      throw error
+    },
+  )
 
 /** Most files of the tree: other architectures, drivers for real hardware, manuals. Kconfig files are read everywhere. */
 const unread = [
@@ -143,16 +190,16 @@ const unread = [
 
 /** Returns the chosen tree. It is unpacked and patched under a temporary name, so an existing tree is complete. */
 export async function unpackedSource(work: StepWork): Promise<string> {
-  const choice = await chosen(work.cacheFolder, await patchTexts())
+  const { choice, patches } = await readChoice(work.cacheFolder)
   if (!choice) throw new Error('no kernel source has been chosen')
   const { version, archive } = choice
   const tree = join(work.scratch, packageOf(version))
-  if (await exists(tree)) return tree
+  if (existsSync(tree)) return tree
   work.progress(`unpacking Linux ${version}`)
   const partial = join(work.scratch, 'unpacking')
   const skip = ['--anchored', ...unread.map(pattern => `--exclude=${packageOf(version)}/${pattern}`)]
   await unpack(work, archive, version, partial, [], skip)
-  await applyPatches(work, join(partial, packageOf(version)))
+  for (const patch of patches) await applyPatch(work, join(partial, packageOf(version)), patch)
   await rename(join(partial, packageOf(version)), tree)
   await rm(partial, { recursive: true, force: true })
   return tree
@@ -175,13 +222,6 @@ async function unpack(
   await work.run('tar', ['-xf', `usr/src/${source}.tar.xz`, ...options, ...wanted], { cwd: to })
 }
 
-async function applyPatches(work: Pick<StepWork, 'run'>, tree: string): Promise<void> {
-  for (const patch of await patchFiles())
-    await work.run('patch', ['--strip=1', '--fuzz=0', '--batch', `--input=${patch}`], { cwd: tree })
-}
-
-const exists = (path: string) =>
-  stat(path).then(
-    () => true,
-    () => false,
-  )
+/** With --forward, because patch would otherwise undo a change that a later kernel has already. */
+const applyPatch = (work: Pick<StepWork, 'run'>, tree: string, { text }: Patch, ...options: readonly string[]) =>
+  work.run('patch', ['--strip=1', '--fuzz=0', '--batch', '--forward', ...options], { cwd: tree, stdin: text })

@@ -1,8 +1,10 @@
 /**
- * Builds whose go.mod has changed only so that they share compiled packages with Kubernetes. They keep the key that
- * release 0.4.0 gave them, so its caches, archives and labs have nothing to build. Any further change gives a new key.
+ * Builds whose inputs have changed without effect on the result: a go.mod that shares compiled packages with Kubernetes,
+ * or the context of a patch. They keep the key that release 0.4.0 gave them, so its caches, archives and labs have
+ * nothing to build. Any further change gives a new key.
  */
 const releasedKeys: Readonly<Record<string, string>> = {
+  '235b9252e2dae236': 'a3894177224d539e', // kernel
   c04f8546b1e761a7: '569e315d3eaff3db', // go-kubernetes
   d6900fceebe6c5ce: 'bb4e3df7936992c2', // go-etcd
   bff99a9609e5e123: 'b68d5df39e1018f8', // volumes linux/amd64
