@@ -2,6 +2,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Authority } from '../engine/pki/authority.ts'
+import { operatorPorts } from '../engine/state/subnet.ts'
 import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
 import { images } from '../kube/versions.ts'
 import type { Vendor } from './apt.ts'
@@ -37,8 +38,6 @@ interface MirrorPorts {
   readonly apt: number
   readonly registry: number
 }
-
-const mirrorPorts: MirrorPorts = { apt: 8040, registry: 5040 }
 
 const certificateName = 'mirror'
 const staticServer = fileURLToPath(new URL('./serve/static-server.mjs', import.meta.url))
@@ -86,7 +85,7 @@ export async function recoverMirror(stateFolder: string, lost: string): Promise<
 }
 
 async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry: Daemon; configuration: string }> {
-  const { address, stateFolder, cacheFolder, authority, ports = mirrorPorts } = options
+  const { address, stateFolder, cacheFolder, authority, ports = operatorPorts } = options
   const { aptRoot, registryRoot, registryProgram } = await mirrorArtifacts(cacheFolder, options.kubernetesVersion)
   const folder = mirrorFolder(stateFolder)
   const pki = (kind: string) => join(stateFolder, 'pki', `${certificateName}.${kind}`)
@@ -145,7 +144,7 @@ function registryConfiguration({ address, port, store, certificateFile, keyFile 
 
 /** The served mirror as a lab's source, in the same form as upstream. The mirror must be built. */
 export async function mirrorSource(options: ServeOptions): Promise<Source> {
-  const { address, cacheFolder, authority, ports = mirrorPorts } = options
+  const { address, cacheFolder, authority, ports = operatorPorts } = options
   // Before another version is built, a check takes the same keys from the default one.
   const version = (await isBuilt(cacheFolder, servedSteps(options.kubernetesVersion).apt))
     ? options.kubernetesVersion

@@ -117,6 +117,8 @@ export const providerFields = {
   local: {
     settings: {
       subnet: cidr.optional(),
+      /** Networks that may open connections to the lab; default: only this machine. */
+      clients: listOf('IPv4 networks', cidr).optional(),
       /** Debian release of the hosts; default bookworm. */
       release: oneOf(['bookworm', 'trixie']).optional(),
     },

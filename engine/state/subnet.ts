@@ -41,6 +41,8 @@ export function addressIn(subnet: Cidr, number: number): string {
 }
 
 export const operatorNumber = 1
+/** Ports at the operator's address from which hosts get packages and images. */
+export const operatorPorts = { apt: 8040, registry: 5040 } as const
 /** Address of the switch itself, for programs inside the lab's namespace. */
 export const switchNumber = 2
 

@@ -32,7 +32,7 @@ it('refuses an address outside the network, and a network without room', async (
 })
 
 it('refuses another subnet for a lab that has one', () => {
-  const parts = { namespace: true, uplink: true, firewall: true, forwarding: true }
+  const parts = { namespace: true, uplink: true, firewall: true, forwarding: true, clients: [] }
   const is = present({ subnet: '10.55.0.0/24', addresses: {}, ...parts })
   const will = { change: () => false }
   const [unnamed, same, other] = [{}, { subnet: '10.55.0.0/24' }, { subnet: '10.56.0.0/24' }].map(more =>

@@ -114,6 +114,10 @@ const before = '.before'
 
 export const currentValue = async ({ file }: MachineSetting): Promise<number> => Number(await readFile(file, 'utf8'))
 
+/** The value from before the first lab. */
+export const originalValue = (setting: MachineSetting): Promise<number> =>
+  readFile(join(setting.ledger, before), 'utf8').then(Number, () => currentValue(setting))
+
 /** Raises the setting if it is too low, and records the lab as a user. The caller holds the machine's lock. */
 export async function raiseSetting(lab: string, wanted: number, setting: MachineSetting): Promise<void> {
   const { file, ledger } = setting

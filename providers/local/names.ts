@@ -10,9 +10,11 @@ export interface LabNames {
   readonly tag: string
 }
 
+export const uplinkPrefix = 'am-'
+
 export const labNames = (lab: string): LabNames => ({
   namespace: `andamio-${lab}`,
-  uplink: linkName('am-', lab),
+  uplink: linkName(uplinkPrefix, lab),
   firewallTable: `andamio_${lab.replaceAll('-', '_')}`,
   tag: `andamio:${lab}`,
 })
@@ -54,6 +56,8 @@ export interface NetworkSpec {
   readonly hosts: readonly { readonly name: string; readonly address?: string }[]
   /** Subnet from the inventory; otherwise a free one is chosen. */
   readonly subnet?: string
+  /** Networks that may open connections to the lab, besides this machine. */
+  readonly clients?: readonly string[]
   /** Aborted when the run is interrupted: ends all waits. */
   readonly signal?: AbortSignal | undefined
   /** Reports what the run waits for, and the limit. */

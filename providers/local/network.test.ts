@@ -16,6 +16,7 @@ const whole: NetworkState = {
   namespace: true,
   uplink: true,
   firewall: true,
+  clients: [],
   forwarding: true,
 }
 const network = () =>
@@ -34,6 +35,15 @@ it('is complete only with every part and an address for every host', () => {
     { attribute: 'address of cp', before: null, after: { late: 'the next free address' } },
   ])
   expect(network().diff(absent, still)).toHaveLength(1)
+})
+
+it('closes the lab of an earlier release, and follows the clients of the inventory', () => {
+  expect(network().diff(present({ ...whole, clients: null }), still)).toEqual([
+    { attribute: 'clients', before: 'any network', after: 'this machine' },
+  ])
+  expect(network().diff(present({ ...whole, clients: ['192.0.2.0/24'] }), still)).toEqual([
+    { attribute: 'clients', before: 'this machine, 192.0.2.0/24', after: 'this machine' },
+  ])
 })
 
 it('must be removed while any part of it exists', () => {

@@ -18,16 +18,30 @@ import {
   writeRecord,
 } from '../../engine/state/subnet.ts'
 import { runHere } from './command.ts'
+import {
+  type Access,
+  type FirewallState,
+  makeFirewall,
+  parseFirewall,
+  removeFirewall,
+  showFirewall,
+} from './firewall.ts'
 import { findNameConflict, visibleParts } from './lab-of-another.ts'
-import { currentValue, forwarding, raiseSetting, releaseSetting, withMachineLock } from './machine-setting.ts'
+import {
+  currentValue,
+  forwarding,
+  originalValue,
+  raiseSetting,
+  releaseSetting,
+  withMachineLock,
+} from './machine-setting.ts'
 import { type LabNames, labNames, type NetworkSpec } from './names.ts'
 
-export type NetworkState = {
+export type NetworkState = FirewallState & {
   readonly subnet: string
   readonly addresses: Readonly<Record<string, string>>
   readonly namespace: boolean
   readonly uplink: boolean
-  readonly firewall: boolean
   readonly forwarding: boolean
 }
 
@@ -38,6 +52,7 @@ const parts = ['namespace', 'uplink', 'firewall', 'forwarding'] as const
  * address for each host.
  */
 export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+  const { clients = [] } = spec
   return {
     kind: 'lab-network',
     id: spec.lab,
@@ -52,9 +67,11 @@ export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined>
       const unaddressed = spec.hosts.filter(
         ({ name, address }) => !state.addresses[name] || (address && state.addresses[name] !== address),
       )
+      const [before, after] = [describeClients(state.clients), describeClients(clients)]
       return [
         ...diffSubnet(state.subnet, spec.subnet),
         ...missing,
+        ...(state.uplink && before !== after ? [{ attribute: 'clients', before, after }] : []),
         ...unaddressed.map(({ name, address }) => ({
           attribute: `address of ${name}`,
           before: state.addresses[name] ?? null,
@@ -68,11 +85,16 @@ export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined>
         const record = readRecord(spec.record)
         const subnet = await subnetFor(spec)
         writeRecord(spec.record, { subnet, addresses: assignAddresses(subnet, spec.hosts, record?.addresses ?? {}) })
+        const access = { clients, ownsForwarding: (await originalValue(forwarding)) === 0 }
+        await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet, access))
+        // Last, so that this machine never forwards without the firewall.
         await raiseSetting(spec.lab, 1, forwarding)
-        await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet))
       }, spec),
   }
 }
+
+const describeClients = (clients: readonly Cidr[] | null): string =>
+  clients === null ? 'any network' : ['this machine', ...clients].join(', ')
 
 /** Removes the network. */
 export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
@@ -87,8 +109,8 @@ export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefine
         : [{ attribute: 'subnet', before: is.state.subnet, after: null }],
     apply: () =>
       withMachineLock(async () => {
-        await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
         await releaseSetting(spec.lab, forwarding)
+        await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
         removeRecord(spec.record)
       }, spec),
   }
@@ -124,20 +146,15 @@ export async function findNetworkBlocker(spec: NetworkSpec): Promise<Failure | u
 
 /** Checks what the kernel shows to every user. Only the firewall needs root, and is read only if the network exists. */
 async function readState({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
-  const { firewallTable } = labNames(lab)
   const known = readRecord(record)
   const seen = await visibleParts(lab)
   if (!known && !seen.namespace && !seen.uplink) return absent
   if (process.getuid?.() !== 0) return unknown('only root may read the firewall of this machine')
-  const firewall = await runHere(
-    'reading the firewall',
-    sh`nft list table ip ${firewallTable} >/dev/null 2>&1 && echo yes || :`,
-  )
   return present({
     subnet: known?.subnet ?? '',
     addresses: known?.addresses ?? {},
     ...seen,
-    firewall: firewall !== '',
+    ...parseFirewall(known ? await runHere('reading the firewall', showFirewall(labNames(lab), known.subnet)) : ''),
     forwarding: (await currentValue(forwarding)) > 0,
   })
 }
@@ -203,14 +220,17 @@ const subnetTaken = (lab: string, subnet: string): AndamioError =>
     next: '`ip route` shows what uses it. Set another one with local: { subnet: ... }, after `down` if the lab has hosts.',
   })
 
+const closed: Access = { clients: [], ownsForwarding: false }
+
 /**
  * Creates the lab's network; idempotent. The lab's namespace holds a bridge (`switch`) and one veth pair per host.
  * Another pair leads to the operator, whose end is the gateway. So the lab is one hop away from this machine, and none
  * of it is visible in other namespaces.
  */
-export function makeNetwork(names: LabNames, subnet: string): string {
+export function makeNetwork(names: LabNames, subnet: string, access: Access = closed): string {
   const { namespace, uplink, tag } = names
   return sh`
+${raw(makeFirewall(names, subnet, access))}
 [ -e ${`/run/netns/${namespace}`} ] || ip netns add ${namespace}
 ip netns exec ${namespace} sysctl -qw net.ipv6.conf.all.disable_ipv6=1 net.ipv6.conf.default.disable_ipv6=1
 ip -n ${namespace} link set lo up
@@ -226,23 +246,16 @@ ip -n ${namespace} link set uplink master switch up
 ip -n ${namespace} route replace default via ${addressIn(subnet, operatorNumber)}
 ${offloadsOff([uplink])}
 ${offloadsOff(['uplink', 'switch'], namespace)}
-nft -f - <<'rules'
-${raw(firewall(names, subnet))}
-rules
-${addForwardRules(names)}
 `
 }
 
 /** Removes the network, in an order that allows a second run to continue after an interruption. */
 export function removeNetwork(names: LabNames): string {
-  const { namespace, uplink, firewallTable, tag } = names
+  const { namespace, uplink, tag } = names
   return sh`
-${deleteForwardRules(names)}
-if command -v nft >/dev/null; then
-  nft delete table ip ${firewallTable} 2>/dev/null || ! nft list table ip ${firewallTable} >/dev/null 2>&1
-fi
 if ip link show ${uplink} 2>/dev/null | grep -qx ${`    alias ${tag}`}; then ip link delete ${uplink}; fi
 if [ -e ${`/run/netns/${namespace}`} ]; then ip netns delete ${namespace}; fi
+${raw(removeFirewall(names))}
 `
 }
 
@@ -255,57 +268,6 @@ export function offloadsOff(links: readonly string[], namespace?: string) {
   return raw(
     links.map(link => `${inside}${sh`ethtool -K ${link} tx off rx off tso off gso off gro off >/dev/null`}`).join('\n'),
   )
-}
-
-/** The lab's nftables table, replaced atomically. The inventory has validated the names in it. */
-function firewall({ uplink, firewallTable }: LabNames, subnet: string): string {
-  return `table ip ${firewallTable} {}
-delete table ip ${firewallTable}
-table ip ${firewallTable} {
-  chain leave {
-    type nat hook postrouting priority srcnat; policy accept;
-    ip saddr ${subnet} oifname != "${uplink}" masquerade
-  }
-  chain fit {
-    type filter hook forward priority mangle; policy accept;
-    iifname "${uplink}" tcp flags syn tcp option maxseg size set rt mtu
-    oifname "${uplink}" tcp flags syn tcp option maxseg size set rt mtu
-  }
-}`
-}
-
-/** Waits for iptables' lock, which others hold briefly. Status 4 means that it is still locked, so nothing is known. */
-const iptables = raw('iptables -w 10')
-
-/**
- * Adds iptables rules if the FORWARD policy is DROP, as container engines set it: our own nftables table cannot
- * override that.
- */
-function addForwardRules({ uplink, tag }: LabNames) {
-  return raw(sh`
-if command -v iptables >/dev/null; then
-  rules=$(${iptables} -S FORWARD) || [ $? -ne 4 ]
-  if printf '%s\n' "$rules" | grep -qxe '-P FORWARD DROP'; then
-    for direction in -i -o; do
-      ${iptables} -C FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT 2>/dev/null ||
-        ${iptables} -I FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT
-    done
-  fi
-fi`)
-}
-
-/** Repeats until no rule is left. Any error of iptables other than the lock means that there is none. */
-function deleteForwardRules({ uplink, tag }: LabNames) {
-  return raw(sh`
-if command -v iptables >/dev/null; then
-  for direction in -i -o; do
-    status=0
-    while [ $status -eq 0 ]; do
-      said=$(${iptables} -D FORWARD $direction ${uplink} -m comment --comment ${tag} -j ACCEPT 2>&1) || status=$?
-    done
-    if [ $status -eq 4 ]; then printf '%s\n' "$said" >&2; exit 4; fi
-  done
-fi`)
 }
 
 const withPrefix = (subnet: string, number: number): string => `${addressIn(subnet, number)}/${subnet.split('/')[1]}`

@@ -51,7 +51,7 @@ interface Weights {
 export function localProvider(context: ProviderContext, boots: Boots, { urgent = [] }: Weights = {}): Provider {
   const { lab, stateFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
-  const { subnet } = lab.settings as SettingsOf<'local'>
+  const { subnet, clients = [] } = lab.settings as SettingsOf<'local'>
   const hosts = lab.hosts.map(host => ({
     ...(host.size as SizeOf<'local'>),
     name: host.name,
@@ -68,6 +68,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
     lab: lab.name,
     record: layout.network,
     hosts: hosts.map(withAddress),
+    clients,
     signal,
     waiting: (what: string, limitSeconds: number) =>
       emit({ type: 'wait', host: 'lab', what, limitSeconds, seconds: 0 }),

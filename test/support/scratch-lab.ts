@@ -27,6 +27,8 @@ export interface ScratchSpec {
   readonly hosts: Readonly<Record<string, ScratchSize>>
   /** Default: a free one. */
   readonly subnet?: string
+  /** Networks of other namespaces that may reach the hosts. */
+  readonly clients?: readonly string[]
   /** Debian release of the hosts; default: bookworm. */
   readonly release?: DebianRelease
   /** Builds a disk image to boot in place of the mirror's. */
@@ -60,6 +62,7 @@ export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
     provider: 'local',
     settings: {
       ...(spec.subnet ? { subnet: spec.subnet } : {}),
+      ...(spec.clients ? { clients: [...spec.clients] } : {}),
       ...(spec.release ? { release: spec.release } : {}),
     },
     source: 'mirror',

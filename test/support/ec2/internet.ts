@@ -12,6 +12,7 @@ function addressesOf(lab: string) {
   const part = createHash('sha256').update(lab).digest()[0]
   return { operator: `198.18.${part}.7`, gateway: `198.18.${part}.1`, instances: `198.19.${part}` }
 }
+export const simulatedInternet = '198.18.0.0/15'
 const instanceNumbers = { first: 10, last: 250 }
 
 export interface InternetSpec {

@@ -9,6 +9,7 @@ import { convergePlan } from '../converge-plan.ts'
 import { RealHost } from '../law-host.ts'
 import { say } from '../log.ts'
 import { type ScratchLab, scratchLab } from '../scratch-lab.ts'
+import { simulatedInternet } from './internet.ts'
 
 /** Boots, stops and removes real hosts for moto, which only keeps records of instances. */
 export interface Machines {
@@ -90,7 +91,12 @@ export class LocalMachines implements Machines {
         { memory, cpus: spec.cpus?.[host] ?? 1, disk: '20G', image: 'cloud', userData: dataFile(folder, host) },
       ] as const
     const sizes = Object.fromEntries(Object.entries(hosts).map(size))
-    const lab = await scratchLab({ name, stateFolder: join(folder, 'machines', name), hosts: sizes })
+    const lab = await scratchLab({
+      name,
+      stateFolder: join(folder, 'machines', name),
+      hosts: sizes,
+      clients: [simulatedInternet],
+    })
     await lab.provider.preflight()
     const machines = new LocalMachines(spec, lab)
     await machines.#share()
