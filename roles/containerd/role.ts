@@ -55,6 +55,7 @@ export const containerd = defineRole({
       directory({ path: certsFolder }),
       ...registries(view),
       otherRegistries(view),
+      fileSet('limits', [rootFile(limitsFile, openFiles)], reload),
       config,
       unit,
       assertion({
@@ -67,6 +68,15 @@ export const containerd = defineRole({
     ]
   },
 })
+
+/** Pods inherit containerd's limit, and since version 2 its unit sets none: they could open only 1,024 files. */
+const openFiles = '[Service]\nLimitNOFILE=1048576\n'
+
+const limitsFile = '/etc/systemd/system/containerd.service.d/limits.conf'
+
+/** Running pods go on while containerd restarts, and keep the limit that they have. */
+const reload = `systemctl daemon-reload
+if systemctl is-active --quiet containerd; then systemctl restart containerd; fi`
 
 /**
  * Reads dpkg and the file itself, because starting containerd to get its version takes half a second on a small host.
