@@ -13,6 +13,12 @@ export const releaseOf = (
   { size }: Pick<InventoryHost, 'size'>,
 ): DebianRelease => (size as SizeOf<'local'>).release ?? (settings as SettingsOf<'local'>).release ?? 'bookworm'
 
+/**
+ * Date of the files that a local host gets at its first boot; a file with another date has been edited. It is older than
+ * the image's package lists, so that apt considers these lists current.
+ */
+export const seedDate = new Date('2023-06-10T00:00:00Z')
+
 /** A Debian archive that this machine gets packages from. */
 export interface DebianArchive {
   readonly uri: string

@@ -28,7 +28,9 @@ import { sourceFact } from '../../kube/source.ts'
 import { selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
+import { hostResolver } from '../../providers/local/resolver.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
+import { resolverFact } from '../../roles/base/resolver.ts'
 import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, movingVolumesFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
@@ -162,6 +164,7 @@ const initialFacts = (
   [prunedFact]: isPruned,
   [writesFact]: !check,
   [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
+  [resolverFact]: lab.provider === 'local' ? hostResolver() : null,
 })
 
 /** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */

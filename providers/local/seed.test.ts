@@ -4,7 +4,8 @@ import { beforeEach, expect, it } from 'vitest'
 import { useProxy } from '../../engine/connection/testing/http.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { aptProxy, makeSeed, resolverFor } from './seed.ts'
+import { resolverFor } from './resolver.ts'
+import { aptProxy, makeSeed } from './seed.ts'
 
 const folder = useEmptyFolder()
 beforeEach(() => writeFiles(folder, { 'modules/7.2.0-lab/modules.builtin': 'kernel/fs/overlayfs/overlay.ko\n' }))

@@ -2,8 +2,9 @@ import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { usageError } from '../../engine/errors.ts'
-import { type DebianRelease, machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
+import { type DebianRelease, machineArchives, seedDate, sourcesFor } from '../../engine/provider/apt-sources.ts'
 import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
+import { hostResolver } from './resolver.ts'
 
 interface SeedSpec {
   readonly host: string
@@ -19,9 +20,6 @@ interface SeedSpec {
   readonly userData?: string
 }
 
-/** Date of the seed's files. It is older than the image's package lists, so that apt considers these lists current. */
-const seedDate = new Date('2023-06-10T00:00:00Z')
-
 /** Default user of the base image. */
 export const loginUser = 'debian'
 const loginId = 1000
@@ -31,11 +29,7 @@ const loginId = 1000
  * boot, like user data in a cloud. Contains the host's private key.
  */
 export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
-  const [modules, resolver, archives] = await Promise.all([
-    readModuleIndexes(spec.kernel),
-    hostResolver(),
-    machineArchives(),
-  ])
+  const [modules, archives] = await Promise.all([readModuleIndexes(spec.kernel), machineArchives()])
   const file = (path: string, content: string, mode = 0o644): TarEntry => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
   const proxy = aptProxy()
@@ -47,7 +41,10 @@ export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
     [
       file('etc/hostname', `${spec.host}\n`),
       file('etc/hosts', `127.0.0.1 localhost\n127.0.1.1 ${spec.host}\n`),
-      file('etc/resolv.conf', resolver),
+      file('etc/resolv.conf', hostResolver()),
+      // The journal survives a restart, so that it can explain a crash.
+      { path: 'var/log/journal/', mode: 0o755 },
+      file('etc/systemd/journald.conf.d/10-small.conf', '[Journal]\nSystemMaxUse=64M\n'),
       file('etc/systemd/network/10-vec0.network', networkUnit(spec)),
       file('etc/ssh/ssh_host_ed25519_key', spec.hostKey.private, 0o600),
       file('etc/ssh/ssh_host_ed25519_key.pub', spec.hostKey.public),
@@ -96,10 +93,6 @@ async function readModuleIndexes(kernel: string): Promise<TarEntry[]> {
   return [{ path: `usr/lib/modules/${release}/`, mode: 0o755 }, ...(await Promise.all(files))]
 }
 
-/** A resolv.conf that works inside the lab. */
-export const hostResolver = async (): Promise<string> =>
-  resolverFor(await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map(readOrEmpty)))
-
 /** apt configuration with this machine's proxy, unless the proxy is on a loopback address. */
 export function aptProxy(environment: Readonly<Record<string, string | undefined>> = process.env): string {
   return ['http', 'https']
@@ -111,27 +104,6 @@ export function aptProxy(environment: Readonly<Record<string, string | undefined
     .map(([scheme, proxy]) => `Acquire::${scheme}::Proxy "${proxy}";\n`)
     .join('')
 }
-
-const readOrEmpty = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
-
-/** Used if this machine's DNS servers are on loopback addresses: Quad9 and Cloudflare. */
-const publicServers = ['9.9.9.9', '1.1.1.1']
-
-/**
- * Makes a resolv.conf for the hosts from this machine's. Hosts cannot reach a server on a loopback address, so then the
- * next file is read, which lists the servers behind it: systemd-resolved writes one.
- */
-export function resolverFor(files: readonly string[]): string {
-  const servers = files.map(reachableServers).find(found => found.length > 0) ?? publicServers
-  const search = files.map(text => text.match(/^\s*search\s+(.+)$/m)?.[1]?.trim()).find(Boolean)
-  return [...(search ? [`search ${search}`] : []), ...servers.map(server => `nameserver ${server}`), ''].join('\n')
-}
-
-const reachableServers = (text: string): string[] =>
-  [...text.matchAll(/^\s*nameserver\s+(\d+\.\d+\.\d+\.\d+)\s*$/gm)]
-    .map(match => match[1] ?? '')
-    .filter(server => !server.startsWith('127.'))
-    .slice(0, 3)
 
 /** Empty user data, for a host with cloud-init whose inventory gives none. */
 const emptyUserData = '#cloud-config\n{}\n'

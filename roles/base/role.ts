@@ -9,6 +9,7 @@ import { swapOff } from '../../engine/resources/swap.ts'
 import { sysctl } from '../../engine/resources/sysctl.ts'
 import { openFirewall } from '../../kube/nodes/firewall.ts'
 import { clockAgrees, setsClocksFact, timeSync } from './clock.ts'
+import { resolver, resolverFact } from './resolver.ts'
 import { accessFiles, upstreamAccess } from './upstream-access.ts'
 
 /** Groups whose hosts are in every host's /etc/hosts. Workers are not: a new worker must not change all other hosts. */
@@ -27,6 +28,7 @@ export const base = defineRole({
   },
   resources: ({ minDiskGiB, minFreeMiB, maxClockSkewSeconds }, view) => {
     const time = timeSync()
+    const resolvConf = view.lab.fact(resolverFact).value
     return [
       ...preflight({ minDiskGiB, minFreeMiB }),
       ...(view.groups.includes('cluster') ? [openFirewall(view)] : []),
@@ -34,6 +36,7 @@ export const base = defineRole({
       hostsEntries(neighbours(view)),
       hostname(view.host),
       // Before the first package is installed.
+      ...(resolvConf ? [resolver(resolvConf)] : []),
       upstreamAccess(accessFiles(view)),
       time,
       clockAgrees(maxClockSkewSeconds, time, view.lab.fact(setsClocksFact).value),

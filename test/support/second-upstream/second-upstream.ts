@@ -13,7 +13,7 @@ import { mirrorArtifacts } from '../../../mirror/artifacts.ts'
 import { httpStatus } from '../../../mirror/serve/daemon.ts'
 import { runHere } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
-import { hostResolver } from '../../../providers/local/seed.ts'
+import { hostResolver } from '../../../providers/local/resolver.ts'
 import { project } from '../run-playbook.ts'
 import { addBaseImages, type StandIn } from './docker-hub.ts'
 import { packageHosts, registryHosts } from './names.ts'
@@ -126,7 +126,7 @@ export async function startSecondUpstream({
     await until(async () => (await httpStatus(`https://${http.addr}/v2/`)) === status, `the ${name} registry`, servers)
     await startLine(`${registryAddress}:${port}`)
   }
-  const beyond = /^nameserver (\S+)$/m.exec(await hostResolver())?.[1] ?? ''
+  const beyond = /^nameserver (\S+)$/m.exec(hostResolver())?.[1] ?? ''
   const server = new URL('./server.ts', import.meta.url)
   start('packages', runScript(server, address, String(443 + portOffset), registryAddress, beyond))
   await startLine(`${address}:443`)
