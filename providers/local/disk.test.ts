@@ -3,7 +3,7 @@ import { mkdir, open, readdir, readFile, stat, writeFile } from 'node:fs/promise
 import { join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
-import { absent } from '../../engine/resource/resource.ts'
+import { absent, present } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
@@ -37,6 +37,20 @@ it.each([
 ])('grows the copy to the size asked for, and never shrinks it: %s', async (size, mebibytes) => {
   await hostDisk({ host: 'cp', layout, image, size }).apply(undefined, absent)
   expect((await stat(layout.disk)).size).toBe(mebibytes * 2 ** 20)
+})
+
+it('grows the disk of a stopped host with its content, but neither that of a running one nor to a smaller size', async () => {
+  await hostDisk({ host: 'cp', layout, image }).apply(undefined, absent)
+  const stopped = present({ bytes: 8 * 2 ** 20, isInUse: false })
+  const running = present({ ...stopped.state, isInUse: true })
+  const larger = hostDisk({ host: 'cp', layout, image, size: '16M' })
+  const smaller = hostDisk({ host: 'cp', layout, image, size: '1M' })
+  const still = { change: () => false }
+  expect([larger.diff(running, still), smaller.diff(stopped, still)]).toEqual([[], []])
+  expect(larger.diff(stopped, still)).toEqual([{ attribute: 'bytes', before: 8 * 2 ** 20, after: 16 * 2 ** 20 }])
+  await larger.apply(undefined, stopped)
+  const content = await readFile(layout.disk)
+  expect([content.length, content.toString('latin1', 0, 5)]).toEqual([16 * 2 ** 20, 'begin'])
 })
 
 it('starts an interrupted copy again', async () => {

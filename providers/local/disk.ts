@@ -1,30 +1,39 @@
-import { mkdir, stat } from 'node:fs/promises'
+import { mkdir, stat, truncate } from 'node:fs/promises'
 import { type Eventual, Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import type { HostLayout } from '../../engine/state/layout.ts'
+import { type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
+import { hostRuns } from './host-process.ts'
 
 /** Size that the host sees. The file is sparse. */
-export type DiskState = { readonly bytes: number }
+export type DiskState = { readonly bytes: number; readonly isInUse: boolean }
 
 export interface DiskSpec {
   readonly host: string
   readonly layout: HostLayout
   readonly image: Eventual<string>
-  /** `20G`: the copy is enlarged to this size if the image is smaller. */
+  /** `20G`: the disk is enlarged to this size if it is smaller. */
   readonly size?: string
 }
 
-/** A host's disk: a copy of the base image, made once and never replaced. */
+/** A host's disk: a copy of the base image, made once and never replaced. It grows only while the host is stopped. */
 export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<DiskState, undefined> {
   return {
     kind: 'host-disk',
     id: host,
-    probe: onOperator(() => readState(layout.disk)),
-    diff: is =>
-      is.is === 'present' ? [] : [{ attribute: 'content', before: null, after: { late: 'a copy of the base image' } }],
-    async apply() {
+    probe: onOperator(() => readState(layout)),
+    diff(current) {
+      if (current.is === 'absent')
+        return [{ attribute: 'content', before: null, after: { late: 'a copy of the base image' } }]
+      const { bytes, isInUse } = current.state
+      return size && bytes < inBytes(size) && !isInUse
+        ? [{ attribute: 'bytes', before: bytes, after: inBytes(size) }]
+        : []
+    },
+    async apply(_, current) {
+      // The host resizes its file system at each boot.
+      if (size && current.is === 'present') return truncate(layout.disk, inBytes(size))
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
       const from = image instanceof Late ? image.now() : image
       const script = sh`umask 077
@@ -44,7 +53,7 @@ export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState
   return {
     kind: 'host-disk',
     id: host,
-    probe: onOperator(() => readState(layout.disk)),
+    probe: onOperator(() => readState(layout)),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'bytes', before: is.state.bytes, after: null }]),
     async apply() {
       const script = sh`${raw(lockFolderScript(layout))}
@@ -65,9 +74,9 @@ const lockWaitSeconds = 300
 const lockFolderScript = ({ folder }: HostLayout): string => sh`exec 9<${folder}
 flock -w ${lockWaitSeconds} 9 || { echo ${`an earlier copy in ${folder} has not ended`} >&2; exit 75; }`
 
-async function readState(path: string): Promise<Answer<DiskState>> {
+async function readState(layout: HostLayout): Promise<Answer<DiskState>> {
   try {
-    return present({ bytes: (await stat(path)).size })
+    return present({ bytes: (await stat(layout.disk)).size, isInUse: await hostRuns(layout) })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return absent
     throw error

@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
@@ -87,9 +88,10 @@ it('contains no absolute path, which could contain a comma or a space', () => {
 })
 
 /** A host whose kernel is `sleep`, and an `ip` that does not change the namespace. */
-async function started(urgent: boolean): Promise<number> {
+async function started(urgent: boolean, kernel = 'exec sleep 60'): Promise<number> {
+  for (const file of [layout.disk, layout.seed]) await writeFile(file, '', { mode: 0o600 })
   writeProgram(folder, 'ip', 'shift 3\nexec "$@"')
-  writeProgram(folder, 'linux', 'exec sleep 60')
+  writeProgram(folder, 'linux', kernel)
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
   startHost(join(folder, 'linux'), { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, urgent }, layout)
   vi.unstubAllEnvs()
@@ -111,11 +113,36 @@ it.runIf(needs('root'))('gives only an urgent host a larger share of the process
   expect(weights).toEqual(['-5', own])
 })
 
-it('keeps the exit status of a host that died, also after its next start', async () => {
+it.runIf(needs('root'))('keeps the exit status of a host that died, also after its next start', async () => {
   process.kill(-(await started(false)), 'SIGKILL')
   await expect.poll(() => describeExit(layout)).toMatch(/with status 137 \(SIGKILL.*console\.log$/)
   await started(false)
   expect(await describeExit(layout)).toBeUndefined()
   await endHost('no-such-lab', 'cp', layout)
   expect(await readFile(layout.previousConsole, 'utf8')).toContain('exit status 137')
+})
+
+it.runIf(needs('root'))('a shell in place of the kernel reaches nothing but its own disk', async () => {
+  const other = labLayout(folder).host('other')
+  await mkdir(other.folder)
+  await writeFile(other.disk, 'marker')
+  const attempts = {
+    'write its disk': 'echo data >disk.img',
+    "read another host's disk": `cat ${other.disk} || cat ../other/disk.img`,
+    'see the home folder': `ls ${homedir()} || ls /home`,
+    "see this test's files": `ls /proc/${process.pid}/root/`,
+    'write its record': `echo >>${layout.process} || test -e process.json`,
+    'signal a process': `kill -0 ${child.pid} || kill -0 $PPID`,
+    'write to /usr': 'test -w /usr/bin',
+    'leave its root': 'unshare --user true || /usr/sbin/chroot /usr true',
+  }
+  const lines = Object.entries(attempts).map(([what, command]) => `(${command}) >/dev/null 2>&1 && echo "can ${what}"`)
+  const pid = await started(false, `${lines.join('\n')}\necho done\nexec sleep 60`)
+  onTestFinished(() => endHost('no-such-lab', 'cp', layout))
+  await expect.poll(() => readFile(layout.console, 'utf8')).toBe('can write its disk\ndone\n')
+  expect(await readFile(layout.disk, 'utf8')).toBe('data\n')
+  const status = await readFile(`/proc/${pid}/status`, 'utf8')
+  expect(status).toMatch(/^Uid:(\s+[1-9]\d{4,}){4}$/m)
+  // Bit 13 is CAP_NET_RAW.
+  expect(status).toMatch(/^CapPrm:\s+0+2000\nCapEff:\s+0+2000\nCapBnd:\s+0+2000\n.*\nNoNewPrivs:\s+1$/m)
 })

@@ -4,12 +4,11 @@ import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
 import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
+import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import type { HostLayout } from '../../engine/state/layout.ts'
+import { type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { hardwareAddress, hostLinks, labNames } from './names.ts'
-
-/** Guest memory is a file. On a real disk every page would be written there. */
-export const memoryFolder = '/dev/shm'
+import { renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
  * Three times the processor time of other processes. With autogroup, Linux only counts the value of the session's
@@ -27,7 +26,6 @@ printf '\\nandamio: exit status %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
 
 const exitCauses: Readonly<Record<string, string>> = {
   134: 'SIGABRT, after a kernel panic',
-  135: `SIGBUS, as when ${memoryFolder} is full`,
   137: 'SIGKILL, as from the OOM killer',
 }
 
@@ -35,7 +33,8 @@ const exitCauses: Readonly<Record<string, string>> = {
 export async function describeExit(layout: HostLayout): Promise<string | undefined> {
   if (!(await recordedProcess(layout))) return undefined
   const log = await readFile(layout.console, 'utf8').catch(() => '')
-  const [, status, time] = /^andamio: exit status (\d+) at (\S+)$/m.exec(log) ?? []
+  // The guest writes to this log too, but not after its end.
+  const [, status, time] = /\nandamio: exit status (\d+) at (\S+)\n$/.exec(log) ?? []
   if (status === undefined) return undefined
   const cause = /Kernel panic.*/.exec(log)?.[0] ?? exitCauses[status]
   return `it ended at ${time} with status ${status}${cause ? ` (${cause})` : ''}; see ${layout.console}`
@@ -43,10 +42,11 @@ export async function describeExit(layout: HostLayout): Promise<string | undefin
 
 /**
  * Starts a host that survives this run: in its own session, in the lab's namespace. The program records its identity
- * before it becomes the host, so that no running host is ever unrecorded.
+ * before it becomes the host, so that no running host is ever unrecorded. The host cannot reach that record.
  */
 export function startHost(kernel: string, machine: Machine, layout: HostLayout): void {
   const { namespace } = labNames(machine.lab)
+  const sandbox = renderSandbox(kernel, inBytes(machine.memory))
   const script = sh`
 unset BOOT
 umask 077
@@ -57,7 +57,7 @@ set -- \${stat##*) }
 shift 19
 printf '{"pid":%d,"startTime":"%s","bootId":"%s"}\n' $$ "$1" "$boot" >process.json.new
 mv process.json.new process.json
-exec ip netns exec ${namespace} ${kernel} ${kernelArguments(machine)}
+exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${sandbox} sandbox ${kernelArguments(machine)}
 `
   if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
   const console = openSync(layout.console, 'a', 0o600)
@@ -65,12 +65,7 @@ exec ip netns exec ${namespace} ${kernel} ${kernelArguments(machine)}
     cwd: layout.folder,
     detached: true,
     stdio: ['ignore', console, console],
-    env: {
-      PATH: `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`,
-      TMPDIR: memoryFolder,
-      HOME: layout.folder,
-      BOOT: script,
-    },
+    env: { PATH: withSbin(), BOOT: script },
   })
   closeSync(console)
   child.unref()
@@ -120,16 +115,17 @@ export async function endHost(
 }
 
 /**
- * Living processes in the session of the host's process. They must also be in the lab's namespace: once all have ended,
- * Linux may reuse the session's number.
+ * Living processes with the session or the user of the host's process. They must also be in the lab's namespace: once all
+ * have ended, Linux may reuse the session's number.
  */
 async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string): Promise<number[]> {
   if ((await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() !== bootId) return []
-  return (await listProcesses(namespace)).filter(one => one.session === session).map(({ pid }) => pid)
+  const all = await listProcesses(namespace)
+  return all.filter(one => one.session === session || one.uid === uidOfHost(session)).map(({ pid }) => pid)
 }
 
 /** Living processes in a network namespace. */
-export async function listProcesses(namespace: string): Promise<{ pid: number; session: number }[]> {
+export async function listProcesses(namespace: string): Promise<{ pid: number; session: number; uid: number }[]> {
   const inside = await stat(`/run/netns/${namespace}`).catch(() => undefined)
   if (!inside) return []
   const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
@@ -138,7 +134,9 @@ export async function listProcesses(namespace: string): Promise<{ pid: number; s
     const [state = 'X', , , session] = fieldsFromState(line)
     if ('ZX'.includes(state)) return []
     const own = await stat(`/proc/${pid}/ns/net`).catch(() => undefined)
-    return own?.ino === inside.ino && own.dev === inside.dev ? [{ pid: Number(pid), session: Number(session) }] : []
+    if (own?.ino !== inside.ino || own.dev !== inside.dev) return []
+    const [, uid] = /^Uid:\s+(\d+)/m.exec(await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '')) ?? []
+    return [{ pid: Number(pid), session: Number(session), uid: Number(uid) }]
   })
   return (await Promise.all(members)).flat()
 }
@@ -168,13 +166,22 @@ export interface Machine {
   readonly cpus: number
   /** Other hosts wait for this one: on a busy machine it gets a larger share of the processors. */
   readonly urgent?: boolean
+  /** Its disk may have been enlarged since its last boot. */
+  readonly mayGrow?: boolean
 }
+
+/** Runs resize2fs beside an ordinary boot: see systemd-run-generator(8). It does nothing if the disk is filled. */
+const growFileSystem = [
+  'systemd.run="resize2fs /dev/ubda"',
+  ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],
+  ...['systemd.unit=graphical.target', 'systemd.wants=kernel-command-line.service'],
+]
 
 /**
  * The kernel's command line, run in the host's folder. Paths are relative, because an absolute path may contain
  * characters that are special in the kernel's syntax.
  */
-export function kernelArguments({ lab, host, memory, cpus }: Machine): string[] {
+export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): string[] {
   return [
     `mem=${memory}`,
     `ncpus=${cpus}`,
@@ -189,6 +196,7 @@ export function kernelArguments({ lab, host, memory, cpus }: Machine): string[] 
     'con=null',
     'con0=null,fd:1',
     'quiet',
+    ...(mayGrow ? growFileSystem : []),
     'uml_dir=.',
     `umid=${lab}-${host}`,
   ]

@@ -1,6 +1,6 @@
 import { access, readlink } from 'node:fs/promises'
 import { networkInterfaces } from 'node:os'
-import { basename, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { sudoAdvice } from '../../engine/errors.ts'
 import { identify } from '../../engine/process/identity.ts'
 import { orphanAdvice } from '../../engine/provider/provider.ts'
@@ -63,13 +63,13 @@ const adviceForNonRoot = {
 export const listLocalLabs = (): readonly string[] =>
   foldersIn(places.namespaces).flatMap(namespace => /^andamio-(.+)$/.exec(namespace)?.[1] ?? [])
 
-/** A host is a session leader in the lab's namespace, with its folder as cwd. Linux marks a deleted cwd. */
+/** A host is a session leader in the lab's namespace, and logs to a file in its folder. Linux marks a deleted file. */
 async function findRunningHosts(lab: string): Promise<{ name: string; pid: number; isDeleted: boolean }[]> {
   const leaders = (await listProcesses(labNames(lab).namespace)).filter(({ pid, session }) => pid === session)
   const hosts = leaders.map(async ({ pid }) => {
-    const link = await readlink(`/proc/${pid}/cwd`).catch(() => '')
-    const folder = link.replace(/ \(deleted\)$/, '')
-    return basename(dirname(folder)) === 'hosts' ? [{ name: basename(folder), pid, isDeleted: folder !== link }] : []
+    const link = await readlink(`/proc/${pid}/fd/2`).catch(() => '')
+    const [, name, deleted] = /\/hosts\/([\w-]+)\/console\.log( \(deleted\))?$/.exec(link) ?? []
+    return name ? [{ name, pid, isDeleted: deleted !== undefined }] : []
   })
   return (await Promise.all(hosts)).flat()
 }

@@ -31,9 +31,8 @@ it('reads sizes as the kernel does', () => {
 
 it('finds room for five hosts on a machine with 8 GiB, and for none if one resource is short', () => {
   const hosts = ['3G', '2G', '2G', '2G', '1G'].map(inBytes)
-  const room = { memoryFile: 7 * gib, memory: 7 * gib, disk: 20 * gib }
+  const room = { memory: 7 * gib, disk: 20 * gib }
   expect(shortOf(hosts, room)).toEqual([])
-  expect(shortOf(hosts, { ...room, memoryFile: 2 * gib }).map(({ what }) => what)).toEqual(['room for memory files'])
   expect(shortOf(hosts, { ...room, memory: gib, disk: gib }).map(({ what }) => what)).toEqual(['memory', 'disk'])
 })
 
@@ -42,12 +41,12 @@ it('works on this machine before the folders exist', async () => {
   expect(await lackOfRoom([{ memory: '1M' }], nowhere)).toBeUndefined()
   expect(await lackOfRoom([{ memory: '999999G' }], nowhere)).toMatchObject({
     code: 'no-room',
-    cause: expect.stringMatching(/room for memory files: .* needed; memory: /),
+    cause: expect.stringMatching(/^memory: .* needed/),
   })
 })
 
 it('requires nothing if every host exists already', () => {
-  expect(shortOf([], { memoryFile: 0, memory: 0, disk: 0 })).toEqual([])
+  expect(shortOf([], { memory: 0, disk: 0 })).toEqual([])
 })
 
 const folder = useEmptyFolder()
@@ -89,9 +88,10 @@ it('reports which changes a running host gets at its next start, and which it ne
   expect(await differs('3G', 1)).toEqual([expect.stringMatching(memory)])
   expect(await differs('2G', 2)).toEqual([expect.stringContaining('cpus: 2 apply')])
   expect(await differs('2G', 1, '20G')).toEqual([
-    expect.stringMatching(
-      /^w has a disk of 16\.0 GiB, .* inventory's is 20G\. To recreate the host, without its data: down, up$/,
-    ),
+    'w has a disk of 16.0 GiB, which grows to 20G at its next start and keeps its files: off, up',
+  ])
+  expect(await differs('2G', 1, '10G')).toEqual([
+    "w has a disk of 16.0 GiB, which cannot shrink; the inventory's is 10G. To recreate the host, without its data: down, up",
   ])
   expect(await differs('3G', 1, '20G')).toHaveLength(2)
 })
@@ -109,13 +109,13 @@ it.runIf(needs('mkfs.ext4'))('reports that a host keeps the release on its disk'
 
 it('reports nothing for a stopped host, which will start with the new size', async () => {
   await writeFile(layout.process, JSON.stringify({ ...(await identify(process.pid)), startTime: '1' }))
-  expect(await differs('3G', 2)).toEqual([])
+  expect(await differs('3G', 2, '20G')).toEqual([])
   await rm(layout.disk)
   expect(await differs('3G', 2, '20G')).toEqual([])
 })
 
 it('hosts that have their disks start with little free space', () => {
-  const [hosts, room] = [[1, 1, 1, 1, 1], { memoryFile: 9, memory: 9, disk: 2 ** 30 }]
+  const [hosts, room] = [[1, 1, 1, 1, 1], { memory: 9, disk: 2 ** 30 }]
   expect(shortOf(hosts, room, 5)).toEqual([])
   expect(shortOf(hosts, room, 4)).toEqual([{ what: 'disk', has: 2 ** 30, needs: 2.9e9 }])
 })

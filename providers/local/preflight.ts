@@ -7,7 +7,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../engine/state/free-space.ts'
 import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
-import { hostRuns, memoryFolder, recordedProcess } from './host-process.ts'
+import { hostRuns, recordedProcess } from './host-process.ts'
 
 interface PreflightSpec {
   readonly stateFolder: string
@@ -90,8 +90,6 @@ install || { apt-get update -qq || :; install; }`
 
 /** Free bytes of the resources that hosts use. */
 interface Room {
-  /** Folder of the files that hold the hosts' memory. */
-  readonly memoryFile: number
   readonly memory: number
   readonly disk: number
 }
@@ -102,9 +100,7 @@ interface Lack {
   readonly needs: number
 }
 
-/**
- * Share of its memory that a host really uses: about half in a cluster. If the memory folder is full, the host crashes.
- */
+/** Share of its memory that a host really uses: about half in a cluster. */
 const usedShare = 0.55
 /** Amount that a new cluster node writes to its disk. */
 const diskPerHost = 2.5e9
@@ -118,10 +114,9 @@ export const neededFor = (hosts: readonly number[]): { readonly memory: number; 
 })
 
 /** Lists what is missing to run hosts of these sizes, in bytes, of which `withDisk` exist; empty if they fit. */
-export function shortOf(hosts: readonly number[], { memoryFile, memory, disk }: Room, withDisk = 0): Lack[] {
+export function shortOf(hosts: readonly number[], { memory, disk }: Room, withDisk = 0): Lack[] {
   const needed = { ...neededFor(hosts), disk: (hosts.length - withDisk) * diskPerHost + withDisk * diskPerStart }
   const wants: Lack[] = [
-    { what: 'room for memory files', has: memoryFile, needs: needed.memory },
     { what: 'memory', has: memory, needs: needed.memory },
     { what: 'disk', has: disk, needs: needed.disk },
   ]
@@ -138,7 +133,6 @@ export async function lackOfRoom(
   const lacking = shortOf(
     hosts.map(({ memory }) => inBytes(memory)),
     {
-      memoryFile: await freeBytesAt(memoryFolder),
       memory: await availableMemory(),
       disk: await freeBytesAt(stateFolder),
     },
@@ -155,14 +149,13 @@ async function availableMemory(): Promise<number> {
 const noRoom = (lacking: readonly Lack[], stateFolder: string): Failure => ({
   code: 'no-room',
   message: "This machine has no room for the lab's hosts",
-  place: `this machine: ${memoryFolder} and ${stateFolder}`,
+  place: 'this machine',
   cause: lacking
     .map(({ what, has, needs }) => `${what}: ${formatGiB(has)} free, ${formatGiB(needs)} needed`)
     .join('; '),
   next: [
     lacking.some(({ what }) => what === 'disk') && `Free some space on the disk of ${stateFolder}.`,
-    lacking.some(({ what }) => what !== 'disk') &&
-      `Give the hosts less memory in the inventory, or free some. ${memoryFolder} grows by: mount -o remount,size=100% ${memoryFolder}`,
+    lacking.some(({ what }) => what !== 'disk') && 'Give the hosts less memory in the inventory, or free some.',
   ]
     .filter(Boolean)
     .join('\n'),
@@ -181,8 +174,8 @@ interface SizeSpec {
 
 /**
  * Describes how a host's size differs from the inventory, and how to change it: one sentence each. Memory and
- * processors are those of the running kernel; a stopped host gets the new ones at its next start. A disk keeps its
- * size.
+ * processors are those of the running kernel; a stopped host gets the new ones at its next start, and a larger disk
+ * too.
  */
 export async function sizeDiffers(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
   return [...(await asStarted(spec, layout)), ...(await asMade(spec, layout))]
@@ -203,17 +196,22 @@ async function asStarted({ name, memory, cpus, restart }: SizeSpec, layout: Host
   ]
 }
 
-async function asMade({ name, disk, release, recreate }: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+async function asMade(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+  const { name, disk, release, restart, recreate } = spec
   const made = await stat(layout.disk).catch(() => undefined)
   if (made === undefined) return []
   const has = await releaseOf(layout.disk)
-  const differs = [
-    ...(disk === undefined || made.size === inBytes(disk)
-      ? []
-      : [`has a disk of ${formatGiB(made.size)}, which cannot change; the inventory's is ${disk}`]),
+  const [size, growth] = [formatGiB(made.size), disk === undefined ? 0 : inBytes(disk) - made.size]
+  const fixed = [
+    ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory's is ${disk}`] : []),
     ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
   ]
-  return differs.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`)
+  return [
+    ...(growth > 0 && (await hostRuns(layout))
+      ? [`${name} has a disk of ${size}, which grows to ${disk} at its next start and keeps its files: ${restart}`]
+      : []),
+    ...fixed.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`),
+  ]
 }
 
 const labelAt = 1024 + 120

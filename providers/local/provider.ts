@@ -138,6 +138,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
               memory,
               cpus,
               urgent,
+              mayGrow: disk !== undefined,
               release,
               stateFolder,
               emit,
@@ -181,7 +182,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
 function commands(lab: LabHosts, host: string): { readonly restart: string; readonly recreate: string } {
   const up = commandFor(lab, 'up')
   return {
-    restart: `${commandFor(lab, 'ssh', host, '--', 'sudo', 'poweroff')} - and when it is off: ${up}`,
+    restart: `${commandFor(lab, 'stop', '--limit', host)} && ${up}`,
     recreate: `${commandFor(lab, 'down', '--limit', host)} && ${up}`,
   }
 }

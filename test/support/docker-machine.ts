@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { cacheFolder } from '../../engine/play/folders.ts'
@@ -127,12 +127,11 @@ export async function useCurrentClient(): Promise<void> {
 async function maskFeatures(kernel: string, folder: string): Promise<string> {
   await mkdir(join(folder, 'modules', 'none'), { recursive: true })
   const program = join(folder, 'linux')
-  await writeFile(
-    program,
-    sh`#!/bin/sh
-exec ${kernel} initcall_blacklist=init_nfsd,ikconfig_init "$@"`,
-    { mode: 0o755 },
-  )
+  // A host sees no other file of this machine, so the script carries the kernel.
+  const script = `#!/bin/sh
+tail -n +3 "$0" >bare && chmod +x bare && exec ./bare initcall_blacklist=init_nfsd,ikconfig_init "$@"
+`
+  await writeFile(program, Buffer.concat([Buffer.from(script), await readFile(kernel)]), { mode: 0o755 })
   return program
 }
 

@@ -36,12 +36,12 @@ export async function leftOfLab(lab: string): Promise<string[]> {
   ]
 }
 
-/** A host's process and its helpers have the host's folder as working directory. */
+/** A host's process and its helpers log to a file in the host's folder. */
 async function processesOf(lab: string): Promise<string[]> {
   const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
   const found = pids.map(async pid => {
-    const folder = await readlink(`/proc/${pid}/cwd`).catch(() => '')
-    return folder.includes(`/${lab}/hosts/`) ? [`process ${pid}`] : []
+    const log = await readlink(`/proc/${pid}/fd/2`).catch(() => '')
+    return log.includes(`/${lab}/hosts/`) ? [`process ${pid}`] : []
   })
   return (await Promise.all(found)).flat()
 }
