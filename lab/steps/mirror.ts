@@ -27,6 +27,7 @@ import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
+import { findKeptParts, keepParts, restoreParts } from '../../mirror/kept.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import { patchSteps } from '../../mirror/other-kubernetes.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
@@ -43,12 +44,16 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
-      const steps = await withSpares(run.lab, mirrorStepsFor(run))
+      const steps = await withSpares(run, mirrorStepsFor(run))
       if (steps.length === 0) return
+      const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
+      const others = steps.filter(step => !kept.includes(step))
       const archive = await findArchiveToImport(run)
       if (archive) await announceImport(run, archive)
-      else await announceBuild(run, steps)
-      await playResources(run, title, sharedTarget, [{ resource: builtMirror(run, steps, archive), role: 'mirror' }])
+      else await announceBuild(run, others)
+      const resource = builtMirror(run, steps, archive, kept)
+      await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
+      if (!run.options.check) await keepParts(cacheFolder(), run.stateFolder, steps)
     },
   })
 }
@@ -58,8 +63,10 @@ export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
   lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
 /** They come with the first build, which needs the internet anyway: a built mirror must stay usable without it. */
-async function withSpares(lab: LabHosts, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
-  const isFirst = steps.includes(apt) && (await stepsToBuild(cacheFolder(), [apt])).length > 0
+async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
+  const isFirst =
+    steps.includes(apt) &&
+    (await stepsToBuild(cacheFolder(), [apt])).length > (await findKeptParts(cacheFolder(), stateFolder, [apt])).length
   return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
 }
 
@@ -188,10 +195,12 @@ function builtMirror(
   run: Run,
   steps: readonly MirrorStep[],
   archive: MirrorArchive | undefined,
+  kept: readonly MirrorStep[],
 ): Resource<readonly string[], undefined> {
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
   // Which parts the archive lacks is known only after its download.
-  const after = archive ? 'imported or built' : 'built'
+  const origin = archive ? 'imported or built' : 'built'
+  const originOf = (name: string) => (kept.some(step => step.name === name) ? 'restored' : origin)
   let isOutOfReach = false
   const isNeeded = async () => !isOutOfReach && (await findArchiveToImport(run)) !== undefined
   /** A complete mirror builds the images by itself, also offline. */
@@ -209,8 +218,10 @@ function builtMirror(
       const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
       return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
     }),
-    diff: is => (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after })),
+    diff: is =>
+      (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: originOf(name) })),
     async apply() {
+      await restoreParts(cacheFolder(), run.stateFolder, kept)
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
         await importPublished(archive, destination, options).catch(goOnWithout)
