@@ -3,11 +3,12 @@ import { join } from 'node:path'
 import pLimit from 'p-limit'
 import pRetry from 'p-retry'
 import { AndamioError } from '../engine/errors.ts'
+import { runProgram } from '../engine/process/run.ts'
 import type { GoSupply, GoVariables } from '../kube/images/program.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
 import { checkCacheFolder } from './cache-folder.ts'
 import { type CommandOptions, runCommand } from './command.ts'
-import { checkMachine } from './debian.ts'
+import { checkMachine, requireRoot } from './debian.ts'
 import { debianGo, fetchGo, findGo } from './go-toolchain.ts'
 import { trackBuild } from './progress.ts'
 import type { MirrorStep } from './step.ts'
@@ -55,6 +56,18 @@ export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): 
   }
 }
 
+/** The Debian packages that building these steps would install. `more` count too, unless everything is built. */
+export async function listMissingPackages(
+  cacheFolder: string,
+  wanted: readonly MirrorStep[],
+  more: readonly string[],
+): Promise<readonly string[]> {
+  const steps = await findMissingWithNeeds(cacheFolder, wanted)
+  if (steps.length === 0) return []
+  const run: Run = async (program, args) => (await runProgram(program, args)).stdout.toString()
+  return missingPackages([...steps.flatMap(step => step.debianPackages), ...more], run)
+}
+
 async function provideGo(options: BuildOptions): Promise<GoVariables> {
   const found = await findGo(options.cacheFolder)
   if (found) return found
@@ -86,6 +99,10 @@ async function preparePackages(
     run,
   )
   if (missing.length === 0) return
+  requireRoot(
+    `it installs ${missing.join(', ')}`,
+    `Run this, then the same command again:\nsudo apt-get install ${missing.join(' ')}`,
+  )
   emit({
     type: 'notice',
     level: 'info',

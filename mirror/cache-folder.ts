@@ -25,7 +25,7 @@ export function checkCacheFolder(
     message: 'The mirror cannot be built in the cache folder',
     place: real,
     cause: causes.join('; '),
-    next: 'Choose another folder for this and all later commands, such as: export XDG_CACHE_HOME=/var/cache',
+    next: 'Choose another folder for this and all later commands, such as: export XDG_CACHE_HOME=/var/tmp/cache-$(id -u)',
   })
 }
 

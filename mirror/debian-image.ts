@@ -1,7 +1,9 @@
-import { readdir, readFile, rm } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type DebianRelease, debianReleases, machineArchives, sourcesFor } from '../engine/provider/apt-sources.ts'
 import { quote } from '../engine/shell/quote.ts'
+import { sh } from '../engine/shell/sh.ts'
+import { asRoot } from './debian.ts'
 import type { StepWork } from './step.ts'
 
 /**
@@ -41,10 +43,7 @@ export async function imageInputs({ release, folders }: DebianImage): Promise<re
 
 /** Creates `image.ext4`. `repositories` are apt sources in addition to Debian's. */
 export async function buildImage({ release, folders }: DebianImage, work: StepWork, repositories = ''): Promise<void> {
-  const { out, scratch, run, progress } = work
-  // An interrupted bootstrap cannot be resumed; it takes half a minute.
-  const root = join(scratch, 'root')
-  await rm(root, { recursive: true, force: true })
+  const [root, file] = [join(work.scratch, 'root'), join(work.out, 'image.ext4')]
   const packages = (await Promise.all(folders.map(packageNames))).flat()
   const hooks = folders.toReversed().map(folder => {
     const [script, tree] = [join(folder, 'customize.sh'), join(folder, 'tree')].map(quote)
@@ -56,12 +55,13 @@ export async function buildImage({ release, folders }: DebianImage, work: StepWo
     `--dpkgopt=${join(folders[0], 'tree/etc/dpkg/dpkg.cfg.d/10-no-documentation')}`,
     ...hooks,
   ]
-  await bootstrapDebian({ release, options, into: root, repositories }, work)
-  progress('writing the file system')
-  const file = join(out, 'image.ext4')
-  await run('truncate', ['--size', size, file])
-  await run('mkfs.ext4', ['-q', ...format, ...labelOf(release), '-d', root, file])
-  await rm(root, { recursive: true })
+  // The tree is in memory, so that an interrupted build leaves no files of other users. It takes half a minute.
+  const script = sh`mkdir -p ${root}
+mount -t tmpfs -o mode=0755 none ${root}
+"$@"
+truncate --size ${size} ${file}
+mkfs.ext4 -q ${[...format, ...labelOf(release)]} -d ${root} ${file}`
+  await bootstrapDebian({ release, options, into: root, repositories, wrapper: ['sh', '-euc', script, 'sh'] }, work)
 }
 
 interface Bootstrap {
@@ -72,18 +72,20 @@ interface Bootstrap {
   readonly into: string
   /** apt sources in addition to Debian's. */
   readonly repositories?: string
+  /** Prefix of the command, inside its namespaces. */
+  readonly wrapper?: readonly string[]
   readonly env?: Readonly<Record<string, string>>
 }
 
 /** Installs a new Debian from the archives that this machine uses, and reports each package. */
 export async function bootstrapDebian(
-  { release, options, into, repositories = '', env = {} }: Bootstrap,
+  { release, options, into, repositories = '', wrapper = [], env = {} }: Bootstrap,
   { run, progress }: StepWork,
 ): Promise<void> {
   progress(`bootstrapping Debian ${debianReleases[release]}`)
   const count = packageCounter()
-  // It mounts /proc, /sys and /dev in the new root. In a namespace of its own they go with it, also when it is killed.
-  await run('unshare', ['--mount', 'mmdebstrap', '--verbose', ...options, release, into, '-'], {
+  const [program = '', ...args] = [...asRoot(), ...wrapper, 'mmdebstrap', '--verbose', ...options, release, into, '-']
+  await run(program, args, {
     stdin: [sourcesFor(await machineArchives(), release), repositories].join('\n'),
     env,
     onLine: line => {

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
-import { AndamioError, sudoAdvice } from '../engine/errors.ts'
+import { AndamioError } from '../engine/errors.ts'
+import { runProgram } from '../engine/process/run.ts'
 
 /** Keys of Debian's own archive, from the package `debian-archive-keyring`. */
 const debianKeyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
@@ -49,15 +50,22 @@ export function requirePlatform(): void {
 export async function checkMachine(): Promise<void> {
   requirePlatform()
   await requireDebian()
-  requireRoot('it bootstraps a Debian system and may install packages on this machine')
+  if (process.getuid?.() === 0) return
+  const { code, stderr, startError } = await runProgram('rootlesskit', ['true'])
+  if (code === 0) return
+  const why = startError ? 'it is not installed' : stderr.trim()
+  requireRoot(
+    `it bootstraps a Debian system, and RootlessKit cannot stand in: ${why}`,
+    'Run this, then the same command again:\nsudo apt-get install rootlesskit uidmap',
+  )
 }
 
+/** Prefix of a command that runs as root, or as root of a user namespace. Its mounts end with it, also if it is killed. */
+export const asRoot = (): readonly string[] =>
+  process.getuid?.() === 0 ? ['unshare', '--mount'] : ['rootlesskit', '--pidns']
+
 /** Throws `mirror-needs-root`. */
-export function requireRoot(why: string): void {
-  if (process.getuid?.() === 0) return
-  throw new AndamioError({
-    code: 'mirror-needs-root',
-    message: `The mirror needs root: ${why}`,
-    next: `Run ${sudoAdvice}`,
-  })
+export function requireRoot(why: string, next: string): void {
+  if (process.getuid?.() !== 0)
+    throw new AndamioError({ code: 'mirror-needs-root', message: `The mirror needs root: ${why}`, next })
 }

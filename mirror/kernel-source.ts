@@ -5,10 +5,10 @@ import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../engine/errors.ts'
 import { readJson, writeFileAtomically } from '../engine/state/atomic.ts'
+import { hashOf } from '../engine/state/hash.ts'
 import { versions } from '../kube/versions.ts'
 import { type DebianSuite, fetchPinned, openSuite, type PinnedPackage } from './debian-archive.ts'
 import type { ChoiceWork, StepWork } from './step.ts'
-import { hashOf } from './step-key.ts'
 
 /** Fixes for this kernel as a guest under load; each patch describes its symptom. */
 const patchFolder = fileURLToPath(new URL('./kernel/patches/', import.meta.url))

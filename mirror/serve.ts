@@ -2,13 +2,6 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Authority } from '../engine/pki/authority.ts'
-import { operatorPorts } from '../engine/state/subnet.ts'
-import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
-import { images } from '../kube/versions.ts'
-import type { Vendor } from './apt.ts'
-import { aptKey, mirrorArtifacts } from './artifacts.ts'
-import { partsOf } from './images/image.ts'
-import { servedSteps } from './other-kubernetes.ts'
 import {
   type Daemon,
   type DaemonState,
@@ -18,7 +11,16 @@ import {
   recoverDaemon,
   startDaemon,
   stopDaemon,
-} from './serve/daemon.ts'
+} from '../engine/process/daemon.ts'
+import { runProgram } from '../engine/process/run.ts'
+import type { Namespace } from '../engine/provider/provider.ts'
+import { operatorPorts } from '../engine/state/subnet.ts'
+import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
+import { images } from '../kube/versions.ts'
+import type { Vendor } from './apt.ts'
+import { aptKey, mirrorArtifacts } from './artifacts.ts'
+import { partsOf } from './images/image.ts'
+import { servedSteps } from './other-kubernetes.ts'
 import { isBuilt } from './step-key.ts'
 
 export interface ServeOptions {
@@ -30,6 +32,8 @@ export interface ServeOptions {
   /** Signs the registry's certificate, kept under the name `mirror`. */
   readonly authority: Authority
   readonly ports?: MirrorPorts
+  /** Set if the address exists only there. */
+  readonly namespace?: Namespace | undefined
   /** Is served beside the default version. */
   readonly kubernetesVersion?: string
 }
@@ -99,6 +103,7 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
   const certificate = (await authority.existingServer(certificateName, [address]))?.certificate ?? ''
   const apt: Daemon = {
     name: 'apt',
+    title: "The mirror's apt server",
     folder,
     command: [process.execPath, staticServer, aptRoot, address, String(ports.apt)],
     settings: [await readFile(staticServer, 'utf8'), aptRoot, address, String(ports.apt)],
@@ -108,12 +113,30 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
   const command = [registryProgram, 'serve', configurationFile(stateFolder)]
   const registry: Daemon = {
     name: 'registry',
+    title: "The mirror's registry server",
     folder,
     command,
     settings: [...command, configuration, certificate],
     answers: async () => (await httpStatus(`https://${address}:${ports.registry}/v2/`)) === 200,
   }
-  return { apt, registry, configuration }
+  const { namespace } = options
+  if (!namespace) return { apt, registry, configuration }
+  return {
+    apt: moveInto(namespace, apt, ports.apt),
+    registry: moveInto(namespace, registry, ports.registry),
+    configuration,
+  }
+}
+
+/** This process cannot connect to a server in another network namespace, so it checks that the server listens. */
+function moveInto({ enter, id }: Namespace, daemon: Daemon, port: number): Daemon {
+  const [program = '', ...args] = [...enter, 'ss', '--no-header', '--listening', '--tcp', `sport = :${port}`]
+  return {
+    ...daemon,
+    command: [...enter, ...daemon.command],
+    settings: [...daemon.settings, id],
+    answers: async () => (await runProgram(program, args)).stdout.length > 0,
+  }
 }
 
 const configurationFile = (stateFolder: string): string => join(mirrorFolder(stateFolder), 'registry.json')

@@ -1,6 +1,6 @@
-import { createHash } from 'node:crypto'
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
+import { hashOf } from '../engine/state/hash.ts'
 import { keepReleasedKey } from '../kube/images/released-keys.ts'
 import type { MirrorStep } from './step.ts'
 
@@ -8,13 +8,6 @@ import type { MirrorStep } from './step.ts'
 export async function keyOf(step: MirrorStep, cacheFolder: string): Promise<string> {
   const needs = await Promise.all(step.needs.map(async need => `${need.name}=${await keyOf(need, cacheFolder)}`))
   return keepReleasedKey(hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs]))
-}
-
-/** The hash includes lengths, so that different lists never give the same text. */
-export function hashOf(parts: readonly string[]): string {
-  const hash = createHash('sha256')
-  for (const part of parts) hash.update(`${Buffer.byteLength(part)}:${part}`)
-  return hash.digest('hex').slice(0, 16)
 }
 
 /** Folder of the step's files once it is built. */

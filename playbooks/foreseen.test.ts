@@ -60,8 +60,7 @@ describe('a subnet that this machine routes to', () => {
   it('ends an up before the mirror is built, with nothing created and nothing to resume', async () => {
     const ended = await look('up', '--yes')
     const end = events(ended).at(-1) as RunEnd
-    // Without root, that is the first problem with local hosts.
-    expect(end.failure?.code).toBe(process.getuid?.() === 0 ? 'subnet-taken' : 'local-hosts-impossible')
+    expect(end.failure?.code).toBe('subnet-taken')
     expect([end.exit, end.resume]).toEqual([70, undefined])
     expect(await readdir(home)).not.toContain('cache')
     expect(await readdir(join(home, 'state')).catch(() => [])).toEqual([])

@@ -1,4 +1,4 @@
-import { readdir, writeFile } from 'node:fs/promises'
+import { appendFile, readdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunEnd } from '../engine/report/events.ts'
@@ -120,9 +120,11 @@ describe('without a lab', () => {
     expect((await readdir(home, { recursive: true })).filter(path => path.endsWith('lock'))).toEqual([])
   })
 
-  it('up needs root, and creates nothing without it', async () => {
-    const { exit, stdout } = await bareOf('up')
-    expect([exit, stdout]).toEqual([70, expect.stringMatching(/root/)])
+  it('up needs root to admit other machines, and creates nothing without it', async () => {
+    const { file } = await ownInventory()
+    await appendFile(file, 'local: { clients: [192.0.2.0/24] }\n')
+    const { exit, stdout } = await bare('up', '--inventory', file)
+    expect([exit, stdout]).toEqual([70, expect.stringContaining('local.clients admits other machines')])
     const left = await readdir(home, { recursive: true, withFileTypes: true })
     expect(left.filter(entry => !entry.isDirectory())).toEqual([])
   })

@@ -80,9 +80,6 @@ describe('the first run on a bare machine', () => {
     const plain = (line: string) => line.replaceAll(/ +/g, ' ')
     const printed = stderr.split('\n').map(plain)
     for (const line of shownLines) expect(printed).toContain(plain(line))
-
-    // The warning says who can run it.
-    expect(stderr.replaceAll(/\s+/g, ' ')).toMatch(/! Without --check [^.]*\. [^.]* need root, [^.]* with sudo\./)
   })
 
   it('--help explains it', async () => {

@@ -17,7 +17,9 @@ import { draftEntries } from '../lab/apps/init/entries.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
+import { isRoot } from '../providers/local/namespaces.ts'
 import { cannotBe } from '../providers/local/preflight.ts'
+import { findProgram } from '../providers/shared/call-tool.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { asProgram } from './program.ts'
 
@@ -34,10 +36,11 @@ const about = {
 const inventories = fileURLToPath(new URL('../inventory', import.meta.url))
 
 /** Main program of scripts/init.mjs. Returns its exit status. */
-export function initProgram(args: readonly string[]): Promise<number> {
+export async function initProgram(args: readonly string[]): Promise<number> {
   const shipped = readdirSync(inventories).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
   // As a plain `up` chooses.
-  const usual = cannotBe() === undefined ? 'local' : 'docker'
+  const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
+  const usual = cannotBe() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
   const program = quietly(new Command(calledAs('init')))
     .description(
       "Writes an inventory that runs a project: it finds the project's manifests and Dockerfiles, or converts its Compose file.",

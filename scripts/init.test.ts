@@ -4,7 +4,9 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { stateFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/state/layout.ts'
+import { writeProgram } from '../engine/testing/files.ts'
 import { needs } from '../engine/testing/needs.ts'
+import { writeFolder } from '../engine/testing/scratch.ts'
 import { saveImages } from '../kube/images/testing/saved.ts'
 import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
@@ -180,12 +182,19 @@ describe('without --from', () => {
     resources: { requests: { memory: request }, limits: { memory } },
   })
 
+  function runWithDockerAs(uid: number): void {
+    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(uid)
+    const programs = writeFolder()
+    writeProgram(programs, 'docker', 'exit 1')
+    vi.stubEnv('PATH', `${process.env.PATH}:${programs}`)
+  }
+
   it.each([
     ['more pods than the largest compact lab holds', 0, deployment({}, 15), ['4G', '3G', '3G']],
     ['the same in Docker', 1000, deployment({}, 9), ['4G', '1G', '2G']],
     ['limits without requests, as Compose has them', 0, deployment(limited('0', '2Gi'), 3), ['4G', '3G', '3G']],
   ])('workers grow for %s', async (_, user, text, sizes) => {
-    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(user)
+    runWithDockerAs(user)
     expect(sizesOf((await init({ 'a.yaml': text }, '')).inventory)).toEqual(sizes)
   })
 
@@ -214,7 +223,7 @@ describe('without --from', () => {
   })
 
   it('without root, a Docker lab has its storage apart, and keeps these hosts', async () => {
-    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(1000)
+    runWithDockerAs(1000)
     const { file, folder, inventory } = await init({ 'a.yaml': deployment({}, 2) }, '')
     expect(inventory.provider).toBe('docker')
     expect(inventory.hosts).toEqual({

@@ -7,7 +7,6 @@ import { quietly } from '../engine/play/read-arguments.mjs'
 import type { Emit, Progress } from '../engine/report/events.ts'
 import { counted, megabytes } from '../engine/report/text.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
-import { requireRoot } from '../mirror/debian.ts'
 import { expectedTime } from '../mirror/progress.ts'
 import { removeParts, type StalePart, staleParts } from '../mirror/prune.ts'
 import { everyStep, mirrorSteps } from '../mirror/steps.ts'
@@ -90,7 +89,6 @@ async function reportMissing(): Promise<number> {
 }
 
 async function prune(check: boolean): Promise<number> {
-  if (!check) requireRoot('only root can see the open files of all processes')
   const parts = await staleParts(cacheFolder(), everyStep)
   const going = parts.filter(({ usedBy }) => usedBy === undefined)
   if (!check) await removeParts(cacheFolder(), going, new AbortController().signal)

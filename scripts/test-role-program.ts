@@ -107,9 +107,9 @@ async function testRole(given: string, { provider: asked, var: variables = [], k
   return exitCode.done
 }
 
-/** Local hosts need Linux and root. Elsewhere, the error of the provider docker says what to install. */
+/** Local hosts need Linux. Elsewhere, the error of the provider docker says what to install. */
 async function defaultProvider(): Promise<string> {
-  const canBeLocal = process.platform === 'linux' && process.getuid?.() === 0
+  const canBeLocal = process.platform === 'linux'
   return canBeLocal && !(await usableEngine().catch(() => undefined)) ? 'local' : 'docker'
 }
 

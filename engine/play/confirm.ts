@@ -1,4 +1,6 @@
+import { spawnSync } from 'node:child_process'
 import { type AndamioError, usageError } from '../errors.ts'
+import { sh } from '../shell/sh.ts'
 import { listStateFiles } from './forget-lab.ts'
 import { ask, isYes } from './prompt.ts'
 import type { Run } from './run.ts'
@@ -86,6 +88,23 @@ export function askToSpend(): Step {
         message: 'No host was created or started',
         next: 'Run up again and answer yes, or give --yes.',
       })
+    },
+  })
+}
+
+/** Offers to run what the provider needs of an administrator. Without a terminal, or after a no, the run prints it. */
+export function offerSetup(): Step {
+  return defineStep({
+    title: 'Offer to set up this machine',
+    async perform(run: Run): Promise<void> {
+      if (run.options.check || run.options.yes || !process.stdin.isTTY) return
+      const setup = await run.provider.findSetup?.()
+      if (!setup) return
+      const question = `This machine needs an administrator once: ${setup.causes.join('; ')}.
+  ${sh`sudo sh -ec ${setup.script}`}
+Run that now? (yes/no) `
+      // Synchronous, so that no progress is drawn over sudo's prompt.
+      if (await agrees(question, run.signal)) spawnSync('sudo', ['sh', '-ec', setup.script], { stdio: [0, 2, 2] })
     },
   })
 }

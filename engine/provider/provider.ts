@@ -60,6 +60,8 @@ export interface Provider {
    * ends with the first. Throws errors in the inventory itself. Reads only.
    */
   findBlockers?(): Promise<readonly Failure[]>
+  /** Undefined if nothing is missing; otherwise `findBlockers` reports it too. Reads only. */
+  findSetup?(): Promise<Setup | undefined>
   /**
    * What this run will create or start that costs money from then on: `make 2 instances in ..., for ...`. Reads only.
    */
@@ -92,6 +94,8 @@ export interface Provider {
   expiryWarning?(): string | undefined
   /** Address at which the hosts reach this machine; undefined if there is none yet, or if they cannot reach it. */
   operatorAddress(): string | undefined
+  /** Where that address is, if not in this machine's own network namespace. */
+  findOperatorNamespace?(): Promise<Namespace | undefined>
   /** Shared resources first, then the hosts. A stopped host is started, never replaced. */
   create(): ProviderPlan
   /**
@@ -118,6 +122,21 @@ export interface Provider {
   pristine(host: string, kind: string, id: string): Answer<Json> | undefined
   /** Receives the answers of a host's probes after each reading. */
   learns?(host: string, answers: ReadonlyMap<Ref, Answer<Json>>): void
+}
+
+export interface Namespace {
+  /** Prefix of a command that runs in it. */
+  readonly enter: readonly string[]
+  /** Differs from that of any other namespace that still exists. */
+  readonly id: string
+}
+
+/** What an administrator must do once on this machine. */
+export interface Setup {
+  /** What is missing, one phrase each. */
+  readonly causes: readonly string[]
+  /** For `sh -ec`, as root. */
+  readonly script: string
 }
 
 /** One line each. */

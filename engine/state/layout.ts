@@ -8,6 +8,8 @@ export interface LabLayout {
   /** The operator's login key. */
   readonly loginKey: string
   readonly hosts: string
+  /** Records of the namespaces and the uplink of a lab without root. */
+  readonly uplink: string
   host(name: string): HostLayout
 }
 
@@ -31,6 +33,7 @@ export function labLayout(stateFolder: string): LabLayout {
     network: join(stateFolder, 'network.json'),
     loginKey: join(stateFolder, 'id_ed25519'),
     hosts,
+    uplink: join(stateFolder, 'uplink'),
     host: name => {
       const folder = join(hosts, name)
       const at = (file: string) => join(folder, file)

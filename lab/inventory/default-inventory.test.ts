@@ -21,6 +21,7 @@ beforeEach(() => {
 const mac: Machine = {
   platform: 'darwin',
   whyNotLocal: 'they need Linux, and this is darwin',
+  isRoot: false,
   hasLocalLab: async () => false,
   dockerMemory: async () => 8 * 2 ** 30,
 }
@@ -33,9 +34,14 @@ const choose = (playbook: string, machine: Partial<Machine> = {}, check = false)
 const refusal = (next: RegExp) => ({ failure: { code: 'local-hosts-impossible', next: expect.stringMatching(next) } })
 
 test('stays local where local hosts can run, or where root runs them', async () => {
-  expect(await choose('up', { whyNotLocal: undefined })).toBe('local')
+  expect(await choose('up', { whyNotLocal: undefined, isRoot: true })).toBe('local')
   expect(await choose('up', { hasLocalLab: async () => true })).toBe('local')
   expect(announced).toEqual([])
+})
+
+test('an ordinary user of Linux gets local hosts unless Docker works', async () => {
+  expect(await choose('up', { whyNotLocal: undefined, ...noDocker })).toBe('local')
+  expect(await choose('up', { whyNotLocal: undefined })).toBe('docker')
 })
 
 test('up uses Docker and says so; later commands find that lab, also while Docker is off', async () => {
@@ -52,7 +58,8 @@ test('a Docker of 4 GiB gets the small lab, and a check records nothing', async 
 test('a lab that was made with --inventory is neither removed nor joined by a second one', async () => {
   mkdirSync(join(stateFolder('docker'), 'hosts'), { recursive: true })
   expect(await choose('down')).toBe('local')
-  await expect(choose('up')).rejects.toMatchObject(refusal(/a lab already \(docker\)/))
+  for (const machine of [mac, { whyNotLocal: undefined }])
+    await expect(choose('up', machine)).rejects.toMatchObject(refusal(/a lab already \(docker\)/))
 })
 
 test('without Docker, up lists the choices, and a check still shows the local plan', async () => {

@@ -10,8 +10,9 @@ import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
 import { RunStopped } from '../../engine/play/stop.ts'
 import type { Output } from '../../engine/report/failures.ts'
-import { foldersIn } from '../../engine/state/layout.ts'
+import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { visibleParts } from '../../providers/local/lab-of-another.ts'
+import { isRoot } from '../../providers/local/namespaces.ts'
 import { cannotBe, notHere } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
 
@@ -19,7 +20,9 @@ export interface Machine {
   readonly platform: string
   /** Undefined if local hosts can run here. */
   readonly whyNotLocal: string | undefined
-  /** Whether any user runs the local lab, such as root through sudo. */
+  /** An ordinary user gets Docker's hosts if it can run them, and local ones otherwise. */
+  readonly isRoot: boolean
+  /** Whether this user has the local lab, or root runs it. */
   hasLocalLab(): Promise<boolean>
   /** Bytes of memory that Docker has. Throws an `AndamioError` if it cannot run hosts. */
   dockerMemory(): Promise<number>
@@ -80,8 +83,8 @@ export const warnOfIgnored = (ignored: string, used: string, lab: string): strin
   `this command is for the lab ${lab}. Choose with --inventory ${ignored} or --inventory ${used}`
 
 /**
- * The inventory of a command that names none. Where local hosts cannot run and no lab exists, `up` uses Docker, and
- * later commands use that lab. If it cannot, `up` throws `local-hosts-impossible` with the choices for this machine.
+ * The inventory of a command that names none. Unless root can run local hosts or a lab exists, `up` uses Docker, and
+ * later commands use that lab. If neither works, `up` throws `local-hosts-impossible` with the choices for this machine.
  */
 export async function chooseInventory(
   { playbook, check }: Pick<Options, 'playbook' | 'check'>,
@@ -89,7 +92,7 @@ export async function chooseInventory(
   machine: Machine = thisMachine(),
 ): Promise<string> {
   const { whyNotLocal } = machine
-  if (whyNotLocal === undefined) return defaultInventory
+  if (whyNotLocal === undefined && machine.isRoot) return defaultInventory
   const chosen = dockerInventories.find(name => existsSync(markerOf(name)))
   if (chosen) return chosen
   if (!['up', 'doctor'].includes(playbook) || (await machine.hasLocalLab())) return defaultInventory
@@ -97,10 +100,22 @@ export async function chooseInventory(
   const found = await findDockerInventory(machine)
   if ('obstacle' in found) {
     if (!creates) return defaultInventory
-    throw new AndamioError({ ...notHere(whyNotLocal), next: await listChoices(found.obstacle, machine) })
+    if (whyNotLocal !== undefined)
+      throw new AndamioError({ ...notHere(whyNotLocal), next: await listChoices(found.obstacle, machine) })
+    if (listLabsWithHosts().length > 0)
+      throw new AndamioError({
+        ...notHere('no inventory was named'),
+        message: 'A plain up builds no second lab',
+        next: `${found.obstacle}\nFor a new lab of local hosts: ${commandFor({ asked: { inventory: defaultInventory } }, 'up')}`,
+      })
+    announce(
+      "Docker cannot be used, so this lab has local hosts. A lab that you made with sudo is root's, and needs sudo.\n",
+    )
+    return defaultInventory
   }
   const { inventory } = found
-  announce(`Local hosts cannot run here, so this lab uses Docker: --inventory ${inventory}\n`)
+  const why = whyNotLocal ? 'Local hosts cannot run here' : 'Docker works and you are not root'
+  announce(`${why}, so this lab uses Docker: --inventory ${inventory}\n`)
   if (creates) {
     await mkdir(stateFolder(inventory), { recursive: true, mode: 0o700 })
     await writeFile(markerOf(inventory), '')
@@ -108,9 +123,12 @@ export async function chooseInventory(
   return inventory
 }
 
+const listLabsWithHosts = (): readonly string[] =>
+  foldersIn(labsFolder()).filter(lab => existsSync(join(stateFolder(lab), 'hosts')))
+
 async function findDockerInventory(machine: Machine): Promise<{ inventory: string } | { obstacle: string }> {
   if (machine.platform === 'win32') return { obstacle: windowsAdvice }
-  const labs = foldersIn(labsFolder()).filter(lab => existsSync(join(stateFolder(lab), 'hosts')))
+  const labs = listLabsWithHosts()
   if (labs.length > 0) return { obstacle: `You have a lab already (${labs.join(', ')}): give its --inventory.` }
   try {
     return { inventory: (await machine.dockerMemory()) < comfortableMemory ? 'small' : 'docker' }
@@ -143,6 +161,8 @@ async function listChoices(obstacle: string, { platform }: Machine): Promise<str
 const thisMachine = (): Machine => ({
   platform: process.platform,
   whyNotLocal: cannotBe(),
-  hasLocalLab: async () => (await visibleParts(localLab)).namespace,
+  isRoot: isRoot(),
+  hasLocalLab: async () =>
+    existsSync(labLayout(stateFolder(localLab)).uplink) || (await visibleParts(localLab)).namespace,
   dockerMemory: async () => (await (await import('../../providers/docker/provider.ts')).usableEngine()).memory,
 })

@@ -25,6 +25,9 @@ export async function providerFor(context: ProviderContext, systems?: readonly A
   return (await import('../../providers/static/static.ts')).staticProvider(context)
 }
 
+/** The API, for kubectl. */
+const publishedPorts = { 'control-plane': [6443] }
+
 /** Local hosts boot images that the mirror builds; the paths are known before the files exist. */
 async function localProvider(context: ProviderContext): Promise<Provider> {
   const [{ localProvider: make }, { folderOf }, { kernel }, { flavourOf, hostImageOf }] = await Promise.all([
@@ -47,14 +50,28 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     kernel: async () => join(await folderOf(cacheFolder, kernel), 'linux'),
     images: new Map(images.flat()),
   }
-  // The whole lab depends on the API server, and etcd loses its leadership if it is late.
-  return make(context, boots, { urgent: ['control-plane', 'etcd'] })
+  return make(context, boots, {
+    // The whole lab depends on the API server, and etcd loses its leadership if it is late.
+    urgent: ['control-plane', 'etcd'],
+    ports: publishedPorts,
+    async listBuildPackages() {
+      if (lab.mirror) return []
+      const [{ listMissingPackages }, { mirrorSteps }] = await Promise.all([
+        import('../../mirror/build-mirror.ts'),
+        import('../../mirror/steps.ts'),
+      ])
+      const steps = [
+        ...(lab.source === 'mirror' ? mirrorSteps : [kernel]),
+        ...lab.hosts.map(host => hostImageOf(lab, host)),
+      ]
+      return listMissingPackages(cacheFolder, steps, lab.source === 'mirror' ? ['buildah'] : [])
+    },
+  })
 }
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {
   const { dockerProvider: make } = await import('../../providers/docker/provider.ts')
-  // The API is published for kubectl.
-  return make(context, { ports: { 'control-plane': [6443] }, exports: ['storage'], proxied: ['containerd'] })
+  return make(context, { ports: publishedPorts, exports: ['storage'], proxied: ['containerd'] })
 }
 
 async function ec2Provider(context: ProviderContext, systems?: readonly AnySystem[]): Promise<Provider> {

@@ -1,5 +1,5 @@
 // The steps between the plays of playbooks/up.mjs: checks, upgrades, scaling, and what overlaps for speed.
-import { askToSpend } from '../../engine/play/confirm.ts'
+import { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { inOrder, parallel, play } from '../../engine/play/play.ts'
 import type { Step } from '../../engine/play/step.ts'
@@ -95,6 +95,7 @@ export function restorePhases(ownRoles: OwnRoles, restore: RestoreSteps, prepare
 const prepareSources = (): readonly Step[] => [
   askToRetire(),
   askToSpend(),
+  offerSetup(),
   needUpstream(),
   imageBuilder(),
   mirror(),

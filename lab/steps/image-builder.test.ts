@@ -42,8 +42,11 @@ it('refuses a new lab at once if there is no image builder', async () => {
   await imageBuilder().perform(runOf())
 })
 
-/** Only root downloads Go. */
-const runWithoutRoot = () => vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+/** Without root and RootlessKit, Go is not downloaded. */
+function runWithoutRoot(): void {
+  vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+  program('rootlesskit', 'exit 1')
+}
 
 it.runIf(needs('root'))('needs no Go on a machine that can download it', async () => {
   program('buildah', 'exit 0')

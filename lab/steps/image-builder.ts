@@ -8,6 +8,7 @@ import { refuseOtherPlatform } from '../../kube/images/archive.ts'
 import { needToBuild } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
+import { isRoot } from '../../providers/local/namespaces.ts'
 import { installHere } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
@@ -90,4 +91,5 @@ async function whyNotBuilt(run: Run, images: readonly ImageContext[]): Promise<F
   }
 }
 
-const canInstall = ({ lab }: Run, { code }: Failure): boolean => lab.provider === 'local' && code === 'no-image-builder'
+const canInstall = ({ lab }: Run, { code }: Failure): boolean =>
+  lab.provider === 'local' && isRoot() && code === 'no-image-builder'

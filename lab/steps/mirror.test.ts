@@ -7,6 +7,7 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { performSteps } from '../../engine/play/testing/runs.ts'
+import { writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder, useStateHome } from '../../engine/testing/scratch.ts'
 import { writeArchive } from '../../mirror/archive/export.ts'
@@ -91,7 +92,9 @@ describe('an inventory that names a mirror archive', () => {
     for (const step of steps) await mkdir(await folderOf(teacher, step), { recursive: true })
     await writeArchive(file, { steps, addImages: async () => [] }, buildOptions(teacher))
     vi.stubEnv('XDG_CACHE_HOME', join(folder, 'student'))
-    // Without root, a build is refused before it starts.
+    // Without root and RootlessKit, a build is refused before it starts.
+    writeProgram(folder, 'rootlesskit', 'exit 1')
+    vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
     vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
     return parse('class.tar', (await hashOfFile(file, 'sha256', 'hex')).toUpperCase())
   }

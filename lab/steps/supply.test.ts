@@ -6,13 +6,13 @@ import { describe, expect, it, vi } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
+import { daemonLives, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present, unknown } from '../../engine/resource/resource.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { sourceOf } from '../../kube/source.ts'
-import { daemonLives, startDaemon, stopDaemon } from '../../mirror/serve/daemon.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { supply } from './supply.ts'
@@ -29,7 +29,7 @@ it("down stops the mirror's servers even if the inventory has `source: upstream`
   const server = { name: 'apt', folder: join(folder, 'state', 'andamio', 'supplied', 'mirror') }
   const command = ['sleep', '600']
   const { signal } = new AbortController()
-  await startDaemon({ ...server, command, settings: [], answers: async () => true }, signal)
+  await startDaemon({ ...server, title: 'The apt server', command, settings: [], answers: async () => true }, signal)
   try {
     const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
     const { exit, stdout, stderr } = await inProcess('down', ['--inventory', inventory, '--yes'], env)

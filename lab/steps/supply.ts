@@ -156,7 +156,7 @@ function server(run: Run): Resource<ServerState, undefined> {
       const address = run.provider.operatorAddress()
       if (address === undefined) throw new Error('the lab has no network for the mirror to listen on')
       const authority = await openAuthority(run.stateFolder, run.lab.name)
-      await startMirror({ address, authority, ...contentOf(run) }, run.signal)
+      await startMirror({ address, authority, ...(await contentOf(run)) }, run.signal)
     },
   }
 }
@@ -183,10 +183,11 @@ async function serveOptions(run: Run): Promise<ServeOptions | undefined> {
   const address = run.provider.operatorAddress()
   const authority = await existingAuthority(run.stateFolder)
   if (address === undefined || authority === undefined) return undefined
-  return { address, authority, ...contentOf(run) }
+  return { address, authority, ...(await contentOf(run)) }
 }
 
-const contentOf = (run: Run): Omit<ServeOptions, 'address' | 'authority'> => ({
+const contentOf = async (run: Run): Promise<Omit<ServeOptions, 'address' | 'authority'>> => ({
+  namespace: await run.provider.findOperatorNamespace?.(),
   stateFolder: run.stateFolder,
   cacheFolder: cacheFolder(),
   kubernetesVersion: desiredVersion(run.view(sharedTarget)),

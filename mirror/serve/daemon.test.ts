@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
+import { type Daemon, daemonState, httpStatus, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import { identify } from '../../engine/process/identity.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { type Daemon, daemonState, httpStatus, startDaemon, stopDaemon } from './daemon.ts'
 
 const folder = useEmptyFolder()
 const server = fileURLToPath(new URL('./static-server.mjs', import.meta.url))
@@ -21,6 +21,7 @@ beforeEach(async () => {
   await writeFile(join(folder, 'served', 'file'), 'content')
   daemon = {
     name: 'sample',
+    title: 'The sample server',
     folder: join(folder, 'state'),
     command: [process.execPath, server, join(folder, 'served'), '127.0.0.1', String(port)],
     settings: ['1'],

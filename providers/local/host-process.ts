@@ -8,6 +8,7 @@ import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { hardwareAddress, hostLinks, labNames } from './names.ts'
+import { machineSite, type Site } from './namespaces.ts'
 import { renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
@@ -44,11 +45,12 @@ export async function describeExit(layout: HostLayout): Promise<string | undefin
  * Starts a host that survives this run: in its own session, in the lab's namespace. The program records its identity
  * before it becomes the host, so that no running host is ever unrecorded. The host cannot reach that record.
  */
-export function startHost(kernel: string, machine: Machine, layout: HostLayout): void {
+export function startHost(kernel: string, machine: Machine, layout: HostLayout, site: Site = machineSite): void {
   const { namespace } = labNames(machine.lab)
   const sandbox = renderSandbox(kernel, inBytes(machine.memory))
   const script = sh`
 unset BOOT
+cd ${layout.folder}
 umask 077
 ${raw(machine.urgent ? moreWeight : '')}
 read -r boot </proc/sys/kernel/random/boot_id
@@ -61,7 +63,8 @@ exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${sandbox} sandbox
 `
   if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
   const console = openSync(layout.console, 'a', 0o600)
-  const child = spawn('sh', ['-c', supervise], {
+  const [program = '', ...args] = [...site.enter, 'sh', '-c', supervise]
+  const child = spawn(program, args, {
     cwd: layout.folder,
     detached: true,
     stdio: ['ignore', console, console],
@@ -89,13 +92,14 @@ export async function hostRuns(layout: HostLayout): Promise<boolean> {
 /**
  * Kills the host's process and its children at once, like a power failure: its disk is not needed any more. Only the
  * recorded process and its session are affected. `clear` removes things that only a running host needs. The record is
- * deleted last, so that after an interruption the next run does all of it again.
+ * deleted last, so that after an interruption the next run does all of it again. `site` is null if no namespace is left.
  */
 export async function endHost(
   lab: string,
   host: string,
   layout: HostLayout,
   clear: () => Promise<unknown> = async () => undefined,
+  site: Site | null = machineSite,
 ): Promise<void> {
   const recorded = await recordedProcess(layout)
   if (recorded) {
@@ -104,7 +108,7 @@ export async function endHost(
     await pollUntil(
       { limitSeconds: 10, everySeconds: 0.02, timeoutError: left => wouldNotEnd(host, left) },
       async () => {
-        const left = await membersOf(recorded, namespace)
+        const left = site ? await membersOf(recorded, namespace, site) : []
         for (const pid of left) killIfThere(pid)
         return left.length > 0 ? notYet(left) : undefined
       },
@@ -118,15 +122,18 @@ export async function endHost(
  * Living processes with the session or the user of the host's process. They must also be in the lab's namespace: once all
  * have ended, Linux may reuse the session's number.
  */
-async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string): Promise<number[]> {
+async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string, site: Site): Promise<number[]> {
   if ((await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() !== bootId) return []
-  const all = await listProcesses(namespace)
+  const all = await listProcesses(namespace, site)
   return all.filter(one => one.session === session || one.uid === uidOfHost(session)).map(({ pid }) => pid)
 }
 
 /** Living processes in a network namespace. */
-export async function listProcesses(namespace: string): Promise<{ pid: number; session: number; uid: number }[]> {
-  const inside = await stat(`/run/netns/${namespace}`).catch(() => undefined)
+export async function listProcesses(
+  namespace: string,
+  site: Site = machineSite,
+): Promise<{ pid: number; session: number; uid: number }[]> {
+  const inside = await stat(`${site.namespaces}/${namespace}`).catch(() => undefined)
   if (!inside) return []
   const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
   const members = pids.map(async pid => {

@@ -14,8 +14,10 @@ import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import { runHere } from './command.ts'
 import { describeExit, endHost, hostRuns, type Machine, recordedProcess, startHost } from './host-process.ts'
 import { hostLinks, labNames } from './names.ts'
+import { findSite } from './namespaces.ts'
 import { offloadsOff } from './network.ts'
 import { loginUser, makeSeed } from './seed.ts'
+import { findPublished, loopback } from './uplink.ts'
 
 type HostState = { readonly running: boolean }
 
@@ -49,9 +51,10 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
       const kernel = typeof spec.kernel === 'string' ? spec.kernel : await spec.kernel()
       const network = readRecord(lab.network)
       const address = network?.addresses[spec.host]
-      if (!network || !address) throw new Error(`${spec.host} must not start before its network exists`)
+      const site = await findSite(lab)
+      if (!network || !address || !site) throw new Error(`${spec.host} must not start before its network exists`)
       // Clean up after an interrupted start.
-      await endHost(spec.lab, spec.host, layout)
+      await endHost(spec.lab, spec.host, layout, undefined, site)
       writeFileAtomically(
         layout.seed,
         await makeSeed({
@@ -65,8 +68,8 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
           ...(spec.userData ? { userData: await spec.userData() } : {}),
         }),
       )
-      await runHere(`plugging in ${spec.host}`, plugIn(spec))
-      startHost(kernel, spec, layout)
+      await runHere(`plugging in ${spec.host}`, sh`${site.enter} sh -euc ${plugIn(spec)}`)
+      startHost(kernel, spec, layout, site)
       await untilItAnswers(spec, address, lab)
     },
   }
@@ -75,7 +78,10 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
 /** systemd waits 90 s for processes that ignore SIGTERM, and as long again for mounts. */
 const shutdownLimitSeconds = 300
 
-type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'>
+type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'> & {
+  /** Starts the lab's uplink again: without it, a host cannot be asked to shut down. */
+  readonly reconnect: () => Promise<void>
+}
 
 /** A host that is shut down. Like a hypervisor, this cuts the power of a host that does not react. */
 export function stoppedLocalHost(options: StopOptions): Resource<HostState, undefined> {
@@ -87,17 +93,19 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
     probe: onOperator(() => look(lab, host)),
     diff: is => (is.is === 'present' && is.state.running ? [{ attribute: 'running', before: true, after: false }] : []),
     async apply() {
+      if ((await findHost(host, lab)).is === 'unknown') await options.reconnect()
       await shutDown(options, lab).catch((error: Error) => {
         signal?.throwIfAborted()
         emit({ type: 'notice', level: 'warning', text: `Cutting the power of ${host}: ${error.message}` })
       })
-      await endHost(options.lab, host, lab.host(host), () => runHere(`unplugging ${host}`, unplug(options)))
+      await cutPower(options, lab)
     },
   }
 }
 
 async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Promise<void> {
   const found = await findHost(host, lab)
+  if (found.is === 'unknown') throw new Error(found.why)
   if (found.is !== 'running') return
   const { connectSsh } = await import('../../engine/connection/ssh.ts')
   const connection = await connectSsh(host, found.endpoint, { patienceSeconds: 30, ...(signal && { signal }) })
@@ -119,12 +127,17 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
     id: spec.host,
     probe: onOperator(() => look(lab, spec.host)),
     diff: is => (is.is === 'absent' ? [] : [{ attribute: 'running', before: is.state.running, after: null }]),
-    async apply() {
-      // Only after it has ended: a running host without its cable would look alive but not answer.
-      const clear = () => runHere(`unplugging ${spec.host}`, unplug(spec))
-      await endHost(spec.lab, spec.host, lab.host(spec.host), clear)
-    },
+    apply: () => cutPower(spec, lab),
   }
+}
+
+async function cutPower(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout): Promise<void> {
+  // Only after it has ended: a running host without its veth pair would look alive but not answer.
+  async function clear(): Promise<void> {
+    const site = await findSite(lab)
+    if (site) await runHere(`unplugging ${spec.host}`, sh`${site.enter} sh -euc ${unplug(spec)}`)
+  }
+  await endHost(spec.lab, spec.host, lab.host(spec.host), clear, (await findSite(lab)) ?? null)
 }
 
 async function look(lab: LabLayout, host: string): Promise<Answer<HostState>> {
@@ -152,8 +165,9 @@ function unplug({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
   return sh`if ip -n ${namespace} link show ${card} >/dev/null 2>&1; then ip -n ${namespace} link delete ${card}; fi`
 }
 
-async function untilItAnswers(spec: HostSpec, address: string, lab: LabLayout): Promise<void> {
+async function untilItAnswers(spec: HostSpec, inside: string, lab: LabLayout): Promise<void> {
   const { host, emit, signal } = spec
+  const { address, port } = await findSshPort(inside, lab)
   const layout = lab.host(host)
   const began = performance.now()
   const seconds = () => Math.round((performance.now() - began) / 100) / 10
@@ -164,8 +178,8 @@ async function untilItAnswers(spec: HostSpec, address: string, lab: LabLayout): 
     if (seconds() > 2 && !(await hostRuns(layout)))
       throw await didNotBoot(spec, layout.console, 'its process has ended')
   }
-  if (await waitForSsh({ address, port: sshPort, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
-  throw await didNotBoot(spec, layout.console, `no answer from ${address}:${sshPort} within ${bootLimitSeconds} s`)
+  if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
+  throw await didNotBoot(spec, layout.console, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 }
 
 async function didNotBoot({ host, recreate }: HostSpec, console: string, cause: string): Promise<AndamioError> {
@@ -180,17 +194,24 @@ async function didNotBoot({ host, recreate }: HostSpec, console: string, cause: 
   })
 }
 
+/** Where this machine reaches a host's sshd. Throws if a user's lab has no uplink. */
+async function findSshPort(address: string, lab: LabLayout) {
+  if (!(await exists(lab.uplink))) return { address, port: sshPort }
+  const published = await findPublished(lab, address)
+  const port = published?.get(sshPort)
+  if (!published || !port) throw new Error("the lab's uplink, slirp4netns, does not run; up starts it again")
+  return { address: loopback, port, published }
+}
+
 /** State of a host, read from a few small files: needs no root and no installed program. */
 export async function findHost(name: string, lab: LabLayout): Promise<Found> {
   const layout = lab.host(name)
   try {
     const address = readRecord(lab.network)?.addresses[name]
     if (address && (await hostRuns(layout))) {
-      return {
-        is: 'running',
-        address,
-        endpoint: labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] }),
-      }
+      const { published, ...ssh } = await findSshPort(address, lab)
+      const login = labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] })
+      return { is: 'running', address, endpoint: { ...login, ...ssh }, ...(published && { published }) }
     }
     const why = await describeExit(layout)
     return {

@@ -146,7 +146,7 @@ export async function releaseSetting(lab: string, { file, ledger }: MachineSetti
  * only.
  */
 export async function findSettingBlocker(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
-  // Other users cannot have local hosts at all. Another check reports that.
+  // For other users, an administrator sets it (setup.ts).
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return undefined
   const value = await currentValue(setting)
   if (value >= wanted) return undefined

@@ -1,6 +1,6 @@
 import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
 import type { Change, Failure } from '../../engine/report/events.ts'
-import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import {
   addressIn,
@@ -9,6 +9,7 @@ import {
   diffSubnet,
   findSubnetConflict,
   freeSubnet,
+  type NetworkRecord,
   operatorNumber,
   overlaps,
   readRecord,
@@ -36,6 +37,7 @@ import {
   withMachineLock,
 } from './machine-setting.ts'
 import { type LabNames, labNames, type NetworkSpec } from './names.ts'
+import { isRoot } from './namespaces.ts'
 
 export type NetworkState = FirewallState & {
   readonly subnet: string
@@ -45,18 +47,42 @@ export type NetworkState = FirewallState & {
   readonly forwarding: boolean
 }
 
+/** Reads, makes and removes a lab's network: on this machine for root, in namespaces for other users. */
+export interface Wiring {
+  read(): Promise<Answer<NetworkState>>
+  make(record: NetworkRecord): Promise<void>
+  remove(): Promise<void>
+  /** Keeps other labs from changing what they share with this one. */
+  lock(work: () => Promise<void>): Promise<void>
+}
+
+export const machineWiring = (spec: NetworkSpec): Wiring => ({
+  read: () => readState(spec),
+  async make({ subnet }) {
+    const access = { clients: spec.clients ?? [], ownsForwarding: (await originalValue(forwarding)) === 0 }
+    await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet, access))
+    // Last, so that this machine never forwards without the firewall.
+    await raiseSetting(spec.lab, 1, forwarding)
+  },
+  async remove() {
+    await releaseSetting(spec.lab, forwarding)
+    await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
+  },
+  lock: work => withMachineLock(work, spec),
+})
+
 const parts = ['namespace', 'uplink', 'firewall', 'forwarding'] as const
 
 /**
  * The lab's network: a bridge in its own namespace, a veth pair to the operator, a route to other networks, and an
  * address for each host.
  */
-export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+export function labNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Resource<NetworkState, undefined> {
   const { clients = [] } = spec
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(() => readState(spec)),
+    probe: onOperator(wiring.read),
     diff(is) {
       const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
       if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
@@ -81,15 +107,12 @@ export function labNetwork(spec: NetworkSpec): Resource<NetworkState, undefined>
     },
     refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, spec.subnet) : undefined),
     apply: () =>
-      withMachineLock(async () => {
-        const record = readRecord(spec.record)
+      wiring.lock(async () => {
         const subnet = await subnetFor(spec)
-        writeRecord(spec.record, { subnet, addresses: assignAddresses(subnet, spec.hosts, record?.addresses ?? {}) })
-        const access = { clients, ownsForwarding: (await originalValue(forwarding)) === 0 }
-        await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet, access))
-        // Last, so that this machine never forwards without the firewall.
-        await raiseSetting(spec.lab, 1, forwarding)
-      }, spec),
+        const addresses = assignAddresses(subnet, spec.hosts, readRecord(spec.record)?.addresses ?? {})
+        writeRecord(spec.record, { subnet, addresses })
+        await wiring.make({ subnet, addresses })
+      }),
   }
 }
 
@@ -97,22 +120,21 @@ const describeClients = (clients: readonly Cidr[] | null): string =>
   clients === null ? 'any network' : ['this machine', ...clients].join(', ')
 
 /** Removes the network. */
-export function noLabNetwork(spec: NetworkSpec): Resource<NetworkState, undefined> {
+export function noLabNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Resource<NetworkState, undefined> {
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(() => readState(spec)),
+    probe: onOperator(wiring.read),
     // Without our record it belongs to another operator's lab of the same name and must stay.
     diff: is =>
       is.is === 'absent' || is.state.subnet === ''
         ? []
         : [{ attribute: 'subnet', before: is.state.subnet, after: null }],
     apply: () =>
-      withMachineLock(async () => {
-        await releaseSetting(spec.lab, forwarding)
-        await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
+      wiring.lock(async () => {
+        await wiring.remove()
         removeRecord(spec.record)
-      }, spec),
+      }),
   }
 }
 
@@ -124,7 +146,8 @@ async function subnetFor(spec: NetworkSpec): Promise<string> {
     if (conflict) throw new AndamioError(conflict)
     return chooseSubnet(spec)
   }
-  await refuseTakenSubnet(spec.lab, record.subnet)
+  // In a user's namespaces, the machine's routes do not matter.
+  if (isRoot()) await refuseTakenSubnet(spec.lab, record.subnet)
   return record.subnet
 }
 
@@ -144,12 +167,10 @@ export async function findNetworkBlocker(spec: NetworkSpec): Promise<Failure | u
   }
 }
 
-/** Checks what the kernel shows to every user. Only the firewall needs root, and is read only if the network exists. */
 async function readState({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
   const known = readRecord(record)
   const seen = await visibleParts(lab)
   if (!known && !seen.namespace && !seen.uplink) return absent
-  if (process.getuid?.() !== 0) return unknown('only root may read the firewall of this machine')
   return present({
     subnet: known?.subnet ?? '',
     addresses: known?.addresses ?? {},

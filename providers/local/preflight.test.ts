@@ -12,13 +12,12 @@ import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
 suiteNeeds('linux')
 
 it.each([
-  [{ platform: 'darwin', arch: 'arm64', uid: 501 }, 'need Linux, and this is darwin'],
-  [{ platform: 'linux', arch: 'arm64', uid: 0 }, 'need an x86-64 CPU, and this one is arm64'],
-  [{ platform: 'linux', arch: 'x64', uid: 1000 }, 'need root'],
+  [{ platform: 'darwin', arch: 'arm64' }, 'need Linux, and this is darwin'],
+  [{ platform: 'linux', arch: 'arm64' }, 'need an x86-64 CPU, and this one is arm64'],
 ])('explains why %o cannot run local hosts', (machine, why) => expect(cannotBe(machine)).toContain(why))
 
-it('accepts root on Linux x86-64', () => {
-  expect(cannotBe({ platform: 'linux', arch: 'x64', uid: 0 })).toBeUndefined()
+it('accepts Linux x86-64', () => {
+  expect(cannotBe({ platform: 'linux', arch: 'x64' })).toBeUndefined()
 })
 
 const gib = 2 ** 30

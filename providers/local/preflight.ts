@@ -1,6 +1,6 @@
 import { access, constants, mkdir, open, readFile, stat } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { AndamioError, sudoAdvice } from '../../engine/errors.ts'
+import { AndamioError } from '../../engine/errors.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -8,6 +8,7 @@ import { freeBytesAt } from '../../engine/state/free-space.ts'
 import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
 import { hostRuns, recordedProcess } from './host-process.ts'
+import { isRoot } from './namespaces.ts'
 
 interface PreflightSpec {
   readonly stateFolder: string
@@ -23,35 +24,30 @@ const programs: Readonly<Record<string, string>> = {
   flock: 'util-linux',
 }
 
-/** Checks that this machine can run local hosts. Installs the few missing packages, and reports it. */
+const programsOfUsers = { rootlesskit: 'rootlesskit', slirp4netns: 'slirp4netns', newuidmap: 'uidmap' }
+
+/** Checks that this machine can run local hosts. As root, installs the few missing packages, and reports it. */
 export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {
   const why = cannotBe()
   if (why) throw new AndamioError(notHere(why))
   await mkdir(stateFolder, { recursive: true, mode: 0o700 })
-  await installHere(await missingPackages(), emit)
+  if (isRoot()) await installHere(await missingPackages(), emit)
 }
 
 /** Explains why this machine cannot run local hosts at all; undefined if it can. */
-export function cannotBe(
-  { platform, arch, uid }: { platform: string; arch: string; uid: number | undefined } = {
-    platform: process.platform,
-    arch: process.arch,
-    uid: process.getuid?.(),
-  },
-): string | undefined {
+export function cannotBe({ platform, arch }: { platform: string; arch: string } = process): string | undefined {
   if (platform !== 'linux') return `they need Linux, and this is ${platform}`
   if (arch !== 'x64') return `they need an x86-64 CPU, and this one is ${arch}`
-  if (uid !== 0) return `they need root, for network namespaces: run ${sudoAdvice}`
   return undefined
 }
 
-async function missingPackages(): Promise<string[]> {
+export async function missingPackages(): Promise<string[]> {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin', '/usr/bin', '/bin']
   const there = (path: string) =>
     access(path, constants.X_OK)
       .then(() => true)
       .catch(() => false)
-  const missing = Object.entries(programs).map(async ([program, name]) => {
+  const missing = Object.entries({ ...programs, ...(!isRoot() && programsOfUsers) }).map(async ([program, name]) => {
     const found = await Promise.all(folders.map(folder => there(join(folder, program))))
     return found.includes(true) ? [] : [name]
   })

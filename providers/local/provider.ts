@@ -1,12 +1,15 @@
+import { sudoAdvice } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
-import type { Found, Provider, ProviderContext } from '../../engine/provider/provider.ts'
+import type { Found, Provider, ProviderContext, Setup } from '../../engine/provider/provider.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import type { Eventual } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, labLayout } from '../../engine/state/layout.ts'
 import { addressIn, operatorNumber, readRecord } from '../../engine/state/subnet.ts'
+import { once } from '../shared/call-tool.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 import { findHost, type HostSpec, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
@@ -19,10 +22,13 @@ import {
   mappingsFor,
   noMachineSetting,
 } from './machine-setting.ts'
-import { findNetworkBlocker, labNetwork, noLabNetwork } from './network.ts'
-import { cannotBe, lackOfRoom, notHere, preflight, sizeDiffers } from './preflight.ts'
+import { findNamespace, isRoot, isRootless } from './namespaces.ts'
+import { findNetworkBlocker, labNetwork, machineWiring, noLabNetwork } from './network.ts'
+import { cannotBe, lackOfRoom, missingPackages, notHere, preflight, sizeDiffers } from './preflight.ts'
 import { pristineAnswer, type RecordedImage } from './pristine.ts'
 import { readUserData } from './seed.ts'
+import { describeSetup, findSetup } from './setup.ts'
+import { userWiring } from './user-network.ts'
 
 /** Files that hosts boot from. The mirror makes them, so they may not be known yet. */
 export interface Boots {
@@ -39,16 +45,22 @@ export interface HostImage {
   readonly flavour: RecordedImage | 'cloud'
 }
 
-interface Weights {
+interface Needs {
   /** Groups whose hosts get a larger share of the processors on a busy machine. */
   readonly urgent?: readonly string[]
+  /** For each group, the ports beside SSH that a lab without root publishes on loopback. */
+  readonly ports?: Readonly<Record<string, readonly number[]>>
+  /** Debian packages that this machine lacks for what is built before the hosts. */
+  readonly listBuildPackages?: () => Promise<readonly string[]>
 }
 
 /**
  * Hosts on this machine. Each is a Linux kernel that runs as an ordinary process (User Mode Linux), with its own disk,
- * in the lab's own network. They survive the run that starts them. Needs root on Linux x86-64.
+ * in the lab's own network. They survive the run that starts them. Needs Linux on x86-64. Root's lab has
+ * addresses on this machine; another user's lives in namespaces, and is reached through ports on loopback.
  */
-export function localProvider(context: ProviderContext, boots: Boots, { urgent = [] }: Weights = {}): Provider {
+export function localProvider(context: ProviderContext, boots: Boots, needs: Needs = {}): Provider {
+  const { urgent = [], ports = {} } = needs
   const { lab, stateFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const { subnet, clients = [] } = lab.settings as SettingsOf<'local'>
@@ -75,6 +87,22 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
     ...(subnet ? { subnet } : {}),
   }
 
+  const rootless = isRootless(layout)
+  const portsOf = (host: string) =>
+    lab.hosts.find(({ name }) => name === host)?.groups.flatMap(group => ports[group] ?? []) ?? []
+  const wiring = rootless ? userWiring(network, layout, portsOf) : machineWiring(network)
+
+  const reconnect = once(async () => {
+    const record = readRecord(layout.network)
+    if (record && rootless) await wiring.make(record)
+  })
+
+  async function findOwnSetup(): Promise<Setup | undefined> {
+    if (isRoot() || cannotBe()) return undefined
+    const packages = new Set([...(await missingPackages()), ...((await needs.listBuildPackages?.()) ?? [])])
+    return findSetup({ packages: [...packages].sort(), mappings: mappingsFor(hosts) })
+  }
+
   async function find(also: readonly string[] = []): Promise<Map<string, Found>> {
     const found = [...names, ...also].map(
       async (name): Promise<[string, Found]> => [name, await findHost(name, layout)],
@@ -85,16 +113,21 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
   return {
     name: 'local',
     preflight: () => preflight({ stateFolder, emit }),
+    findSetup: findOwnSetup,
     async findBlockers() {
       const why = cannotBe()
+      const setup = await findOwnSetup()
       const found = await find()
       await Promise.all(hosts.map(({ name, userData }) => readUserData(name, userData, lab.file)))
       // Running hosts have their memory already, and unselected ones are not started.
-      const coming = hosts.filter(({ name }) => lab.selected.includes(name) && found.get(name)?.is !== 'running')
+      const isComing = (name: string) => ['absent', 'stopped'].includes(found.get(name)?.is ?? 'absent')
+      const coming = hosts.filter(({ name }) => lab.selected.includes(name) && isComing(name))
       const lacks = [
         await findSettingBlocker(1, forwarding),
         await findSettingBlocker(mappingsFor(hosts), mappings),
         await findNetworkBlocker(network),
+        rootless ? findRootlessBlocker(stateFolder, clients) : undefined,
+        setup && describeSetup(setup),
         await lackOfRoom(
           coming.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
           stateFolder,
@@ -115,11 +148,12 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       const known = readRecord(layout.network)
       return known && addressIn(known.subnet, operatorNumber)
     },
+    findOperatorNamespace: () => findNamespace(layout),
     create: () => ({
       shared: [
         loginKey(lab.name, stateFolder),
-        machineSetting(network, mappingsFor(hosts), mappings),
-        labNetwork(network),
+        ...(rootless ? [] : [machineSetting(network, mappingsFor(hosts), mappings)]),
+        labNetwork(network, wiring),
       ],
       hosts: new Map(
         hosts.map(({ name, memory, cpus, disk, release, userData, urgent }): [string, AnyResource[]] => [
@@ -155,7 +189,7 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
       new Map(
         everyHost(layout, names).map(host => [
           host,
-          [stoppedLocalHost({ lab: lab.name, host, stateFolder, emit, signal })],
+          [stoppedLocalHost({ lab: lab.name, host, stateFolder, emit, signal, reconnect })],
         ]),
       ),
     destroy: () => ({
@@ -169,12 +203,30 @@ export function localProvider(context: ProviderContext, boots: Boots, { urgent =
           ],
         ]),
       ),
-      shared: [noLabNetwork(network), noMachineSetting(network, mappings), noLoginKey(lab.name, stateFolder)],
+      shared: [
+        noLabNetwork(network, wiring),
+        ...(rootless ? [] : [noMachineSetting(network, mappings)]),
+        noLoginKey(lab.name, stateFolder),
+      ],
     }),
     pristine(host, kind, id) {
       const { flavour } = imageOf(host)
       return flavour === 'cloud' ? undefined : pristineAnswer(host, kind, id, flavour)
     },
+  }
+}
+
+function findRootlessBlocker(stateFolder: string, clients: readonly string[]): Failure | undefined {
+  if (isRoot())
+    return {
+      ...notHere("this is an ordinary user's lab"),
+      place: stateFolder,
+      next: 'Run the same command without sudo.',
+    }
+  if (clients.length === 0) return undefined
+  return {
+    ...notHere('local.clients admits other machines, and a lab without root has no address that they could reach'),
+    next: `Remove local.clients, or run ${sudoAdvice}`,
   }
 }
 

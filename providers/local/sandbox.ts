@@ -1,9 +1,10 @@
 // Confines the kernel of a local host. With `seccomp=on`, a program in a guest can take over that process.
 import { sh } from '../../engine/shell/sh.ts'
 
-/** systemd's "Users, Groups, UIDs and GIDs" lists both ranges as unused. A user namespace maps only the lower one. */
+/** systemd's "Users, Groups, UIDs and GIDs" lists this range as unused. */
 const firstUid = 0x70000000
-const containerUids = { first: 60578, count: 600 }
+/** A user namespace maps only 65,536 ids. */
+const containerUids = { first: 10000, count: 50000 }
 
 /** Each running host has a user of its own, so that it can neither signal nor inspect another process. */
 export const uidOfHost = (pid: number): number => firstUid + pid

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } fro
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { configFolder, labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
+import { daemonLives, startDaemon } from '../../engine/process/daemon.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { labLayout, recordName } from '../../engine/state/layout.ts'
 import { surveyLabs } from '../../lab/commands/list/list.ts'
@@ -15,7 +16,6 @@ import { providers } from '../../lab/inventory/providers.ts'
 import { recoverOrphans } from '../../lab/program/run-playbook.ts'
 import { inProcess } from '../../lab/testing/in-process.ts'
 import { readTree, TestMachine } from '../../lab/testing/machine.ts'
-import { daemonLives, startDaemon } from '../../mirror/serve/daemon.ts'
 import { hostRuns, startHost } from '../../providers/local/host-process.ts'
 import { clientAt, environmentAt } from '../support/ec2/client.ts'
 import { type Moto, startMoto } from '../support/ec2/moto.ts'
@@ -154,7 +154,10 @@ test('down ends local hosts and mirror servers whose folder was deleted, but not
   for (const file of [host.disk, host.seed]) writeFileSync(file, '')
   startHost(at('linux'), { lab, host: 'cp', memory: '2G', cpus: 1 }, host)
   const server = { name: 'apt', folder: join(stateFolder(lab), 'mirror'), command: ['sleep', '120'], settings: [] }
-  await startDaemon({ ...server, answers: () => daemonLives(server) }, new AbortController().signal)
+  await startDaemon(
+    { ...server, title: 'The apt server', answers: () => daemonLives(server) },
+    new AbortController().signal,
+  )
   await expect.poll(() => hostRuns(host)).toBe(true)
   cpSync(stateFolder(lab), at('copy'), { recursive: true })
   const alive = () =>

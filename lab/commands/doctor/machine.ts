@@ -15,8 +15,10 @@ import { formatGiB } from '../../../engine/state/layout.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
+import { findKeptParts } from '../../../mirror/kept.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
 import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
+import { isRoot } from '../../../providers/local/namespaces.ts'
 import { supportWarnings } from '../../inventory/lab-needs.ts'
 import { seeImageBuilder } from '../../steps/image-builder.ts'
 import { describeImport, findArchiveToImport, mirrorStepsFor } from '../../steps/mirror.ts'
@@ -58,6 +60,7 @@ export const machineChecks: readonly Check[] = [
         mappingsFor(lab.hosts.map(({ size }) => size as SizeOf<'local'>)),
       ]
       if (has >= needs) return `${name} is ${has}`
+      if (!isRoot()) return `${name} is ${has}; the sudo command for the hosts raises it to ${needs}`
       const running = [...(await provider.find()).values()].some(({ is }) => is === 'running')
       const next = `Run up: it raises the limit to ${needs}.`
       expect(!running, `${name} is ${has}, so that programs of the hosts can hang`, next)
@@ -70,10 +73,13 @@ export const machineChecks: readonly Check[] = [
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
       const steps = mirrorStepsFor(run)
-      const missing = await stepsToBuild(cacheFolder(), steps)
+      const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
+      const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !kept.includes(step))
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
-      if (!archive) await checkMachine().then(() => checkCacheFolder(cacheFolder(), missing))
+      // The check of the provider reports what a user's machine lacks.
+      if (!archive && !(await run.provider.findSetup?.())) await checkMachine()
+      if (!archive) checkCacheFolder(cacheFolder(), missing)
       const free = await freeBytesAt(cacheFolder())
       const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`

@@ -4,14 +4,16 @@ import { mkdir, open, readdir, readFile, readlink, rm, writeFile } from 'node:fs
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
-import { AndamioError } from '../../engine/errors.ts'
-import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
-import { notYet, pollUntil } from '../../engine/process/poll.ts'
-import { hashOf } from '../step-key.ts'
+import { AndamioError } from '../errors.ts'
+import { hashOf } from '../state/hash.ts'
+import { fieldsFromState, isAlive, type ProcessIdentity } from './identity.ts'
+import { notYet, pollUntil } from './poll.ts'
 
 /** A program that outlives the run that starts it. */
 export interface Daemon {
   readonly name: string
+  /** For errors: `The mirror's apt server`. */
+  readonly title: string
   /** Folder for its process record (`NAME.process`) and log (`NAME.log`); created 0700. */
   readonly folder: string
   readonly command: readonly string[]
@@ -129,10 +131,10 @@ async function notStarted(daemon: Daemon, how: string): Promise<AndamioError> {
   const log = await readFile(logFile(daemon), 'utf8').catch(() => '')
   return new AndamioError({
     code: 'daemon-not-started',
-    message: `The mirror's ${daemon.name} server ${how}`,
+    message: `${daemon.title} ${how}`,
     place: logFile(daemon),
     stderr: log.trimEnd().split('\n').slice(-8),
-    next: 'Check that this machine has its address, and that its port is free: ss -ltnp',
+    next: 'Read the log named above. A server needs its address on this machine, and a free port: ss -ltnp',
   })
 }
 

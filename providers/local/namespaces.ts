@@ -1,0 +1,90 @@
+// The namespaces of an ordinary user's lab. In them the user is root, and they stand in for the machine of root's lab.
+import { existsSync } from 'node:fs'
+import { readFile, readlink, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { fieldsFromState, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import type { Namespace } from '../../engine/provider/provider.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
+import { runHere } from './command.ts'
+
+export const isRoot = (): boolean => process.getuid?.() === 0
+
+/** A lab stays a user's when root looks at it. */
+export const isRootless = (lab: LabLayout): boolean => !isRoot() || existsSync(lab.uplink)
+
+export interface UserNamespace extends Namespace {
+  /** A process in it. */
+  readonly pid: number
+}
+
+/** A process that does nothing, so that the namespaces exist while no host runs. */
+const keeperFile = (lab: LabLayout): string => join(lab.uplink, 'keeper.json')
+
+async function findAlive(file: string): Promise<number | undefined> {
+  const recorded = readJson<ProcessIdentity>(file)
+  return recorded && (await isAlive(recorded)) ? recorded.pid : undefined
+}
+
+const readNamespace = (pid: number | 'self', kind: string): Promise<string | undefined> =>
+  readlink(`/proc/${pid}/ns/${kind}`).catch(() => undefined)
+
+/** The parent of a running host is in the namespaces too, so they outlast a killed keeper. */
+async function findSupervisor(processFile: string): Promise<number | undefined> {
+  const pid = await findAlive(processFile)
+  if (pid === undefined) return undefined
+  const parent = Number(fieldsFromState(await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ''))[1])
+  return (await readNamespace(parent, 'user')) === (await readNamespace('self', 'user')) ? undefined : parent
+}
+
+/** Undefined if nothing of the lab runs, or if it is root's. */
+export async function findNamespace(lab: LabLayout): Promise<UserNamespace | undefined> {
+  if (!isRootless(lab)) return undefined
+  let pid = await findAlive(keeperFile(lab))
+  for (const host of foldersIn(lab.hosts)) pid ??= await findSupervisor(lab.host(host).process)
+  const id = pid && (await readNamespace(pid, 'net'))
+  if (!pid || !id) return undefined
+  return { pid, id, enter: ['nsenter', `--target=${pid}`, '--user', '--mount', '--net', '--preserve-credentials'] }
+}
+
+/** RootlessKit maps the subordinate ids, and Ubuntu's AppArmor permits it a user namespace. */
+export async function openNamespace(lab: LabLayout): Promise<UserNamespace> {
+  if (!(await findNamespace(lab))) {
+    const inside = `mount -t tmpfs none /run
+mount -t sysfs none /sys
+ip link set lo up
+setsid sleep infinity </dev/null >/dev/null 2>&1 &
+echo $!`
+    const script = sh`rootlesskit --propagation=rslave unshare --net --mount --propagation slave sh -euc ${inside}`
+    const keeper = await identify(Number(await runHere('creating the namespaces of the lab', script)))
+    writeFileAtomically(keeperFile(lab), JSON.stringify(keeper ?? null))
+  }
+  const namespace = await findNamespace(lab)
+  if (!namespace) throw new Error('the namespaces have ended right after their creation')
+  return namespace
+}
+
+/** The namespaces end with their last process, and the lab's links and rules with them. */
+export async function closeNamespace(lab: LabLayout): Promise<void> {
+  const pid = await findAlive(keeperFile(lab))
+  if (pid !== undefined) process.kill(pid, 'SIGKILL')
+  await rm(lab.uplink, { recursive: true, force: true })
+}
+
+/** Where the lab's switch is: on this machine, or in a user's namespaces. */
+export interface Site {
+  /** Prefix of a command that runs there as root. */
+  readonly enter: readonly string[]
+  /** The folder with its named network namespaces, as this process sees it. */
+  readonly namespaces: string
+}
+
+export const machineSite: Site = { enter: [], namespaces: '/run/netns' }
+
+/** Undefined for a user's lab of which nothing runs. */
+export async function findSite(lab: LabLayout): Promise<Site | undefined> {
+  if (!isRootless(lab)) return machineSite
+  const namespace = await findNamespace(lab)
+  return namespace && { enter: namespace.enter, namespaces: `/proc/${namespace.pid}/root/run/netns` }
+}

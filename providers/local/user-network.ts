@@ -1,0 +1,38 @@
+// The network of an ordinary user's lab: that of root's lab, inside the user's namespaces. This machine's does not change.
+import { absent, present } from '../../engine/resource/resource.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import type { LabLayout } from '../../engine/state/layout.ts'
+import { type NetworkRecord, readRecord } from '../../engine/state/subnet.ts'
+import { runHere } from './command.ts'
+import { labNames, type NetworkSpec } from './names.ts'
+import { closeNamespace, findNamespace, openNamespace } from './namespaces.ts'
+import { makeNetwork, type Wiring } from './network.ts'
+import { hasUplink, startUplink, stopUplink, uplinkGateway } from './uplink.ts'
+
+/** `portsOf` gives the ports of a host that this machine reaches without SSH. */
+export function userWiring(spec: NetworkSpec, lab: LabLayout, portsOf: (host: string) => readonly number[]): Wiring {
+  const listTargets = ({ addresses }: NetworkRecord): readonly string[] =>
+    Object.entries(addresses).flatMap(([host, address]) => [22, ...portsOf(host)].map(port => `${address}:${port}`))
+  return {
+    async read() {
+      const record = readRecord(spec.record)
+      if (!record) return absent
+      const namespace = await findNamespace(lab)
+      // The uplink is started last, so it stands for the parts that are made before it.
+      const uplink = namespace !== undefined && (await hasUplink(lab, namespace, listTargets(record)))
+      return present({ ...record, namespace: !!namespace, uplink, firewall: true, forwarding: true, clients: [] })
+    },
+    async make(record) {
+      const namespace = await openNamespace(lab)
+      const access = { clients: [`${uplinkGateway}/32`], ownsForwarding: false }
+      const script = `${makeNetwork(labNames(spec.lab), record.subnet, access)}\nsysctl -qw net.ipv4.ip_forward=1`
+      await runHere(`making the network of lab ${spec.lab}`, sh`${namespace.enter} sh -euc ${script}`)
+      await startUplink(lab, namespace, listTargets(record), spec.signal ?? new AbortController().signal)
+    },
+    async remove() {
+      await stopUplink(lab)
+      await closeNamespace(lab)
+    },
+    lock: work => work(),
+  }
+}

@@ -1,0 +1,104 @@
+/** A user without sudo who exists only in mount namespaces of the test, so that this machine's accounts stay as they are. */
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join, resolve } from 'node:path'
+import { afterAll, beforeAll } from 'vitest'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { buildMirror } from '../../mirror/build-mirror.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
+import { folderOf } from '../../mirror/step-key.ts'
+import { runHere } from '../../providers/local/command.ts'
+import { mappings, mappingsFor, raiseSetting, releaseSetting } from '../../providers/local/machine-setting.ts'
+import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
+
+const [uid, firstSubordinate] = [61500, 0x60000000]
+
+/** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */
+export function useOrdinaryUser(compiled: readonly MirrorStep[]) {
+  const { KEEP_LAB } = process.env
+  const folder = KEEP_LAB ? resolve(KEEP_LAB, 'user') : mkdtempSync(join(tmpdir(), 'andamio-user-'))
+  const home = join(folder, 'home')
+  const checkout = join(home, 'Prácticas de SD', 'andamio')
+  const enter = sh`cd ${folder}
+for file in passwd group subuid subgid; do mount --bind $file /etc/$file; done
+mount -t tmpfs none /dev/net
+mknod -m 0666 /dev/net/tun c 10 200
+mount --bind ${project} ${checkout}
+cd ${checkout}
+exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
+  const variables = [`HOME=${home}`, `PATH=${dirname(process.execPath)}:/usr/bin:/bin`, 'LANG=C.UTF-8']
+  const quiet = ['AWS_EC2_METADATA_DISABLED=true', 'npm_config_update_notifier=false', 'DOCKER_HOST=unix:///none']
+  // How this machine reaches the package registries.
+  const inherited = Object.entries(process.env)
+    .filter(([name]) => /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|GOPROXY|(https?|no)_proxy)$/i.test(name))
+    .map(pair => pair.join('='))
+  const within = ['unshare', '--mount', 'sh', '-euc', enter, 'sh', 'env', '-i', ...variables, ...quiet, ...inherited]
+
+  function setSubordinateIds(count: number): void {
+    for (const file of ['subuid', 'subgid'])
+      writeFileSync(join(folder, file), `andamio-user:${firstSubordinate}:${count}\n`)
+  }
+
+  /** The living processes of the user and of its subordinate ids. */
+  function listProcesses(): readonly number[] {
+    return readdirSync('/proc').flatMap(pid => {
+      if (!/^\d+$/.test(pid) || !statSync(`/proc/${pid}`, { throwIfNoEntry: false })) return []
+      const [, state, owner] = /^State:\s+(\w)[\s\S]*^Uid:\s+(\d+)/m.exec(readOrEmpty(`/proc/${pid}/status`)) ?? []
+      const isOwn = Number(owner) === uid || Math.floor((Number(owner) - firstSubordinate) / 65536) === 0
+      return isOwn && state !== 'Z' ? [Number(pid)] : []
+    })
+  }
+  const killAll = () => runHere("ending the user's processes", sh`kill -KILL ${listProcesses()} 2>/dev/null || :`)
+
+  beforeAll(async () => {
+    await raiseSetting(basename(folder), mappingsFor([]), mappings)
+    if (existsSync(home)) return
+    await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
+    const parts = await Promise.all(compiled.map(step => folderOf(cacheFolder(), step)))
+    const copies = parts.map(part => {
+      const into = join(home, '.cache/andamio/mirror', basename(dirname(part)))
+      return sh`mkdir -p ${into}; cp -a ${part} ${into}`
+    })
+    const script = sh`cd ${folder}
+mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
+{ cat /etc/passwd; echo ${`andamio-user:x:${uid}:${uid}::${home}:/bin/sh`}; } >passwd
+{ cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
+    await runHere('creating the user', [...copies, script].join('\n'))
+    setSubordinateIds(65536)
+  }, 60 * 60_000)
+
+  afterAll(async () => {
+    if (KEEP_LAB) return
+    await killAll()
+    await releaseSetting(basename(folder), mappings)
+    rmSync(folder, { recursive: true })
+  })
+
+  return {
+    home,
+    within,
+    setSubordinateIds,
+    listProcesses,
+    /** As a reboot of the machine does. */
+    killAll,
+    run: (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
+      startCommand(playbook, [...within, 'npx', 'zx', `playbooks/${playbook}.mjs`, '--json', ...args]).done,
+    /** Returns the script's output; throws if it fails. */
+    async sh(script: string): Promise<string> {
+      const [program = '', ...args] = [...within, 'sh', '-euc', script]
+      const { exit, stdout, stderr } = await runForText(program, args, { timeoutSeconds: 600 })
+      if (exit !== 0) throw new Error(`status ${exit}: ${stdout}${stderr}`)
+      return stdout.trim()
+    },
+  }
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return ''
+  }
+}
