@@ -1,10 +1,7 @@
-/** Finds what objects name and the lab lacks: other objects, their keys and ports, and kinds. */
-import { counted } from '../../../engine/report/text.ts'
+/** Finds what objects name and the lab lacks: other objects, and their keys and ports. */
 import { closest } from '../../../engine/suggest.ts'
-import { isUnknownKind } from '../../api/errors.ts'
-import { builtInKind, isCustom } from '../../api/kinds.ts'
-import { type AnyObject, groupOf, keyOf, type ObjectRef, showRef } from '../../api/objects.ts'
-import type { ClusterReader } from '../../api/reader.ts'
+import { builtInKind } from '../../api/kinds.ts'
+import { type AnyObject, keyOf, type ObjectRef, showRef } from '../../api/objects.ts'
 import { completeName } from '../../images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { appliedKeys, holdsData, isOurs, isProvided } from '../ownership.ts'
@@ -24,7 +21,7 @@ import {
 import type { BuildOf } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { startsPods } from './placement.ts'
-import { type Address, listHostReferences } from './services.ts'
+import { type Address, listHostReferences, mayMakeObjects } from './services.ts'
 
 type Use = Reference & { readonly declared: Declared; readonly address?: Address }
 
@@ -70,9 +67,12 @@ export function findUnresolved(
   })
 }
 
+/** An Ingress does without its TLS Secret; the listener of a Gateway does not. */
+const hasDefaultCertificate = (path: Use['path']): boolean => path.includes('tls') && !path.includes('certificateRefs')
+
 /** Whether the object that has this reference cannot do its job without the other. */
 function isEssential({ declared: { object }, path }: Use): boolean {
-  if (path.includes('imagePullSecrets') || path.includes('tls')) return false
+  if (path.includes('imagePullSecrets') || hasDefaultCertificate(path)) return false
   if (!podTemplatePath(object)) return !/Binding$|^HorizontalPodAutoscaler$|^ServiceAccount$/.test(object.kind)
   // The kubelet skips a volume that no container mounts.
   const volume = path.includes('volumes') && fieldAt(object, [...path.slice(0, path.indexOf('volumes') + 2), 'name'])
@@ -114,7 +114,7 @@ export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Dec
 /** Returns a test for objects that a controller or a pod is likely to create. */
 function findMakers(catalog: Catalog): (use: Use) => boolean {
   let creators: ReturnType<typeof findCreators> | undefined
-  const custom = catalog.ofKind('custom').filter(({ ref }) => catalog.crdOf(ref))
+  const custom = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayMakeObjects(each))
   const sets = catalog.ofKind('StatefulSet')
   const hasCertManager = catalog.crdOf({ apiVersion: 'cert-manager.io/v1', kind: 'Certificate' }) !== undefined
   return ({ ref, declared, path }) => {
@@ -157,7 +157,7 @@ function describeUsers(uses: readonly Use[]): string {
 function describeMissing({ ref, path }: Use, uses: readonly Use[], keys: readonly string[]): string {
   const message = `${describeUsers(uses)} to ${showRef(ref)}${keys.length > 0 ? ` (keys: ${keys.join(', ')})` : ''}, which no file declares`
   if (path.includes('imagePullSecrets')) return `${message}. Only private images need it`
-  return path.includes('tls') ? `${message}. HTTPS uses the controller's default certificate` : message
+  return hasDefaultCertificate(path) ? `${message}. HTTPS uses the controller's default certificate` : message
 }
 
 const entryFields: Readonly<Record<string, string>> = { Secret: 'secrets', ConfigMap: 'configMaps' }
@@ -238,49 +238,3 @@ function findMissingParts(
     },
   ]
 }
-
-/** One finding for each API group among objects that have no schema, unless a workload or an APIService may bring it. */
-export function findUnknownKinds(
-  catalog: Catalog,
-  objects: readonly Declared[],
-  isApp: (declared: Declared) => boolean,
-): readonly Finding[] {
-  if (objects.length === 0) return []
-  const installers = findCreators(catalog).get('customresourcedefinitions') ?? []
-  // An operator that installs its own CRDs also has rights in their group.
-  const groups = catalog.objects.flatMap(({ object, bundle }) => [
-    ...(object.kind === 'APIService' ? stringsAt(object, 'spec.group') : []),
-    ...(installers.some(installer => installer.bundle === bundle) ? stringsAt(object, 'rules.apiGroups') : []),
-  ])
-  const unknown = objects.filter(({ ref }) => !isCustom(ref) || catalog.crdOf(ref) || !groups.includes(groupOf(ref)))
-  const causeOf = ({ ref, bundle }: Declared) => [
-    `${bundle.name} ${catalog.crdOf(ref) ? ref.apiVersion : groupOf(ref)}`,
-  ]
-  return [...indexBy(unknown, causeOf).values()].map(group => {
-    const [declared] = group as readonly [Declared]
-    const { ref, bundle } = declared
-    const byKind = new Map(group.map(other => [other.ref.kind, other.ref]))
-    const kinds = [...byKind.keys()].join(', ')
-    const served = valuesAt(catalog.crdOf(ref)?.object, 'spec.versions').findLast(version =>
-      fieldAt(version, ['served']),
-    )
-    let fix = isCustom(ref) ? 'Add the operator as an app' : 'Correct `apiVersion` or `kind`'
-    if (served) fix = `Write \`apiVersion: ${groupOf(ref)}/${fieldAt(served, ['name'])}\``
-    const more = group.length > 1 ? ` and ${counted(group.length - 1, 'other object')}` : ''
-    return {
-      declared,
-      path: ['kind'],
-      message: `${declared.id}${more} cannot be applied: nothing in the lab defines the kind${byKind.size > 1 ? 's' : ''} ${kinds} of ${ref.apiVersion}`,
-      next: isApp(declared) ? `${fix}, or write under apps.${bundle.name}: \`omit: [${kinds}]\`` : `${fix}.`,
-      isFatal: true,
-      isResolved: async reader =>
-        (await Promise.all([...byKind.values()].map(kind => isServed(reader, kind)))).every(Boolean),
-    }
-  })
-}
-
-const isServed = (reader: ClusterReader, ref: ObjectRef): Promise<boolean> =>
-  reader.get(ref).then(
-    () => true,
-    error => (isUnknownKind(error) ? false : Promise.reject(error)),
-  )
