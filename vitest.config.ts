@@ -11,6 +11,8 @@ export default defineConfig({
     expect: { poll: { timeout: 30_000 } },
     // One process for many files; vitest.setup.ts keeps them apart.
     isolate: false,
+    // Vite would drop this query from `import.meta.url`, and up.mjs would run as a program.
+    server: { deps: { external: [/\?plays$/] } },
     runner: 'engine/testing/runner.ts',
     setupFiles: ['vitest.setup.ts', 'engine/testing/restore.ts'],
     // Most of the time a test waits for a program that it has started: more than there are processors keep them busy.

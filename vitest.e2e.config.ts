@@ -6,6 +6,8 @@ export default defineConfig({
     include: ['test/*/*.e2e.ts'],
     fileParallelism: false,
     disableConsoleIntercept: true,
+    // See vitest.config.ts.
+    server: { deps: { external: [/\?plays$/] } },
     reporters: ['verbose', 'junit'],
     outputFile: { junit: 'reports/e2e.xml' },
     runner: 'engine/testing/runner.ts',

@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Writes the lab's data into one encrypted file on this machine.   npx zx playbooks/backup.mjs
-import { playbook } from './lib/playbook.mjs'
+// Writes the lab's data into one encrypted file on this machine.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: "Writes etcd, the cluster's keys, the lab's state and its volumes into one file, encrypted with age.",
+await command('backup', {
+  details: "It has etcd and the lab's state too, and opens with age and tar.",
   uses: ['inventory', 'check', 'yes', 'verbose', 'json', 'execLog'],
   extraOptions: [
     { flags: '--out <file>', help: 'default: a new file in ~/.local/share/andamio/backups' },
@@ -17,8 +16,7 @@ const about = {
     '--out lab.tar.age     choose the file',
   ],
   exits: [0, 2, 64, 65, 69, 70, 75, 130],
-}
-
-await playbook('backup', about, ({ backup }, { values, extra }) => [
-  backup({ out: values.out, key: values.key, volumes: extra.volumes !== false }),
-])
+  steps: ({ backup }, { values, extra }) => [
+    backup({ out: values.out, key: values.key, volumes: extra.volumes !== false }),
+  ],
+})

@@ -1,10 +1,8 @@
 #!/usr/bin/env zx
 // Demonstrates the systems of the lab, scene by scene: each command with its output.
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Shows the systems of the lab at work, scene by scene.',
+await command('demo', {
   uses: ['inventory', 'yes', 'verbose', 'json', 'junit', 'html'],
   args: [{ name: 'system', help: 'show only this system, such as raft', required: false }],
   extraOptions: [
@@ -13,9 +11,8 @@ const about = {
   ],
   examples: ['         asks before it disturbs anything', '--yes    without asking'],
   exits: [0, 64, 65, 69, 70, 75, 130],
-}
-
-await playbook('demo', about, ({ confirmDemo, needCluster, demo }, { extra, args }) => {
-  const show = { pause: extra.pause === true, system: args.system || undefined }
-  return [confirmDemo(show), needCluster(), demo({ ...show, keep: extra.keep === true })]
+  steps: ({ confirmDemo, internal, demo }, { extra, args }) => {
+    const show = { pause: extra.pause === true, system: args.system || undefined }
+    return [confirmDemo(show), internal.needCluster(), demo({ ...show, keep: extra.keep === true })]
+  },
 })

@@ -1,13 +1,10 @@
 #!/usr/bin/env zx
-// Finds problems that would stop `up`, on this machine, in the inventory and on the hosts.   npx zx
-// playbooks/doctor.mjs
+// Finds problems that would stop `up`, on this machine, in the inventory and on the hosts.
 import { labPlays } from './lib/lab-plays.mjs'
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary:
-    'Looks for problems that would stop `up`: on this machine, in the inventory, on the hosts and between them. Changes nothing.',
+await command('doctor', {
+  details: 'Checks this machine, the inventory, the hosts and the network between them. Changes nothing.',
   uses: ['inventory', 'source', 'forks', 'acceptNewHostKeys', 'verbose', 'json', 'junit', 'execLog'],
   examples: [
     '                      list problems with their fixes; exits 0 if there are none',
@@ -17,6 +14,5 @@ const about = {
   readOnly: true,
   tells: 'findings',
   patienceSeconds: 3,
-}
-
-await playbook('doctor', about, async (words, options) => [words.doctor(await labPlays(words, options))])
+  steps: async (words, options) => [words.doctor(await labPlays(words, options))],
+})

@@ -1,11 +1,10 @@
 #!/usr/bin/env zx
-// Lists what differs from the inventory and changes nothing: for cron and CI.   npx zx playbooks/drift.mjs
+// Lists what differs from the inventory and changes nothing: for cron and CI.
 import { labPlays } from './lib/lab-plays.mjs'
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Shows what differs from the inventory. Changes nothing; exits 0 if nothing differs, else 2.',
+await command('drift', {
+  details: 'Changes nothing; exits 0 if nothing differs, else 2.',
   uses: ['inventory', 'limit', 'only', 'skip', 'var', 'source', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
   extraOptions: [{ flags: '-q, --quiet', help: 'print nothing if nothing differs, so that cron sends no mail' }],
   examples: [
@@ -17,6 +16,5 @@ const about = {
   readOnly: true,
   tells: 'drift',
   patienceSeconds: 10,
-}
-
-await playbook('drift', about, labPlays)
+  steps: labPlays,
+})

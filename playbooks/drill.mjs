@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Breaks the lab on purpose, for practice.   npx zx playbooks/drill.mjs random
-import { playbook } from './lib/playbook.mjs'
+// Breaks the lab on purpose, for practice.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Injects a fault for you to find and repair; gives hints, judges the repair, or undoes the fault.',
+await command('drill', {
+  details: 'Also gives hints, judges the repair, or undoes the fault.',
   uses: ['inventory', 'check', 'yes', 'verbose', 'json', 'execLog'],
   args: [{ name: 'what', help: 'the name of a drill, or list (default), random, hint, judge, undo', required: false }],
   examples: [
@@ -16,6 +15,5 @@ const about = {
     'undo               remove the fault, also of an interrupted drill',
   ],
   exits: [0, 2, 64, 65, 69, 70, 75, 130],
-}
-
-await playbook('drill', about, ({ drill }, { args }) => [drill(args.what || 'list')])
+  steps: ({ drill }, { args }) => [drill(args.what || 'list')],
+})

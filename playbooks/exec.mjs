@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Runs a command on many hosts.   npx zx playbooks/exec.mjs workers -- uptime
-import { playbook } from './lib/playbook.mjs'
+// Runs a command on many hosts.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Runs a command as root on hosts of the lab, and prints equal outputs once.',
+await command('exec', {
+  details: 'It runs as root, and equal outputs are printed once.',
   uses: ['inventory', 'forks', 'acceptNewHostKeys', 'json', 'execLog'],
   args: [{ name: 'hosts', help: 'a group, a host, or a pattern such as workers,!worker3' }],
   rest: { name: 'command', help: 'a program with its arguments, or a shell script as one argument' },
@@ -20,6 +19,5 @@ const about = {
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
   patienceSeconds: 3,
-}
-
-await playbook('exec', about, ({ exec }, { args: { hosts = '' }, rest, values }) => [exec(hosts, rest, values)])
+  steps: ({ exec }, { args: { hosts = '' }, rest, values }) => [exec(hosts, rest, values)],
+})

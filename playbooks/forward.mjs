@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Forwards ports of this machine to the lab, through SSH if need be.   npx zx playbooks/forward.mjs [PORT...]
-import { playbook } from './lib/playbook.mjs'
+// Forwards ports of this machine to the lab, through SSH if need be.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Forwards ports of 127.0.0.1 to the lab until Ctrl-C, for clients and browsers. Needs only SSH.',
+await command('forward', {
+  details: 'Listens on 127.0.0.1 until Ctrl-C, for clients and browsers. Needs only SSH.',
   uses: ['inventory', 'json', 'verbose'],
   rest: { name: 'port', help: '[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT; below 1024, LOCAL defaults to PORT + 8000' },
   examples: [
@@ -15,6 +14,5 @@ const about = {
   ],
   exits: [64, 65, 69, 70, 130],
   readOnly: true,
-}
-
-await playbook('forward', about, ({ needCluster, forward }, { rest }) => [needCluster(), forward(rest)])
+  steps: ({ internal, forward }, { rest }) => [internal.needCluster(), forward(rest)],
+})

@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Runs kubectl on the lab's cluster, also if this machine has none.   npx zx playbooks/kubectl.mjs get pods -A
-import { playbook } from './lib/playbook.mjs'
+// Runs kubectl on the lab's cluster, also if this machine has none.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: "Runs kubectl on the lab's cluster: this machine's if it has one, or else the control plane's.",
+await command('kubectl', {
+  details: "Uses this machine's kubectl if it has one, or else the control plane's.",
   uses: ['inventory'],
   rest: { name: 'argument', help: 'passed to kubectl, including flags', flags: true },
   examples: [
@@ -16,6 +15,5 @@ const about = {
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
   quiet: true,
-}
-
-await playbook('kubectl', about, ({ kubectl }, { rest }) => [kubectl(rest)])
+  steps: ({ kubectl }, { rest }) => [kubectl(rest)],
+})

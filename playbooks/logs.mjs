@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Follows the logs of an app's pods.   npx zx playbooks/logs.mjs shop
-import { playbook } from './lib/playbook.mjs'
+// Follows the logs of an app's pods.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Follows the logs of all containers of an app or a system, also of pods that start later.',
+await command('logs', {
+  details: 'Covers all containers of an app or a system, also of pods that start later.',
   uses: ['inventory'],
   args: [
     { name: 'app', help: 'an app of the inventory, or a system that the lab runs' },
@@ -22,8 +21,7 @@ const about = {
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
   quiet: true,
-}
-
-await playbook('logs', about, ({ logs }, { args: { app = '', pod = '' }, values: { tail = '20' }, extra }) => [
-  logs(app, { pod, tail: Number(tail), follow: extra.follow !== false }),
-])
+  steps: ({ logs }, { args: { app = '', pod = '' }, values: { tail = '20' }, extra }) => [
+    logs(app, { pod, tail: Number(tail), follow: extra.follow !== false }),
+  ],
+})

@@ -1,11 +1,10 @@
 #!/usr/bin/env zx
-// Brings the lab back to a backup, on its own hosts or on new ones.   npx zx playbooks/restore.mjs FILE [--check]
+// Brings the lab back to a backup, on its own hosts or on new ones.
 import { clusterPlays } from './lib/lab-plays.mjs'
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: "Replaces the cluster and its volumes by a backup's, and builds what is missing as up does.",
+await command('restore', {
+  details: 'Replaces the cluster and its volumes, and builds what is missing as up does.',
   uses: [
     'inventory',
     'source',
@@ -33,18 +32,18 @@ const about = {
     'lab.tar.age --check     verify the file, and show what would be lost',
     "lab.tar.age             asks for the lab's name first, if it has hosts",
   ],
-}
-
-await playbook('restore', about, (words, options) => {
-  const { args, values, extra } = options
-  const restore = words.restore({
-    file: args.file ?? '',
-    key: values.key,
-    snapshot: values.snapshot,
-    volumes: extra.volumes !== false,
-  })
-  // What the plays of up would do depends on the objects in the snapshot, which only a running cluster can read.
-  return options.check
-    ? [restore.begin, words.storeProtection(), words.hosts(), restore.beforeControlPlane, restore.afterControlPlane]
-    : [restore.begin, words.storeProtection(), ...clusterPlays(words, restore), words.whatNow()]
+  steps: (words, options) => {
+    const { args, values, extra } = options
+    const restore = words.restore({
+      file: args.file ?? '',
+      key: values.key,
+      snapshot: values.snapshot,
+      volumes: extra.volumes !== false,
+    })
+    const first = [restore.begin, words.internal.storeProtection()]
+    // What the plays of up would do depends on the objects in the snapshot, which only a running cluster can read.
+    return options.check
+      ? [...first, words.hosts(), restore.beforeControlPlane, restore.afterControlPlane]
+      : [...first, ...clusterPlays(words, restore), words.internal.whatNow()]
+  },
 })

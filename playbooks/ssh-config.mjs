@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
-// Prints how other tools log in to the hosts.   npx zx playbooks/ssh-config.mjs > lab.ssh
-import { playbook } from './lib/playbook.mjs'
+// Prints how other tools log in to the hosts.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: "Prints an ssh_config for the lab's running hosts, with their keys, host keys and jump hosts.",
+await command('ssh-config', {
+  details: 'It has the running hosts, with their keys, host keys and jump hosts.',
   uses: ['inventory'],
   extraOptions: [{ flags: '--ansible', help: 'print an Ansible inventory with the same settings, and the groups' }],
   examples: [
@@ -14,8 +13,5 @@ const about = {
   exits: [0, 64, 69, 70, 130],
   readOnly: true,
   quiet: true,
-}
-
-await playbook('ssh-config', about, ({ internal }, { extra }) => [
-  internal.sshConfig({ ansible: extra.ansible === true }),
-])
+  steps: ({ sshConfig }, { extra }) => [sshConfig({ ansible: extra.ansible === true })],
+})

@@ -1,11 +1,9 @@
 #!/usr/bin/env zx
-// Opens a shell on a host of the lab.   npx zx playbooks/ssh.mjs worker1 [-- COMMAND]
-import { playbook } from './lib/playbook.mjs'
+// Opens a shell on a host of the lab.
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary:
-    "Opens a shell on a host, with the lab's own key and the host's known key, as the user who logs in; sudo is root.",
+await command('ssh', {
+  details: "Logs in with the lab's own key, and verifies the host's; sudo gives root.",
   uses: ['inventory'],
   args: [{ name: 'host', help: 'a host of the inventory' }],
   rest: {
@@ -21,6 +19,5 @@ const about = {
   exits: [0, 64, 69, 70, 130],
   readOnly: true,
   quiet: true,
-}
-
-await playbook('ssh', about, ({ login }, { args: { host = '' }, rest }) => [login(host, rest)])
+  steps: ({ login }, { args: { host = '' }, rest }) => [login(host, rest)],
+})

@@ -1,11 +1,11 @@
 #!/usr/bin/env zx
-// Builds the lab, or brings it back to what the inventory says.   npx zx playbooks/up.mjs [--check] [--inventory static]
+// Builds the lab, or brings it back to what the inventory says.
 // roles.nfsServer is roles/nfs-server/role.ts, and so on; etcdSnapshotStore is beside etcdSnapshots. The phases are in
 // lab/program/phases.ts. `on: 'cluster'` is a group of hosts; `on: cluster`, without quotes, is the Kubernetes API.
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 import { upSteps } from './lib/up-variants.mjs'
 
-/** @type {import('../lab/program/steps.ts').NestedSteps} status, drift, doctor and restore use these plays too. */
+/** @type {import('../lab/program/words.ts').Plays} status, drift, doctor and restore use these plays too. */
 export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster, registry, thisMachine, phases }) => [
   phases.preflight(), // checks this machine and the inventory; compiles mirror/, if the lab needs it
   phases.createHosts(), // see providers/
@@ -22,18 +22,7 @@ export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster
         play('Push images', { on: registry, roles: [roles.images] }),
       ),
       phases.buildCluster({
-        prepare: play('Prepare the cluster nodes', {
-          on: 'cluster',
-          roles: [
-            roles.containerd,
-            roles.kubernetes,
-            roles.serviceNetwork,
-            roles.nfsClient,
-            roles.nodeImages,
-            roles.apiProxy,
-            roles.etcdSnapshots,
-          ],
-        }),
+        prepare: prepareNodes({ play, roles }),
         init: play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
         network: play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
         join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
@@ -46,24 +35,38 @@ export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster
   phases.finish(), // the inventory's own roles, and a check of the control plane
 ]
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Builds the lab: creates hosts, makes them a Kubernetes cluster, pushes images, applies manifests.',
-  extraOptions: [
-    { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
-    { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
-    { flags: '--strict', help: 'stop if the plan finds that an app will not work' },
-  ],
-  editLoop: true,
-  examples: [
-    '                       build the lab of the default inventory',
-    '--check --diff         what would change, and nothing is changed',
-    '--check --out FILE     save the plan; apply it later with --plan FILE',
-    "--limit workers        these hosts alone; manifests only with the control plane, images with the registry's host",
-    '--app shop --watch     rebuild and redeploy one app at every edit',
-    '--inventory my.yaml    another inventory',
-  ],
-}
+/** @param {Pick<import('../lab/program/words.ts').Words, 'play' | 'roles'>} words A restore performs this play earlier. */
+export const prepareNodes = ({ play, roles }) =>
+  play('Prepare the cluster nodes', {
+    on: 'cluster',
+    roles: [
+      roles.containerd,
+      roles.kubernetes,
+      roles.serviceNetwork,
+      roles.nfsClient,
+      roles.nodeImages,
+      roles.apiProxy,
+      roles.etcdSnapshots,
+    ],
+  })
 
-// upSteps adds the closing hints, and has the shorter lists for --app and for labs without a cluster.
-await playbook('up', about, upSteps(buildLab))
+// lib/lab-plays.mjs imports this file for its plays alone.
+if (!import.meta.url.endsWith('?plays'))
+  await command('up', {
+    details: 'Creates hosts, makes them a Kubernetes cluster, pushes images, and applies manifests.',
+    extraOptions: [
+      { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
+      { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
+    ],
+    editLoop: true,
+    examples: [
+      '                       build the lab of the default inventory',
+      '--check --diff         what would change, and nothing is changed',
+      '--check --out FILE     save the plan; apply it later with --plan FILE',
+      "--limit workers        these hosts alone; manifests only with the control plane, images with the registry's host",
+      '--app shop --watch     rebuild and redeploy one app at every edit',
+      '--inventory my.yaml    another inventory',
+    ],
+    // upSteps adds the closing hints, and has the shorter lists for --app and for labs without a cluster.
+    steps: upSteps(buildLab),
+  })

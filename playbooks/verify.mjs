@@ -1,10 +1,9 @@
 #!/usr/bin/env zx
 // Runs the acceptance checks against the running lab.
-import { playbook } from './lib/playbook.mjs'
+import { command } from './lib/playbook.mjs'
 
-/** @type {import('../lab/program/about.ts').About} */
-const about = {
-  summary: 'Verifies the lab: nodes, pods, NodePorts, shared storage, files sent through every node, and the systems.',
+await command('verify', {
+  details: 'They cover nodes, pods, NodePorts, shared storage, files sent through every node, and the systems.',
   uses: ['inventory', 'yes', 'verbose', 'json', 'junit', 'html'],
   args: [{ name: 'system', help: 'check only this system, such as raft', required: false }],
   extraOptions: [
@@ -30,11 +29,10 @@ const about = {
   exits: [0, 64, 65, 69, 70, 75, 130],
   readOnly: true,
   actsWith: 'disturb',
-}
-
-await playbook('verify', about, ({ needCluster, confirmDisturbing, verifyLab }, { extra, args }) => {
-  const ids = typeof extra.id === 'string' ? extra.id.split(',').map(id => id.trim()) : undefined
-  const [disturb, production] = [extra.disturb === true, extra.production === true]
-  const choice = { ids, disturb, production, system: args.system || undefined }
-  return [...(disturb ? [confirmDisturbing(choice)] : []), needCluster(), verifyLab(choice)]
+  steps: ({ internal, confirmDisturbing, verifyLab }, { extra, args }) => {
+    const ids = typeof extra.id === 'string' ? extra.id.split(',').map(id => id.trim()) : undefined
+    const [disturb, production] = [extra.disturb === true, extra.production === true]
+    const choice = { ids, disturb, production, system: args.system || undefined }
+    return [...(disturb ? [confirmDisturbing(choice)] : []), internal.needCluster(), verifyLab(choice)]
+  },
 })

@@ -1,10 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { Command } from 'commander'
 import { type AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { labName } from '../engine/inventory/names.ts'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import { resolveDocPaths } from '../engine/report/manuals.mjs'
 import { counted } from '../engine/report/text.ts'
 import { type Converted, convert } from './ansible/convert.ts'
@@ -12,7 +10,7 @@ import type { AnsibleInventory } from './ansible/model.ts'
 import { readAnsible } from './ansible/read.ts'
 import { readSettings } from './ansible/settings.ts'
 import { write } from './ansible/write.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: [
@@ -34,10 +32,10 @@ const labGroups: ReadonlyMap<string, readonly string[]> = new Map([
 
 /** Main program of scripts/import-ansible.mjs. Returns its exit status. */
 export function importAnsibleProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('import-ansible')))
-    .description(
-      'Makes an inventory for `provider: static` from inventories of Ansible: files in INI or YAML, and folders of them.',
-    )
+  const program = scriptCommand(
+    'import-ansible',
+    'It reads files in INI or YAML, and folders of them, and writes one for `provider: static`.',
+  )
     .argument('<files...>', 'files or folders, later ones win')
     .option('--lab <name>', 'name of the lab', 'own')
     .option(
@@ -46,7 +44,7 @@ export function importAnsibleProgram(args: readonly string[]): Promise<number> {
       (one: string, all: readonly string[] = []) => [...all, one],
     )
     .option('--out <file>', 'write it to this file, which must not exist yet')
-  return asProgram(program, about, args, async () => {
+  return runScript(program, about, args, async () => {
     const { lab, group = [], out } = program.opts<{ lab: string; group?: string[]; out?: string }>()
     if (!labName.pattern.test(lab)) throw usageError({ message: `--lab ${lab}: expected ${labName.what}` })
     const inventory = readAnsible(program.args)

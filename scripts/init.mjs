@@ -1,8 +1,7 @@
 #!/usr/bin/env zx
-// Writes an inventory for the project in a folder.   npx zx scripts/init.mjs [FOLDER] [--from ec2] [--out FILE]
-import { programIn } from '../engine/inventory/called-as.mjs'
-import { loadProgram } from '../playbooks/lib/program.mjs'
+// Writes an inventory for the project in a folder.
+import { asProgram, loadProgram } from '../playbooks/lib/program.mjs'
 
+/** @type {typeof import('./init-program.ts')} */
 const { initProgram } = await loadProgram('init')
-
-process.exitCode = await initProgram(programIn().args)
+await asProgram(initProgram)

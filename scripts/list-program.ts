@@ -1,9 +1,6 @@
-import { Command } from 'commander'
 import { exitCode } from '../engine/errors.ts'
-import { calledAs } from '../engine/inventory/called-as.mjs'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import { formatLabs, surveyLabs } from '../lab/commands/list/list.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: ['          a table', '--json    one object for each lab'],
@@ -13,10 +10,11 @@ const about = {
 
 /** Main program of scripts/list.mjs. Returns its exit status. */
 export function listProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('list')))
-    .description('Lists the labs of this machine, with their provider, state and inventory.')
-    .option('--json', 'print one JSON object for each lab')
-  return asProgram(program, about, args, async () => {
+  const program = scriptCommand('list', 'Shows their provider, state and inventory.').option(
+    '--json',
+    'print one JSON object for each lab',
+  )
+  return runScript(program, about, args, async () => {
     const labs = await surveyLabs()
     const lines = program.opts().json ? labs.map(lab => JSON.stringify(lab)) : formatLabs(labs)
     for (const line of lines) process.stdout.write(`${line}\n`)

@@ -1,8 +1,7 @@
 #!/usr/bin/env zx
-// Lists the labs of this machine.   npx zx scripts/list.mjs [--json]
-import { programIn } from '../engine/inventory/called-as.mjs'
-import { loadProgram } from '../playbooks/lib/program.mjs'
+// Lists the labs of this machine.
+import { asProgram, loadProgram } from '../playbooks/lib/program.mjs'
 
+/** @type {typeof import('./list-program.ts')} */
 const { listProgram } = await loadProgram('list')
-
-process.exitCode = await listProgram(programIn().args)
+await asProgram(listProgram)

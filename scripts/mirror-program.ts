@@ -1,16 +1,14 @@
 import { resolve } from 'node:path'
-import { Command, Option } from 'commander'
+import { Option } from 'commander'
 import { exitCode, usageError } from '../engine/errors.ts'
-import { calledAs } from '../engine/inventory/called-as.mjs'
 import { cacheFolder } from '../engine/play/folders.ts'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import type { Emit, Progress } from '../engine/report/events.ts'
 import { counted, megabytes } from '../engine/report/text.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
 import { expectedTime } from '../mirror/progress.ts'
 import { removeParts, type StalePart, staleParts } from '../mirror/prune.ts'
 import { everyStep, mirrorSteps } from '../mirror/steps.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: [
@@ -36,8 +34,7 @@ const notWithArchives = ['source', 'check', 'prune']
 
 /** Main program of scripts/mirror.mjs. Returns its exit status. */
 export function mirrorProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('mirror')))
-    .description('Builds everything for labs without internet, once: kernel, packages, images, host image.')
+  const program = scriptCommand('mirror', 'Also the kernel and the host image; each is built once.')
     .addOption(
       new Option('--source <source>', 'source of the packages and images')
         .choices(['mirror', 'upstream'])
@@ -55,7 +52,7 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
       new Option('--import <file>', 'add the contents of such an archive to the cache').conflicts(notWithArchives),
     )
     .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: local)')
-  return asProgram(program, about, args, async () => {
+  return runScript(program, about, args, async () => {
     const asked = program.opts<MirrorOptions>()
     if (asked.export !== undefined) return transfer('exportMirror', asked.export, asked.inventory)
     if (asked.import !== undefined) return transfer('importMirror', asked.import, asked.inventory)

@@ -1,9 +1,7 @@
 #!/usr/bin/env zx
-// Builds everything for labs without internet into the cache.   npx zx scripts/mirror.mjs [--source mirror|upstream]
-// [--prune] [--export FILE] [--import FILE]
-import { programIn } from '../engine/inventory/called-as.mjs'
-import { loadProgram } from '../playbooks/lib/program.mjs'
+// Builds everything for labs without internet into the cache.
+import { asProgram, loadProgram } from '../playbooks/lib/program.mjs'
 
+/** @type {typeof import('./mirror-program.ts')} */
 const { mirrorProgram } = await loadProgram('mirror')
-
-process.exitCode = await mirrorProgram(programIn().args)
+await asProgram(mirrorProgram)

@@ -1,23 +1,19 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { Argument, Command } from 'commander'
+import { Argument } from 'commander'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import { builtInNames } from '../lab/inventory/own-roles.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = { examples: ['role web    write roles/web/role.mjs'], exits: [0, 64] } as const
 
 /** Main program of scripts/new.mjs. Returns its exit status. */
 export function newRoleProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('new')))
-    .description(
-      'Writes a small role to start from: a configuration file, and a service that restarts when it changes.',
-    )
+  const program = scriptCommand('new', 'It has a configuration file, and a service that restarts when that changes.')
     .addArgument(new Argument('<kind>', 'what to write').choices(['role']))
     .argument('<name>', 'name of the role')
-  return asProgram(program, about, args, async () => {
+  return runScript(program, about, args, async () => {
     const [, name = ''] = program.args
     const folder = `roles/${name}`
     if (!/^[a-z][a-z0-9-]{0,39}$/.test(name))

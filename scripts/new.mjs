@@ -1,8 +1,7 @@
 #!/usr/bin/env zx
-// Writes a small role to start from.   npx zx scripts/new.mjs role NAME
-import { programIn } from '../engine/inventory/called-as.mjs'
-import { loadProgram } from '../playbooks/lib/program.mjs'
+// Writes a small role to start from.
+import { asProgram, loadProgram } from '../playbooks/lib/program.mjs'
 
-const { newRoleProgram } = await loadProgram('newRole')
-
-process.exitCode = await newRoleProgram(programIn().args)
+/** @type {typeof import('./new-role-program.ts')} */
+const { newRoleProgram } = await loadProgram('new')
+await asProgram(newRoleProgram)

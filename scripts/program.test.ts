@@ -6,7 +6,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { usageError } from '../engine/errors.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
 import { mirrorProgram } from './mirror-program.ts'
-import { asProgram } from './program.ts'
+import { runScript } from './program.ts'
 
 const project = fileURLToPath(new URL('..', import.meta.url))
 const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')
@@ -28,7 +28,7 @@ const work = vi.fn(async () => 7)
 beforeEach(() => work.mockClear())
 
 test('prints help without running anything', async () => {
-  expect(await asProgram(program(), about, ['--help'], work)).toBe(0)
+  expect(await runScript(program(), about, ['--help'], work)).toBe(0)
   expect(output.stdout).toContain('Usage: npx zx scripts/some.mjs [options]')
   expect(output.stdout).toMatch(
     /Examples:\n {2}npx zx scripts\/some\.mjs --check [\s\S]*Exit codes:\n +0 .*\n +64 .*\n$/,
@@ -41,7 +41,7 @@ test.each([
   ['--bogus', "unknown option '--bogus'", 'npx zx scripts/some.mjs --help shows what there is'],
   ['check', 'too many arguments', 'npx zx scripts/some.mjs --help shows what there is'],
 ])('refuses %s without running anything', async (argument, message, next) => {
-  expect(await asProgram(program(), about, [argument], work)).toBe(64)
+  expect(await runScript(program(), about, [argument], work)).toBe(64)
   expect(output.stderr).toContain(`error   ${message}`)
   expect(output.stderr).toContain(`next    ${next}`)
   expect(output.stderr).toContain('code    usage')
@@ -50,9 +50,9 @@ test.each([
 
 test('reports an error with its code', async () => {
   const failing = () => Promise.reject(usageError({ code: 'c', message: 'It failed', stderr: ['no space'] }))
-  expect(await asProgram(program(), about, [], failing)).toBe(64)
+  expect(await runScript(program(), about, [], failing)).toBe(64)
   expect(output.stderr).toMatch(/error {3}It failed[\s\S]*no space[\s\S]*code {4}c /)
-  expect(await asProgram(program(), about, ['--check'], work)).toBe(7)
+  expect(await runScript(program(), about, ['--check'], work)).toBe(7)
 })
 
 test("reports mistakes in the mirror's arguments in the same format", async () => {

@@ -1,8 +1,7 @@
 #!/usr/bin/env zx
-// Edits a file of encrypted secrets.   npx zx scripts/secrets.mjs edit FILE
-import { programIn } from '../engine/inventory/called-as.mjs'
-import { loadProgram } from '../playbooks/lib/program.mjs'
+// Edits a file of encrypted secrets.
+import { asProgram, loadProgram } from '../playbooks/lib/program.mjs'
 
+/** @type {typeof import('./secrets-program.ts')} */
 const { secretsProgram } = await loadProgram('secrets')
-
-process.exitCode = await secretsProgram(programIn().args)
+await asProgram(secretsProgram)

@@ -6,22 +6,20 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { Command, Option } from 'commander'
+import { Option } from 'commander'
 import { parse, stringify } from 'yaml'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
-import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { readValue } from '../engine/inventory/overrides.ts'
 import { parseInventory } from '../engine/inventory/parse.ts'
 import { replaceSecrets } from '../engine/inventory/variables.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { loadRole } from '../engine/play/load-role.ts'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import type { AnyRole } from '../engine/play/role.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
 import { usableEngine } from '../providers/docker/provider.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: [
@@ -36,10 +34,10 @@ type Flags = { readonly provider?: string; readonly var?: readonly string[]; rea
 
 /** Main program of scripts/test.mjs. Returns its exit status. */
 export function testRoleProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('test')))
-    .description(
-      'Creates a scratch host, checks a role, runs it, compares the two, runs it again, and removes the host.',
-    )
+  const program = scriptCommand(
+    'test',
+    'Creates the host, checks the role, runs it, compares the two, runs it again, and removes the host.',
+  )
     .argument('<role>', 'a file, a folder, a name under roles/, or an npm package')
     .addOption(
       new Option('--provider <name>', 'default: docker; local for root on Linux without Docker or Podman').choices([
@@ -53,7 +51,7 @@ export function testRoleProgram(args: readonly string[]): Promise<number> {
       (one: string, all: readonly string[] = []) => [...all, one],
     )
     .option('--keep', 'do not remove the host; the next test of this role does')
-  return asProgram(program, about, args, () => testRole(program.args[0] ?? '', program.opts<Flags>()))
+  return runScript(program, about, args, () => testRole(program.args[0] ?? '', program.opts<Flags>()))
 }
 
 async function testRole(given: string, { provider: asked, var: variables = [], keep }: Flags): Promise<number> {

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { exitCode } from '../engine/errors.ts'
 import { quietly } from '../engine/play/read-arguments.mjs'
-import { asProgram } from './program.ts'
+import { runScript } from './program.ts'
 
 const project = fileURLToPath(new URL('..', import.meta.url))
 
@@ -29,7 +29,7 @@ export function transcriptProgram(args: readonly string[]): Promise<number> {
     'Builds, verifies and removes the default lab, and writes the terminal output to ' +
       'docs/reference/transcript.md. Needs root, and takes as long as building a lab.',
   )
-  return asProgram(program, about, args, writeTranscript)
+  return runScript(program, about, args, writeTranscript)
 }
 
 async function writeTranscript(): Promise<number> {

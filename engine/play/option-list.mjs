@@ -24,6 +24,7 @@ export const sharedFlags = /** @type {const} */ ({
     flags: '--plan <file>',
     help: 'apply a saved plan; refuse if anything has changed since',
   },
+  strict: { flags: '--strict', help: 'stop if the plan finds that an app will not work' },
   diff: { flags: '-D, --diff', help: 'show what differs inside files' },
   yes: { flags: '-y, --yes', help: 'answer every question with yes' },
   forks: { flags: '-f, --forks <number>', help: 'hosts worked on at once' },

@@ -33,6 +33,7 @@ export interface Options {
   readonly acceptNewHostKeys: boolean
   readonly takeOver: readonly string[]
   readonly pruneData: boolean
+  readonly strict?: boolean
   readonly verbose: boolean
   readonly json: boolean
   readonly junit?: string

@@ -7,8 +7,16 @@ import type { Answer, Ref } from '../resource/resource.ts'
 import { describeHolder, type Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
 
+/** What kind of playbook runs. Steps go by this, never by its name. */
+export interface RunTraits {
+  readonly buildsLab?: boolean
+  /** It reports every check, also those that a built lab no longer needs. */
+  readonly checksAll?: boolean
+}
+
 export interface RunOptions {
   readonly playbook: string
+  readonly traits?: RunTraits
   readonly check: boolean
   /** Show differences inside texts. */
   readonly diff?: boolean
@@ -20,6 +28,8 @@ export interface RunOptions {
   /** Names of the roles to play; all if undefined. */
   readonly onlyRoles?: readonly string[]
   readonly pruneData?: boolean
+  /** Stop if the plan finds that an app will not work. */
+  readonly strict?: boolean
   /** The playbook's own flags. */
   readonly extra?: Readonly<Record<string, string | boolean>>
   /** Called before a resource is applied; throws if the saved plan does not contain it. */

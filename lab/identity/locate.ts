@@ -1,5 +1,5 @@
 // Tells a run which lab it is for, and keeps that lab's record.
-import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
+import { type Asked, commandFor, flagsOf } from '../../engine/inventory/command-for.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
@@ -14,8 +14,8 @@ export type Recover = (
 ) => Promise<string | undefined>
 
 export interface Purpose {
-  readonly buildsLab: boolean
-  readonly removesLab: boolean
+  readonly buildsLab?: boolean
+  readonly removesLab?: boolean
   /** `--yes` */
   readonly yes: boolean
   /** Warnings that the run ignores the inventory of the current project. */
@@ -29,25 +29,30 @@ export const purposeOf = (playbook: string, steps: readonly Step[]): Pick<Purpos
   removesLab: playbook === 'down',
 })
 
-const createsHosts = (steps: readonly Step[]): boolean => steps.some(({ plays }) => plays?.includes(hosts().title))
+export const createsHosts = (steps: readonly Step[]): boolean =>
+  steps.some(({ plays }) => plays?.includes(hosts().title))
 
 interface Call {
   readonly playbook: string
+  readonly buildsLab?: boolean
+  /** Another playbook, which finishes this one. */
+  readonly completedBy?: string
   readonly steps: readonly Step[]
   readonly command: string
   readonly asked: Asked
   readonly skipsRoles: boolean
 }
 
-/** A restore that has got past its own marker has put back all data. Repeating it would replace newer data. */
-export const buildOf = ({ playbook, steps, command, asked, skipsRoles }: Call): Build | undefined =>
-  purposeOf(playbook, steps).buildsLab
-    ? {
-        advice: commandFor({ asked }, playbook === 'restore' ? 'up' : playbook),
-        command,
-        isWhole: createsHosts(steps) && !skipsRoles,
-      }
-    : undefined
+export function buildOf({ playbook, steps, command, asked, skipsRoles, ...traits }: Call): Build | undefined {
+  const { buildsLab = purposeOf(playbook, steps).buildsLab, completedBy = playbook } = traits
+  if (!buildsLab) return undefined
+  const advice = commandFor(
+    { asked: { inventory: asked.inventory } },
+    completedBy,
+    ...flagsOf({ source: asked.source }),
+  )
+  return { advice, command, isWhole: createsHosts(steps) && !skipsRoles }
+}
 
 export async function locateLab(search: LabSearch, purpose: Purpose): Promise<LocatedLab> {
   const { lab, emit, signal, locks, needsLab, providerAt } = search

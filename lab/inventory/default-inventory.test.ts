@@ -8,6 +8,7 @@ import { optionsOf } from '../../engine/play/options.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { useStateHome } from '../../engine/testing/scratch.ts'
+import { commandsByName } from '../program/commands.mjs'
 import { inProcess } from '../testing/in-process.ts'
 import { stepOf } from '../testing/machine.ts'
 import { adaptToMachine, chooseInventory, type Machine } from './default-inventory.ts'
@@ -30,7 +31,10 @@ const noDocker = {
 }
 
 const choose = (playbook: string, machine: Partial<Machine> = {}, check = false) =>
-  chooseInventory({ playbook, check }, text => announced.push(text), { ...mac, ...machine })
+  chooseInventory({ ...commandsByName.get(playbook)?.traits, check }, text => announced.push(text), {
+    ...mac,
+    ...machine,
+  })
 const refusal = (next: RegExp) => ({ failure: { code: 'local-hosts-impossible', next: expect.stringMatching(next) } })
 
 test('stays local where local hosts can run, or where root runs them', async () => {

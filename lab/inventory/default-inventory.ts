@@ -8,6 +8,7 @@ import { agrees } from '../../engine/play/confirm.ts'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
+import type { RunTraits } from '../../engine/play/run-parts.ts'
 import { RunStopped } from '../../engine/play/stop.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
@@ -41,11 +42,16 @@ const comfortableMemory = 5 * 2 ** 30
 const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 
 /** Fills in the inventory if neither the command line nor a plan names one. Warns on native Windows. */
-export async function adaptToMachine(options: Options, read: Read, stderr: Output): Promise<Options> {
+export async function adaptToMachine(
+  options: Options,
+  read: Read,
+  stderr: Output,
+  traits: RunTraits = {},
+): Promise<Options> {
   if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
   if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
   if (await usesProjectInventory(options)) return { ...options, inventory: projectInventory }
-  const inventory = await chooseInventory(options, text => stderr.write(text))
+  const inventory = await chooseInventory({ ...traits, check: options.check }, text => stderr.write(text))
   return {
     ...options,
     inventory,
@@ -87,7 +93,7 @@ export const warnOfIgnored = (ignored: string, used: string, lab: string): strin
  * later commands use that lab. If neither works, `up` throws `local-hosts-impossible` with the choices for this machine.
  */
 export async function chooseInventory(
-  { playbook, check }: Pick<Options, 'playbook' | 'check'>,
+  { buildsLab, checksAll, check }: RunTraits & Pick<Options, 'check'>,
   announce: (text: string) => void,
   machine: Machine = thisMachine(),
 ): Promise<string> {
@@ -95,8 +101,8 @@ export async function chooseInventory(
   if (whyNotLocal === undefined && machine.isRoot) return defaultInventory
   const chosen = dockerInventories.find(name => existsSync(markerOf(name)))
   if (chosen) return chosen
-  if (!['up', 'doctor'].includes(playbook) || (await machine.hasLocalLab())) return defaultInventory
-  const creates = playbook === 'up' && !check
+  if (!(buildsLab || checksAll) || (await machine.hasLocalLab())) return defaultInventory
+  const creates = buildsLab && !check
   const found = await findDockerInventory(machine)
   if ('obstacle' in found) {
     if (!creates) return defaultInventory

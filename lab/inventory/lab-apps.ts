@@ -51,20 +51,17 @@ export function appNeeds({ apps = {} }: LabHosts, refuse: RefuseHost): void {
   }
 }
 
-/** They must stay quick, and work without the apps' files. */
-const playbooksWithoutApps = ['down', 'stop', 'ssh', 'kubectl', 'kubeconfig', 'cost', 'expired']
-
 const appliesManifests = (steps: readonly Step[]): boolean =>
   steps.some(step => step.roles.some(({ name }) => name === roles.manifests.name))
 
 /** Reads the inventory's apps, if the playbook has any use for them. Bad input is in their `mistakes`. */
 export async function loadApps(
   lab: LabHosts,
-  playbook: { readonly name: string; readonly steps: readonly Step[] },
+  playbook: { readonly ignoresApps?: boolean; readonly steps: readonly Step[] },
   known: readonly AnySystem[],
   stderr: Output,
 ): Promise<readonly App[]> {
-  if (!lab.apps || (playbooksWithoutApps.includes(playbook.name) && !appliesManifests(playbook.steps))) return []
+  if (!lab.apps || (playbook.ignoresApps && !appliesManifests(playbook.steps))) return []
   const { readApps } = await import('../apps/app.ts')
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
   const apps = await readApps({ ...lab, kubernetesVersion }, message => stderr.write(`${message}\n`))

@@ -24,6 +24,7 @@ import {
   type Workload,
   withMetadata,
 } from '../../kube/manifest/testing/objects.ts'
+import { labPlays } from '../../playbooks/lib/lab-plays.mjs'
 import type { Steps } from '../program/steps.ts'
 import { inProcess } from '../testing/in-process.ts'
 import { listImageUses } from './lab-images.ts'
@@ -46,13 +47,17 @@ beforeEach(() => {
 })
 
 interface Lab {
+  readonly playbook?: string
   readonly args?: readonly string[]
   readonly steps?: Steps
   upstream?(caFile: string): object
 }
 
 /** Runs `up` for a new lab with the app shop, by default with `--check`. */
-async function up(files: Readonly<Record<string, string>>, { args = ['--check'], upstream, steps }: Lab = {}) {
+async function up(
+  files: Readonly<Record<string, string>>,
+  { playbook = 'up', args = ['--check'], upstream, steps }: Lab = {},
+) {
   const folder = writeFolder({
     'ca.pem': authority.certificate,
     ...Object.fromEntries(Object.entries(files).map(([name, text]) => [`shop/${name}`, text])),
@@ -72,7 +77,12 @@ async function up(files: Readonly<Record<string, string>>, { args = ['--check'],
     ANDAMIO_NO_REGISTRY_CHECK: '',
     no_proxy: '*',
   }
-  const { exit, stdout, stderr } = await inProcess('up', ['-i', join(home, 'lab.yaml'), '--json', ...args], env, steps)
+  const { exit, stdout, stderr } = await inProcess(
+    playbook,
+    ['-i', join(home, 'lab.yaml'), '--json', ...args],
+    env,
+    steps,
+  )
   const events = stdout.split('\n').flatMap(line => (line ? [JSON.parse(line) as Event] : []))
   const ofClass = (name: string) =>
     events.flatMap(event => (event.type === 'notice' && event.finding === name ? event.text : []))
@@ -102,6 +112,20 @@ describe('the verdict', () => {
     expect([exit, fatal.length]).toEqual([64, 1])
     expect(events.at(-1)).toMatchObject({ failure: { code: 'app-will-not-work' } })
     expect(events.map(({ type }) => type)).not.toContain('play.start')
+  })
+
+  test("a user's playbook that builds the lab gets all notices of up, and --strict", async () => {
+    const files = { ...flawed, 'c.yaml': textOf([deployment('cache', { container: { image: 'redis:7' } })]) }
+    const site = { playbook: 'site', steps: labPlays }
+    const [ours, theirs] = [await up(files), await up(files, site)]
+    expect(theirs.fatal).toEqual(containing('redis:7 cannot be pulled', 'Secret default/db'))
+    const countNotices = ({ events }: typeof ours) => {
+      const beforeHosts = events.findIndex(event => event.type === 'play.start' && event.play === 'Prepare every host')
+      return events.slice(0, beforeHosts).filter(({ type }) => type === 'notice').length
+    }
+    expect(countNotices(theirs)).toBe(countNotices(ours))
+    const { events } = await up(files, { ...site, args: ['--check', '--strict'] })
+    expect(events.at(-1)).toMatchObject({ failure: { code: 'app-will-not-work' } })
   })
 
   test('--strict accepts advice', async () => {

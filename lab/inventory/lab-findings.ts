@@ -93,9 +93,9 @@ function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new M
   for (const notice of toNotices(withFixes)) run.emit(notice)
 }
 
-/** For `up --strict`. */
+/** For `--strict`. */
 function refuseFatal({ options, lab }: Run, findings: readonly Finding[]): void {
-  if (options.playbook !== 'up' || !options.extra?.strict) return
+  if (!options.strict) return
   const { length } = mergeRepeats(findings.filter(({ isFatal }) => isFatal))
   if (length === 0) return
   throw usageError({

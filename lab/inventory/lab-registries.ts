@@ -47,7 +47,7 @@ type Answer =
 
 /** Those whose registries this run asks. With `source: upstream`, base images are checked with the rest of upstream. */
 export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
-  if (options.playbook !== 'up' || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
+  if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
   return uses
     .filter(({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isLabName(registryOf(reference)))
     .filter(({ dockerfile }) => !dockerfile || lab.source === 'mirror')

@@ -1,4 +1,5 @@
 import type { OptionsFor } from '../../engine/play/options.ts'
+import type { RunTraits } from '../../engine/play/run-parts.ts'
 
 /** Description of a playbook and of what it may do. */
 export interface About extends OptionsFor {
@@ -21,4 +22,16 @@ export interface About extends OptionsFor {
   readonly removesOrphans?: boolean
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean
+}
+
+/**
+ * What a command of commands.mjs does. A user's playbook with the name of a command has its traits, and every playbook
+ * that creates hosts has `buildsLab`.
+ */
+export interface Traits extends RunTraits {
+  readonly removesLab?: boolean
+  /** It must stay quick, and work without the files of the apps. */
+  readonly ignoresApps?: boolean
+  /** The command that finishes an interrupted run, if that must not be repeated. */
+  readonly completedBy?: string
 }

@@ -1,7 +1,22 @@
-// Steps of the shipped playbooks that are not promised to users. A new step goes here.
+// Steps that several shipped playbooks share, and that are not promised to users. Those of one command come from its
+// entry in commands.mjs.
 
-export { sshConfig } from '../commands/ssh-config/ssh-config.ts'
+export { askToSpend } from '../../engine/play/confirm.ts'
+export { forgetLab } from '../../engine/play/forget-lab.ts'
+export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
+export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../steps/apps.ts'
+export { credentials, noClients } from '../steps/credentials.ts'
+export { remindOfDrill } from '../steps/drill-record.ts'
+export { imageBuilder } from '../steps/image-builder.ts'
+export { needCluster } from '../steps/login.ts'
 export { prepareForKubeadm } from '../steps/manual-cluster.ts'
+export { mirror } from '../steps/mirror.ts'
 export { askToStopNodes } from '../steps/pod-data.ts'
+export { storeProtection } from '../steps/protect.ts'
+export { needNoRestore } from '../steps/restore-marker.ts'
+export { askToRetire, retire } from '../steps/retire.ts'
+export { noSupply } from '../steps/supply.ts'
+export { uninstall } from '../steps/uninstall.ts'
+export { whatNow } from '../steps/what-now.ts'
 export { deferLoadErrors } from './loaded-roles.ts'
 export { restorePhases } from './phases.ts'

@@ -14,13 +14,15 @@ import type { AnySystem } from '../../kube/systems/system.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
 import { versions } from '../../kube/versions.ts'
+import { createsHosts } from '../identity/locate.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
 import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
-import type { About } from './about.ts'
+import type { About, Traits } from './about.ts'
+import { commandsByName } from './commands.mjs'
 import { upPhases } from './phases.ts'
 import type { Steps } from './steps.ts'
 import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
@@ -40,6 +42,7 @@ const builtinFolder = fileURLToPath(new URL('../../inventory', import.meta.url))
 export interface LoadedLab {
   readonly lab: LabHosts
   readonly steps: readonly Step[]
+  readonly traits: Traits
   /** The shipped ones, the inventory's own, and its apps. */
   readonly systems: readonly AnySystem[]
   readonly hasCluster: boolean
@@ -68,13 +71,16 @@ export async function loadLab(
 ): Promise<LoadedLab> {
   const skipped = splitNames(options.skip)
   const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
+  const command = commandsByName.get(name)
   const words = {
+    ...(await command?.load?.()),
     ...vocabulary,
     ownRoles,
     phases: upPhases(ownRoles),
     roles: strictWords(name, 'role', vocabulary.roles),
   }
   const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
+  const traits = { buildsLab: createsHosts(list) && mayAct(about, options), ...command?.traits }
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
   const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
@@ -100,7 +106,7 @@ export async function loadLab(
   }
   const first = await load(systems)
   const declared = [...systems, ...(await loadSystems(first))]
-  const apps = await loadApps(first, { name, steps: list }, declared, stderr)
+  const apps = await loadApps(first, { ...traits, steps: list }, declared, stderr)
   const known = [...declared, ...apps.map(({ system }) => system)]
   const app = about.editLoop ? options.values.app : undefined
   const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
@@ -121,6 +127,7 @@ export async function loadLab(
   return {
     lab,
     steps: checked,
+    traits,
     systems: known,
     hasCluster: ownRoles.hasCluster,
     app,
@@ -129,6 +136,10 @@ export async function loadLab(
     warnings,
   }
 }
+
+/** Whether this run may change the lab, and so takes its lock. */
+export const mayAct = ({ readOnly, actsWith }: About, { extra }: Options): boolean =>
+  !readOnly || (actsWith !== undefined && extra[actsWith] === true)
 
 /** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
 function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {

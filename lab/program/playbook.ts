@@ -1,17 +1,12 @@
-import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
+import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
 import { programIn } from '../../engine/inventory/called-as.mjs'
 import { type Options, optionsOf } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
+import { toFileSystemError } from '../../engine/play/stop.ts'
 import type { About } from './about.ts'
+import { commandsByName } from './commands.mjs'
 import type { ProgramSurroundings } from './run-playbook.ts'
 import type { Steps } from './steps.ts'
-
-/** Runs a playbook and sets the exit status of this process. */
-export async function asProgram(name: string, about: About, read: Read, steps: Steps): Promise<void> {
-  process.exitCode = await statusOf(name, about, read, steps, process)
-  // Sockets that a library keeps open must not keep the process alive after the last output.
-  if (process.exitCode !== exitCode.done) process.stdout.write('', () => process.exit())
-}
 
 /**
  * Reads a playbook's inventory, performs its steps, and returns the exit status. The vocabulary that `steps` receives
@@ -24,15 +19,19 @@ export async function statusOf(
   steps: Steps,
   surroundings: ProgramSurroundings,
 ): Promise<ExitCode> {
-  return reportErrors(surroundings, async () => {
+  // Also if the arguments themselves are invalid.
+  const isJson = programIn(surroundings.argv).args.includes('--json')
+  const report = (work: () => Promise<ExitCode>) => reportErrors(work, surroundings, isJson)
+  return report(async () => {
     const { adaptToMachine } = await import('../inventory/default-inventory.ts')
-    const options = await adaptToMachine(optionsOf(name, read, about), read, surroundings.stderr)
+    const { traits } = commandsByName.get(name) ?? {}
+    const options = await adaptToMachine(optionsOf(name, read, about), read, surroundings.stderr, traits)
     if (about.editLoop) checkEditLoop(options)
     const { runPlaybook } = await import('./run-playbook.ts')
     if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, surroundings)
     const { repeatOnChanges } = await import('./watch.ts')
     return repeatOnChanges(
-      round => reportErrors(surroundings, () => runPlaybook(name, about, options, steps, surroundings, round)),
+      round => report(() => runPlaybook(name, about, options, steps, surroundings, round)),
       text => surroundings.stderr.write(`\n${text}\n`),
     )
   })
@@ -52,19 +51,23 @@ function checkEditLoop(options: Options): void {
     })
 }
 
-async function reportErrors(surroundings: ProgramSurroundings, work: () => Promise<ExitCode>): Promise<ExitCode> {
+/** Returns the status of `work`, or prints its error and returns the status of that. With `isJson`, also as events. */
+export async function reportErrors<Status>(
+  work: () => Promise<Status>,
+  { stdout, stderr, env }: ProgramSurroundings = process,
+  isJson = false,
+): Promise<Status | ExitCode> {
   try {
     return await work()
-  } catch (error) {
+  } catch (thrown) {
+    const error = toFileSystemError(thrown) ?? thrown
     if (!(error instanceof AndamioError)) throw error
     const [{ failureText }, { warningsText }, { jsonReporter, unbegun }] = await Promise.all([
       import('../../engine/report/failures.ts'),
       import('../../engine/report/closing.ts'),
       import('../../engine/report/json.ts'),
     ])
-    const { argv, stdout, stderr, env } = surroundings
-    // Also if the arguments themselves are invalid.
-    if (programIn(argv).args.includes('--json')) {
+    if (isJson) {
       const json = jsonReporter({ stream: stdout })
       for (const warning of error.warnings) json.on({ ...warning, at: new Date().toISOString() })
       stdout.write(unbegun(error.exit, error.failure))

@@ -35,13 +35,13 @@ import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, movingVolumesFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
-import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
+import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
 import { warnOfIgnored } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
-import { type LoadedLab, loadLab } from './load-lab.ts'
+import { type LoadedLab, loadLab, mayAct } from './load-lab.ts'
 import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
 import type { Round } from './watch.ts'
@@ -79,12 +79,14 @@ export async function runPlaybook(
   const options = {
     ...(plan ? optionsOfPlan(given, plan) : given),
     ...(about.tells ? { check: true } : {}),
+    // Copies of the up.mjs of 0.5.0 have it as a flag of their own.
+    ...(about.editLoop && given.extra.strict ? { strict: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
   const { stdout, stderr } = surroundings
   const loaded = await loadLab({ name, about, options, planFile: given.plan, stderr, round }, steps)
-  const { lab } = loaded
-  const acts = !about.readOnly || (about.actsWith !== undefined && options.extra[about.actsWith] === true)
+  const { lab, traits } = loaded
+  const acts = mayAct(about, options)
   const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
   // A plan that has been started is out of date: to resume, run the playbook that it was a plan of.
   const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
@@ -97,8 +99,8 @@ export async function runPlaybook(
   const silent = !acts || options.check || options.json
   const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
 
-  const purpose = purposeOf(name, loaded.steps)
-  const build = buildOf({ playbook: name, steps: loaded.steps, command, asked, skipsRoles: options.skip !== undefined })
+  const skipsRoles = options.skip !== undefined
+  const build = buildOf({ ...traits, playbook: name, steps: loaded.steps, command, asked, skipsRoles })
   const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
   const leaseOn = (loaded.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
   const optional = loaded.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
@@ -113,10 +115,15 @@ export async function runPlaybook(
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
-        options: { ...options, ...(more.permits && { permits: more.permits }), ...(onlyRoles && { onlyRoles }) },
+        options: {
+          ...options,
+          traits,
+          ...(more.permits && { permits: more.permits }),
+          ...(onlyRoles && { onlyRoles }),
+        },
         reporters: more.reporters ?? reporters,
         warnings: more.warnings ?? loaded.warnings,
-        locate: search => locateLab(search, { ...purpose, yes: options.yes, ignored, recover }),
+        locate: search => locateLab(search, { ...traits, yes: options.yes, ignored, recover }),
         command,
         ...(about.quiet ? {} : { unread }),
         leaseOn,

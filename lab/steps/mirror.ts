@@ -79,7 +79,7 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
     await checkMachine()
   }
   const text = timeToBuild(run.lab, missing, availableParallelism(), !hasHosts(run))
-  if (run.options.playbook === 'up') run.emit({ type: 'notice', level: 'info', text })
+  if (run.options.traits?.buildsLab) run.emit({ type: 'notice', level: 'info', text })
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
@@ -87,7 +87,7 @@ async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
     await refuseBlockers(run)
     requirePlatform()
   }
-  if (run.options.playbook === 'up')
+  if (run.options.traits?.buildsLab)
     run.emit({ type: 'notice', level: 'info', text: `The mirror is ${describeImport(archive)}.` })
 }
 

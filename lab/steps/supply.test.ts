@@ -102,7 +102,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     /** Changes the worker's keys, or its file `status` of dpkg. */
     readonly damage?: string
     readonly vars?: Readonly<Record<string, string>>
-    readonly playbook?: string
+    readonly checksAll?: boolean
     readonly isStopped?: boolean
     readonly isOffline?: boolean
   }
@@ -124,7 +124,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
       stdio: 'pipe',
     })
 
-  async function plan({ validity = '1y', damage = ':', vars, playbook = 'up', isStopped, isOffline }: Trial) {
+  async function plan({ validity = '1y', damage = ':', vars, checksAll = false, isStopped, isOffline }: Trial) {
     const { server, key, variables } = await copyOfUpstream(validity)
     const asked = new Set<string>()
     server.on('request', ({ url }) => asked.add(url?.includes('Packages') ? 'lists' : 'keys'))
@@ -138,7 +138,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     runOn('worker', damage)
     const events: Event[] = []
     const run = createRun({
-      options: { playbook, check: true, forks: 1, yes: true },
+      options: { traits: { checksAll }, check: true, forks: 1, yes: true },
       lab: {
         ...labOf(cluster, { cluster, 'control-plane': ['cp'] }),
         source: 'upstream',
@@ -161,7 +161,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     ['nothing', {}],
     ['nothing', { isStopped: true }],
     ['keys', { validity: '29d' }],
-    ['keys and lists', { playbook: 'doctor' }],
+    ['keys and lists', { checksAll: true }],
     ['keys and lists', { damage: 'rm docker.asc' }],
     ['keys and lists', { damage: 'sed -i s/2.3.6/1.7.0/ status' }],
     ['keys and lists', { vars: { dockerFingerprint: 'A'.repeat(40) } }],

@@ -60,7 +60,7 @@ export function supply(): Step {
 
 /** Provides the source, and the versions that hosts without packages will get: `packages of HOST`. */
 async function provideUpstream(run: Run): Promise<void> {
-  const { check, playbook } = run.options
+  const { check, traits } = run.options
   const view = run.view(sharedTarget)
   const origins = originsFrom(run.lab.vars.upstream)
   const controlPlanes = view.lab.hostsOf(controlPlaneGroup)
@@ -74,7 +74,7 @@ async function provideUpstream(run: Run): Promise<void> {
   const installed = findInstalledSource(judged, origins, pinnedVersion(view))
   const needsNothing = installed !== undefined || (nodes.length > 0 && judged.length === 0)
   let offer: Offer = { kubernetes: undefined, docker: () => undefined, unread: [] }
-  if (needsNothing && playbook !== 'doctor') run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
+  if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
   else {
     run.setFact(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])

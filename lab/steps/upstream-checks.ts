@@ -73,7 +73,7 @@ export async function listUpstreamChecks(
   const offer = await upstreamOffer(origins, platforms, limit(), desiredVersion(view))
   const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
-  const pulled = [...listImages(view, version, run.options.playbook !== 'up')].filter(
+  const pulled = [...listImages(view, version, !run.options.traits?.buildsLab)].filter(
     ([name]) => !isClosed || registryOf(name) in registries,
   )
   const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isClosed || lab.settings.boxSha256)

@@ -32,15 +32,15 @@ export function needUpstream(): Step {
     title: 'Check upstream',
     async perform(run: Run): Promise<void> {
       for (const host of run.hostsIn('all')) readAccess(run.view(host))
-      const { playbook, check } = run.options
-      if (run.lab.source !== 'upstream' || (playbook !== 'doctor' && (await isBuilt(run)))) return
+      const { traits, check } = run.options
+      if (run.lab.source !== 'upstream' || (!traits?.checksAll && (await isBuilt(run)))) return
       if (!check) await refuseBlockers(run)
       await findPlatform(run)
       await warnOfUnsharedProxy(run)
       const results = await runChecks(run)
       for (const text of new Set(results.flatMap(({ warning }) => warning ?? [])))
         run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
-      if (playbook === 'doctor') return reportChecks(run, results)
+      if (traits?.checksAll) return reportChecks(run, results)
       const failure = combine(results.flatMap(({ failures = [] }) => failures))
       if (failure && !check) throw new AndamioError(failure)
       if (failure) run.remind(endsAtOnce(failure))

@@ -1,8 +1,9 @@
-import { vi } from 'vitest'
+import { expect, vi } from 'vitest'
 import type { ExitCode } from '../../engine/errors.ts'
 import { readOptions } from '../../engine/play/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import type { About } from '../program/about.ts'
+import { commandsByName } from '../program/commands.mjs'
 import { statusOf } from '../program/playbook.ts'
 import type { Steps } from '../program/steps.ts'
 
@@ -16,7 +17,7 @@ type Written = readonly [name: string, about: About, steps: Steps]
 
 /**
  * Runs a playbook in this process, with pipes: starting a process takes longer than most tests. `env` is set during the
- * run; `instead` replaces the playbook's steps. programs.test.ts tests what only a process has; login.test.ts and
+ * run; `instead` replaces the playbook's steps, or has those of a user's playbook. programs.test.ts tests what only a process has; login.test.ts and
  * others start one to test a run that waits.
  */
 export async function inProcess(
@@ -25,7 +26,8 @@ export async function inProcess(
   env: Readonly<Record<string, string>>,
   instead?: Steps,
 ): Promise<Ended> {
-  const [name, about, steps] = await written(playbook)
+  const [name, about, steps] =
+    instead && !commandsByName.has(playbook) ? [playbook, { summary: '' }, instead] : await written(playbook)
   const [stdout, stderr] = [new Sink(), new Sink()]
   for (const [variable, value] of Object.entries({ SSH_AUTH_SOCK: undefined, GITHUB_ACTIONS: undefined, ...env }))
     vi.stubEnv(variable, value)
@@ -41,21 +43,20 @@ export async function inProcess(
 
 const known = new Map<string, Written>()
 
-/** Imports a playbook's file and returns its arguments for `playbook`. playbook.mjs, which would run it, is mocked. */
+/** Imports a playbook's file and returns its arguments for `command`. playbook.mjs, which would run it, is mocked. */
 async function written(playbook: string): Promise<Written> {
   const before = known.get(playbook)
   if (before) return before
-  const begin = vi.fn<(...call: Written) => void>()
-  vi.doMock('../../playbooks/lib/playbook.mjs', async original => ({ ...(await original<object>()), playbook: begin }))
+  const command = vi.fn<(name: string, definition: Omit<About, 'summary'> & { steps: Steps }) => void>()
+  vi.doMock('../../playbooks/lib/playbook.mjs', async original => ({ ...(await original<object>()), command }))
   try {
     await import(`../../playbooks/${playbook}.mjs`)
     for (const prepare of (await import('../../playbooks/lib/playbook.mjs')).beforeSteps) await prepare()
   } finally {
     vi.doUnmock('../../playbooks/lib/playbook.mjs')
   }
-  // A playbook may import another for its plays.
-  const call = begin.mock.calls.findLast(([name]) => name === playbook)
-  if (call === undefined) throw new Error(`${playbook}.mjs does not call playbook()`)
+  const [name, { steps, ...about }] = command.mock.lastCall ?? expect.unreachable(`${playbook}.mjs calls no command()`)
+  const call: Written = [name, { ...about, summary: '' }, steps]
   known.set(playbook, call)
   return call
 }

@@ -1,42 +1,42 @@
 // @ts-check
 // The plays of up.mjs, for the playbooks that share them.
-import { beforeSteps, importPlaybook } from './playbook.mjs'
+import { readFileSync } from 'node:fs'
+import { beforeSteps } from './playbook.mjs'
 import { labSteps } from './up-variants.mjs'
 
-/** @type {import('../../lab/program/steps.ts').NestedSteps} */
-let buildLab
+/** @import { Steps } from '../../lab/program/steps.ts' */
+/** @import { Words } from '../../lab/program/words.ts' */
 
-/** Not awaited at the top level: up.mjs may import a role that imports 'andamio', which would wait for this module. */
+/** @type {typeof import('../up.mjs')} */
+let up
+
+/**
+ * With this query, up.mjs does not run as a program. It is no static import, because up.mjs may import a role that
+ * imports 'andamio', which would wait for this module.
+ */
 async function importUp() {
-  buildLab = (await importPlaybook(new URL('../up.mjs', import.meta.url))).buildLab
+  const file = new URL('../up.mjs?plays', import.meta.url)
+  // An edited up.mjs that was kept through an update from 0.5.0 would build the lab in place of `status`.
+  if (!readFileSync(file, 'utf8').includes(file.search))
+    throw new Error('playbooks/up.mjs is of an earlier release. Make your edits in that of this release.')
+  up = await import(file.href)
 }
 beforeSteps.push(importUp)
 
 /**
  * The plays that build the lab, in order: `up` applies them, `drift` checks them. A promise only if this module was
  * imported after the playbook had begun.
- * @type {import('../../lab/program/steps.ts').Steps}
+ * @type {(words: Words, options: Parameters<Steps>[1]) => ReturnType<Steps>}
  */
 export const labPlays = words =>
-  buildLab ? labSteps(buildLab, words) : importUp().then(() => labSteps(buildLab, words))
+  up ? labSteps(up.buildLab, words) : importUp().then(() => labSteps(up.buildLab, words))
 
 /**
  * The same for a restore, which puts a backup's data on the hosts before the cluster starts.
- * @param {Parameters<import('../../lab/program/steps.ts').Steps>[0]} words
+ * @param {Words} words
  * @param {import('../../lab/commands/backup/restore.ts').RestoreSteps} [restore]
  */
 export function clusterPlays(words, restore) {
-  if (!restore) return buildLab(words).flat()
-  const phases = words.internal.restorePhases(words.ownRoles, restore, findPrepareNodes(words))
-  return buildLab({ ...words, phases }).flat()
-}
-
-/**
- * A restore performs this play earlier than up.mjs names it.
- * @param {Parameters<import('../../lab/program/steps.ts').Steps>[0]} words
- */
-function findPrepareNodes(words) {
-  let found = words.inOrder()
-  buildLab({ ...words, phases: { ...words.phases, buildCluster: ({ prepare }) => (found = prepare) } })
-  return found
+  const phases = restore ? words.internal.restorePhases(words.ownRoles, restore, up.prepareNodes(words)) : words.phases
+  return up.buildLab({ ...words, phases }).flat()
 }

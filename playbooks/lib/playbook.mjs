@@ -6,9 +6,7 @@ import { programIn } from '../../engine/inventory/called-as.mjs'
 import { readOptions } from '../../engine/play/read-options.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { resolveDocPaths } from '../../engine/report/manuals.mjs'
-import { loadProgram } from './program.mjs'
-
-let isImporting = false
+import { describeCommand } from '../../lab/program/commands.mjs'
 
 /**
  * What `playbook` awaits before it asks for the steps, when all modules of the program have been evaluated.
@@ -17,27 +15,12 @@ let isImporting = false
 export const beforeSteps = []
 
 /**
- * Returns the exports of a playbook's file without running it. The query makes it a module of its own: that file may be
- * the program, and waiting for the end of its run.
- * @param {URL} file
- */
-export async function importPlaybook(file) {
-  isImporting = true
-  try {
-    return await import(`${file.href}?exports`)
-  } finally {
-    isImporting = false
-  }
-}
-
-/**
  * Runs a playbook as a program.
  * @param {string} name
  * @param {import('../../lab/program/about.ts').About} about
  * @param {import('../../lab/program/steps.ts').Steps} steps
  */
 export async function playbook(name, about, steps) {
-  if (isImporting) return
   watchOutput()
   performance.mark('andamio called')
   const read = readOptions(name, programIn().args, about)
@@ -45,8 +28,18 @@ export async function playbook(name, about, steps) {
     process.stdout.write(resolveDocPaths(read.help))
     return
   }
-  const { asProgram } = await loadProgram('playbook')
+  const { asProgram, loadProgram } = await import('./program.mjs')
+  const { statusOf } = await loadProgram('playbook')
   for (const prepare of beforeSteps) await prepare()
   performance.mark('andamio loaded')
-  await asProgram(name, about, read, steps)
+  await asProgram(() => statusOf(name, about, read, steps, process))
 }
+
+/**
+ * Runs a shipped playbook. Its summary and its own words come from lab/program/commands.mjs.
+ * @template {import('../../lab/program/words.ts').CommandName} Name
+ * @param {Name} name
+ * @param {import('../../lab/program/words.ts').CommandPlaybook<Name>} definition
+ */
+export const command = (name, { details, steps, ...about }) =>
+  playbook(name, { ...about, summary: describeCommand(name, details) }, /** @type {any} */ (steps))

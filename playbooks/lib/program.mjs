@@ -5,53 +5,54 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
 import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
+import { watchOutput } from '../../engine/process/output.mjs'
+import { commandsByName } from '../../lab/program/commands.mjs'
 
 const here = dirname(fileURLToPath(import.meta.url))
+const scripts = [...commandsByName].flatMap(([name, { program }]) => (program ? [[name, program]] : []))
+/** @type {Record<string, string>} */
 const entries = {
   playbook: 'lab/program/playbook.ts',
   library: 'lab/program/library.ts',
-  grade: 'scripts/grade-program.ts',
-  importAnsible: 'scripts/import-ansible-program.ts',
-  init: 'scripts/init-program.ts',
-  list: 'scripts/list-program.ts',
-  mirror: 'scripts/mirror-program.ts',
-  newRole: 'scripts/new-role-program.ts',
-  secrets: 'scripts/secrets-program.ts',
-  testRole: 'scripts/test-role-program.ts',
+  ...Object.fromEntries(scripts),
 }
 /**
  * @typedef {{
  *   playbook: typeof import('../../lab/program/playbook.ts'),
  *   library: typeof import('../../lab/program/library.ts'),
- *   grade: typeof import('../../scripts/grade-program.ts'),
- *   importAnsible: typeof import('../../scripts/import-ansible-program.ts'),
- *   init: typeof import('../../scripts/init-program.ts'),
- *   list: typeof import('../../scripts/list-program.ts'),
- *   mirror: typeof import('../../scripts/mirror-program.ts'),
- *   newRole: typeof import('../../scripts/new-role-program.ts'),
- *   secrets: typeof import('../../scripts/secrets-program.ts'),
- *   testRole: typeof import('../../scripts/test-role-program.ts'),
+ *   [script: string]: any,
  * }} Parts
  */
 /** Files that load everything else through `loadProgram`. */
-const ours = ['playbook.mjs', 'index.mjs', 'program.mjs'].map(name => join(here, name))
+const ours = ['playbook.mjs', 'index.mjs', 'lab-plays.mjs', 'program.mjs'].map(name => join(here, name))
 /** @type {Promise<string | undefined> | undefined} */
 let bundle
 /** The CPU time that counts as a program's start. The heap grows with the work done, not with the time waited. */
 const startMicroseconds = 1_000_000
 
 /**
+ * Runs `main` with the arguments of this process, which ends with its status.
+ * @param {(args: readonly string[]) => Promise<number>} main
+ */
+export async function asProgram(main) {
+  watchOutput()
+  process.exitCode = await main(programIn().args)
+  // Sockets that a library keeps open must not keep the process alive after the last output.
+  if (process.exitCode !== 0) process.stdout.write('', () => process.exit())
+}
+
+/**
  * Loads a main file and its imports in the quickest way: from a bundle. In a checkout, a playbook that imports
  * TypeScript of its own gets the sources instead, because there must be one instance of each module. A package has no
  * sources to import.
- * @template {keyof typeof entries} Part
+ * @template {string} Part
  * @param {Part} part
  * @returns {Promise<Parts[Part]>}
  */
 export async function loadProgram(part) {
   // Node 14 cannot parse `??=`, and would not get as far as the version check.
   bundle = bundle ?? prepare()
-  return load(await bundle, entries[part])
+  return load(await bundle, entries[part] ?? part)
 }
 
 async function prepare() {

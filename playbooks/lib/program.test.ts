@@ -119,7 +119,7 @@ describe('the program', () => {
     const copy = join(folder, 'checkout')
     cpSync(playbooks, join(copy, 'playbooks'), { recursive: true })
     cpSync(join(playbooks, '../package.json'), join(copy, 'package.json'))
-    symlinkSync(join(playbooks, '../engine'), join(copy, 'engine'))
+    for (const name of ['engine', 'lab']) symlinkSync(join(playbooks, '..', name), join(copy, name))
     const role = "defineRole({ name: 'mine', summary: 'Nothing.', resources: () => [] })"
     written('checkout/mine.mjs', `import { defineRole } from 'andamio'\nexport const mine = ${role}\n`)
     const plays = readFileSync(join(playbooks, 'up.mjs'), 'utf8').replace('[roles.base]', '[roles.base, mine]')

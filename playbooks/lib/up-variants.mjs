@@ -1,46 +1,47 @@
 // @ts-check
 // What `up` does in place of building a cluster: with only `roles:`, with `manualCluster`, and with `--app`.
 
-/** @typedef {import('../../lab/program/steps.ts').Steps} Steps */
-/** @typedef {import('../../lab/program/steps.ts').NestedSteps} NestedSteps */
+/** @import { CommandPlaybook, Plays, Words } from '../../lab/program/words.ts' */
 
 /**
- * @param {NestedSteps} buildLab
- * @returns {Steps}
+ * @param {Plays} buildLab
+ * @returns {CommandPlaybook<'up'>['steps']}
  */
-export const upSteps = buildLab => (words, options) =>
-  options.values.app === undefined
-    ? [words.remindOfDrill(), ...labSteps(buildLab, words), words.whatNow(), words.appAddresses()]
-    : [...updateApp(words).flat(), words.appAddresses()]
+export const upSteps = buildLab => (words, options) => {
+  const { remindOfDrill, whatNow, appAddresses } = words.internal
+  return options.values.app === undefined
+    ? [remindOfDrill(), ...labSteps(buildLab, words), whatNow(), appAddresses()]
+    : [...updateApp(words).flat(), appAddresses()]
+}
 
 /**
- * @param {NestedSteps} buildLab
- * @param {Parameters<Steps>[0]} words
+ * @param {Plays} buildLab
+ * @param {Words} words
  */
 export function labSteps(buildLab, words) {
   if (words.ownRoles.isClusterManual) return words.internal.prepareForKubeadm(words.ownRoles)
   return (words.ownRoles.hasCluster ? buildLab : configureHosts)(words).flat()
 }
 
-/** @type {NestedSteps} */
-const configureHosts = ({ storeProtection, askToRetire, askToSpend, mirror, hosts, ownRoles, retire }) => [
-  storeProtection(),
-  askToRetire(),
-  askToSpend(),
-  mirror(),
+/** @type {Plays} */
+const configureHosts = ({ hosts, ownRoles, internal }) => [
+  internal.storeProtection(),
+  internal.askToRetire(),
+  internal.askToSpend(),
+  internal.mirror(),
   hosts(),
   ownRoles.plays('Apply your roles', 'before-cluster', 'after-cluster'),
-  retire(),
+  internal.retire(),
 ]
 
-/** @type {NestedSteps} */
-const updateApp = ({ play, parallel, roles, registry, cluster, ...steps }) => [
-  steps.needNoRestore(),
-  steps.needRunningHosts(),
-  steps.imageBuilder(),
-  steps.mirror(),
-  parallel(steps.needPlatform(), steps.buildAhead()),
+/** @type {Plays} */
+const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
+  internal.needNoRestore(),
+  internal.needRunningHosts(),
+  internal.imageBuilder(),
+  internal.mirror(),
+  parallel(internal.needPlatform(), internal.buildAhead()),
   play('Push images', { on: registry, roles: [roles.images] }),
-  steps.credentials(),
+  internal.credentials(),
   play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
 ]

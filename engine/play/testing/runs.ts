@@ -11,7 +11,7 @@ import { labOf, runningHere, strictProvider } from './lab.ts'
 
 type Overrides<Parts> = Partial<Omit<Parts, 'options'>> & { readonly options?: Partial<RunOptions> }
 
-const defaultOptions: RunOptions = { playbook: 'up', check: false, forks: 5, yes: false }
+const defaultOptions: RunOptions = { playbook: 'up', traits: { buildsLab: true }, check: false, forks: 5, yes: false }
 const refuseConnection = (): Promise<never> => Promise.reject(new Error('unexpected connection'))
 
 /** A run to pass to a single step. By default its lab has no hosts. */

@@ -1,0 +1,25 @@
+// The types of the shipped playbooks. They cannot name the words of legacy.ts.
+import type { Options } from '../../engine/play/options.ts'
+import type { Step } from '../../engine/play/step.ts'
+import type { About } from './about.ts'
+import type { commands } from './commands.mjs'
+import type * as Legacy from './legacy.ts'
+import type * as Vocabulary from './vocabulary.ts'
+
+/** `ownRoles` is no legacy: each run replaces it with the roles of its inventory. */
+export type Words = Omit<typeof Vocabulary, Exclude<keyof typeof Legacy, 'ownRoles'>>
+
+/** Steps of which some are lists, as the phases are. */
+export type Plays = (words: Words) => readonly (Step | readonly Step[])[]
+
+export type CommandName = keyof typeof commands
+
+type OwnWords<Name extends CommandName> = (typeof commands)[Name] extends { load(): Promise<infer Module> }
+  ? Module
+  : unknown
+
+export interface CommandPlaybook<Name extends CommandName> extends Omit<About, 'summary'> {
+  /** Follows the summary in its `--help`. */
+  readonly details?: string
+  readonly steps: (words: Words & OwnWords<Name>, options: Options) => readonly Step[] | Promise<readonly Step[]>
+}
