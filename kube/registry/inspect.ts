@@ -93,7 +93,8 @@ export class AddressRefused extends Error {}
 
 function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {
   const isPage = headers['content-type']?.includes('html')
-  if (status === 403 && (isPage || server === registryUrl('registry.k8s.io'))) throw new AddressRefused(server)
+  const isJson = headers['content-type']?.includes('json')
+  if (status === 403 && (!isJson || server === registryUrl('registry.k8s.io'))) throw new AddressRefused(server)
   if (!ok) throw new RegistryError(server, { status, headers, body: '' })
   if (isPage) throw new Error('the response is a web page')
   return body.toString()

@@ -256,12 +256,22 @@ describe('images', () => {
     const index = { manifests: [{ platform: { os: 'linux', architecture } }] }
     return (_, response) => response.writeHead(status).end(JSON.stringify(index))
   }
+  // ghcr.io's token service answers so for a missing repository: github.com/getwud/wud/issues/478.
+  const deny =
+    (type: string): RequestListener =>
+    ({ url, headers: { host } }, response) =>
+      url?.startsWith('/token')
+        ? response.writeHead(403, { 'content-type': type }).end('{"errors":[{"code":"DENIED"}]}')
+        : response.writeHead(401, { 'www-authenticate': `Bearer realm="https://${host}/token"` }).end()
 
   test.each([
     ['has it', answer(200), [], []],
     ['has it for ARM', answer(200, 'arm64'), ['exists only for arm64'], []],
     ['lacks it', answer(404), ['has no image'], []],
     ['wants a login', answer(401), ['has no public image'], []],
+    ['denies a token', deny('application/json'), ['has no public image'], []],
+    ['is behind a web filter', deny('text/html'), [], ['unknown whether']],
+    ['is behind a plain proxy', deny('text/plain'), [], ['unknown whether']],
     ['limits requests', answer(429), [], ['unknown whether']],
     ['hangs', () => undefined, [], ['no answer within 5 s']],
   ])('a registry that %s', async (_, respond, fatal, advice) => {

@@ -167,7 +167,8 @@ async function askRegistry(
     return architectures.includes(architecture) ? { is: 'offered' } : { is: 'foreign', architectures }
   } catch (error) {
     if (signal.aborted) return { is: 'unknown', why: `no answer within ${limitSeconds} s` }
-    if (error instanceof RegistryError && error.status === 401) return { is: 'private' }
+    // ghcr.io answers 401 for a private repository, and 403 for a missing one.
+    if (error instanceof RegistryError && [401, 403].includes(error.status)) return { is: 'private' }
     const { code = '' } = error as NodeJS.ErrnoException
     return noConnection.includes(code)
       ? { is: 'unreachable', why: code }
