@@ -44,7 +44,7 @@ export async function inProcess(
 const known = new Map<string, Written>()
 
 /** Imports a playbook's file and returns its arguments for `command`. playbook.mjs, which would run it, is mocked. */
-async function written(playbook: string): Promise<Written> {
+export async function written(playbook: string): Promise<Written> {
   const before = known.get(playbook)
   if (before) return before
   const command = vi.fn<(name: string, definition: Omit<About, 'summary'> & { steps: Steps }) => void>()
