@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import type { Steps } from '../lab/program/steps.ts'
 import { resources, Secret } from './lib/index.mjs'
 
 const reference = readFileSync(new URL('../docs/reference/resources.md', import.meta.url), 'utf8')
@@ -50,6 +51,20 @@ function findRefusal(name: string, args: readonly unknown[]): string | undefined
     return /^.*( has no option |: \w+ must be a [\w ]+, not | takes its options as ).*/.exec(String(error))?.[0]
   }
   return undefined
+}
+
+/** The compiler checks that defaults stand for their types at any depth, and that variables may be left out. */
+export const typed: Steps = ({ defineRole, play, resources, Secret }) => {
+  const role = defineRole({
+    name: 'typed',
+    summary: '',
+    vars: { tls: { on: false }, packages: ['git'], password: new Secret(''), allow: [{ port: 22, protocol: 'tcp' }] },
+    resources: ({ tls, packages, password, allow }) => [
+      tls.on === true && packages.includes('vim') && resources.user({ name: 'app', password }),
+      resources.firewall({ allow }),
+    ],
+  })
+  return [play('Typed', { on: 'all', roles: [role, defineRole({ name: 'bare', summary: '', resources: () => [] })] })]
 }
 
 test('the reference is read, and a wrong option is noticed', () => {

@@ -14,14 +14,19 @@ export interface InventoryHost {
   readonly vars: Readonly<Record<string, Readonly<Record<string, Json>>>>
 }
 
+/** A number of hosts, or a share of them such as `25%`. */
+type BatchSize = number | string
+/** The size of each batch of a rollout. The last of a list repeats. */
+export type Serial = BatchSize | readonly BatchSize[]
+export const percentage = /^([1-9]\d?|100)%$/
+
 export interface RoleEntry {
   /** A file, a folder or an npm package, as written. */
   readonly role: string
   /** Groups or hosts. */
   readonly on: readonly string[]
   readonly stage: 'before-cluster' | 'after-cluster'
-  /** Hosts in a batch. */
-  readonly serial?: number | undefined
+  readonly serial?: Serial | undefined
   /** Names of earlier roles that must have finished on all their hosts. */
   readonly after?: readonly string[] | undefined
   /** They replace the variables of hosts and groups. */

@@ -2,14 +2,15 @@
 import * as z from 'zod'
 import { didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
-import type { RoleEntry } from './lab.ts'
-import { listOf, oneOf, only } from './provider-fields.ts'
+import { percentage, type RoleEntry } from './lab.ts'
+import { listOf, matching, oneOf, only } from './provider-fields.ts'
 
 const oneOrMore = <T extends z.ZodType>(list: T) =>
   z.preprocess(names => (typeof names === 'string' ? [names] : names), list)
 
 const source = 'a file, a folder or an npm package, such as ./roles/web'
-const batchSize = 'the number of hosts in a batch, a whole number from 1'
+const batches = 'the number of hosts in a batch, a whole number from 1, or a percentage, or a list such as [1, 25%]'
+const batchSize = z.union([z.int().min(1, { error: batches }), matching(batches, percentage)], { error: batches })
 const targets = listOf('groups or hosts', z.string({ error: 'a group or a host' })).min(1, {
   error: 'at least one group or host',
 })
@@ -17,7 +18,7 @@ const entry = only(`${source}, or { role, on, vars ... }`, {
   role: z.string({ error: source }).min(1, { error: source }),
   on: oneOrMore(targets).default(['all']),
   stage: oneOf(['before-cluster', 'after-cluster']).default('after-cluster'),
-  serial: z.int({ error: batchSize }).min(1, { error: batchSize }).optional(),
+  serial: z.union([batchSize, z.array(batchSize).min(1, { error: batches })], { error: batches }).optional(),
   after: oneOrMore(listOf('earlier roles, such as [db]', z.string({ error: 'the name of a role' }))).optional(),
   vars: z.record(z.string(), z.json(), { error: 'variables of this role, `name: value`' }).optional(),
 })

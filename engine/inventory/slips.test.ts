@@ -47,6 +47,13 @@ test('warns of the same in --var', () => {
   ])
 })
 
+test('serial takes a percentage and a list, and nothing else', () => {
+  const serialOf = (written: string) => parse(`roles: [{ role: ./proxy, serial: ${written} }]`).lab.roles?.[0]?.serial
+  expect(['2', '25%', '[1, 50%]'].map(serialOf)).toEqual([2, '25%', [1, '50%']])
+  for (const written of ['0', '0%', '"2"', '[]', '[1, half]'])
+    expect(() => serialOf(written)).toThrow('hosts in a batch')
+})
+
 test.each(['secrets.age#sudo', '{ secret: secrets.age#sudo }'])('sudoPassword takes %s', written => {
   expect(parse(`static: { sudoPassword: ${written} }`).lab.settings.sudoPassword).toBe('secrets.age#sudo')
 })

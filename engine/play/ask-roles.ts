@@ -27,7 +27,12 @@ export async function evaluateRoles(run: Run, target: string, roles: readonly An
     if (run.found.get(host)?.is === 'running') await factsOf(run, host, target)
   const second = ask(run, target, roles)
   const open = new Map(second.missed.map(({ host, role }) => [role, host]))
-  return [...second.wanted, ...[...open].map(([role, host]) => placeholderFor(host, role))]
+  return [
+    ...second.wanted,
+    ...[...open].map(([role, host]) =>
+      placeholderFor(role, `it depends on facts of ${host}, which are known once it runs`),
+    ),
+  ]
 }
 
 function ask(run: Run, target: string, roles: readonly AnyRole[]) {
@@ -50,13 +55,22 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
     } catch (error) {
       // The role ran with a missing fact, so ignore its error.
       if (missed.length > before) return []
+      if (run.skippedLocal && (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') return []
       throw error
     } finally {
       asked = undefined
     }
   }
   const listed = (part: 'sources' | 'resources') =>
-    roles.flatMap(role => wantedBy(role, part).map(resource => ({ resource, role: role.name })))
+    roles.flatMap(role => {
+      const list = wantedBy(role, part)
+      // Nothing shows which local files a user's role has read.
+      const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
+      const rest = isUnsure
+        ? [placeholderFor(role.name, `it may use files that local ${run.skippedLocal} changes`)]
+        : []
+      return [...list.map(resource => ({ resource, role: role.name })), ...rest]
+    })
   return { wanted: [...listed('sources'), ...listed('resources')], missed }
 }
 
@@ -119,10 +133,9 @@ async function factsOf(run: Run, host: string, target: string): Promise<void> {
   }
 }
 
-/** Placeholder for the resources of a role that depends on facts of a host that does not exist yet. */
-function placeholderFor(host: string, role: string): Wanted {
-  const why = unknown(`it depends on facts of ${host}, which are known once it runs`)
-  const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => why }
+/** Stands for the resources of a role that cannot be known yet. */
+function placeholderFor(role: string, why: string): Wanted {
+  const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => unknown(why) }
   const never = async () => undefined
   return { role, resource: { kind: 'role', id: role, probe, diff: () => [], apply: never } }
 }
@@ -134,10 +147,11 @@ function placeholderFor(host: string, role: string): Wanted {
 export function mergeDuplicates(wanted: readonly Wanted[]): readonly Wanted[] {
   const joined = new Map<string | Wanted, Wanted>()
   for (const one of wanted) {
-    const { kind, id, attempt, expand } = one.resource
+    const { kind, id, attempt, around, expand } = one.resource
     const name = `${kind} ${id}`
-    // Never merge these: a step of an `attempt` may be skipped, and two `read`s may expand differently.
-    const key = attempt || expand ? one : name
+    // Never merge these: a step of an `attempt` may be skipped, one of an `around` must stay within it, and two
+    // `read`s may expand differently.
+    const key = attempt || around || expand ? one : name
     const other = joined.get(key)
     if (other === undefined) joined.set(key, one)
     else {

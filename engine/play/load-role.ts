@@ -28,7 +28,7 @@ export async function loadRole(
   if (file === undefined && isAnsibleRole(path))
     throw invalid(
       'it is a role of Ansible',
-      'Rewrite it (docs/guides/roles.md#from-ansible), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
+      'Rewrite it (docs/guides/from-ansible.md), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
     )
   if (file === undefined)
     throw invalid(

@@ -19,6 +19,7 @@ import type { Reading } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf, isUnreachable, RunStopped } from './stop.ts'
+import { HostSurroundings } from './surroundings.ts'
 
 /**
  * Plays all roles of a play on one target and reports every outcome. Never throws: a failure concerns only its host.
@@ -52,13 +53,17 @@ const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Sou
   ...(isHost ? { host: await hostSource(run, target) } : {}),
 })
 
-/** Converges a list of resources on one target and reports each resource, and the failure that ended the list. */
+/**
+ * Converges a list of resources on one target and reports each resource, and the failure that ended the list. One that
+ * `surrounds` the changes of another host is permitted by the plan that permits those.
+ */
 export async function playList(
   run: Run,
   play: string,
   target: string,
   isHost: boolean,
   makeList: () => Promise<readonly Wanted[]>,
+  { surrounds = false } = {},
 ): Promise<void> {
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
@@ -66,11 +71,12 @@ export async function playList(
   const parentOf = new Map<AnyResource, AnyResource>()
   const naming = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
   try {
-    const early = await run.ahead.take(play, target)
+    const early = surrounds ? undefined : await run.ahead.take(play, target)
     for (const { resource, role } of early?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     reportSlips(run)
     refuseUnseenChanges(list)
+    refuseSharedFetches(run, target, list)
     const sources = await sourcesOf(run, target, isHost)
     const consent = (changes: readonly Change[]): Promise<void> =>
       run.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
@@ -97,12 +103,12 @@ export async function playList(
         writerFor: ({ probe }, bundle) =>
           probe.of === 'api' ? run.apiWriter(probe.target, target) : run.hostWriter(target, bundle),
         admit: (parent, children) => {
-          const { attempt } = parent
           const role = roleOf.get(parent) ?? ''
-          const wanted = children.map(child => ({ role, resource: { ...(attempt && { attempt }), ...child } }))
+          const wanted = children.map(child => ({ role, resource: placeWithin(parent, child) }))
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
           reportSlips(run)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
+          refuseSharedFetches(run, target, admitted)
           for (const child of admitted) {
             roleOf.set(child, role)
             parentOf.set(child, parent)
@@ -111,7 +117,11 @@ export async function playList(
         },
         claim: async resource => {
           run.ahead.end()
-          if (!run.gate.isBackingUp && !isCondition(resource)) requirePlanned(run, target, resource, parentOf)
+          if (!run.gate.isBackingUp && !surrounds && !isCondition(resource))
+            requirePlanned(run, target, [
+              ...lineageOf(resource, parentOf),
+              { kind: 'role', id: roleOf.get(resource) ?? '' },
+            ])
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()
@@ -122,13 +132,20 @@ export async function playList(
         ...(run.options.diff && { readText: asked => ask(asked, sources) }),
         changed: run.changedOn(target),
         signal: run.signal,
+        surroundings: new HostSurroundings(run, target, (host, resources, cause) => {
+          const wanted = resources.map(resource => ({ resource, role: roleOf.get(cause) ?? '' }))
+          return playList(run, play, host, true, async () => wanted, { surrounds: true })
+        }),
       },
       {
         starts: resource => {
           current = { resource, since: performance.now() }
           run.emit({ type: 'resource.start', ...naming(resource, roleOf.get(resource) ?? '') })
         },
-        ends: (resource, { output, ignored, warnings = [], ...verdict }, seconds) => {
+        ends: (resource, { output, ignored, warnings = [], ...found }, seconds) => {
+          // Such a wait, as for the last request to a server, is expected to take a moment.
+          const hasWaited = surrounds && isCondition(resource) && found.changes.length > 0
+          const verdict: typeof found = hasWaited ? { outcome: 'ok', changes: [] } : found
           current = undefined
           if (ignored) run.emit({ type: 'notice', level: 'warning', text: describeIgnored(target, resource, ignored) })
           for (const warning of warnings) {
@@ -136,6 +153,7 @@ export async function playList(
             run.emit({ type: 'notice', level: 'warning', text })
           }
           run.count(target, verdict.outcome)
+          if (['would-change', 'unknown'].includes(verdict.outcome)) run.values.expectChange(target, resource)
           if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
@@ -154,7 +172,8 @@ export async function playList(
       },
     )
   } catch (error) {
-    // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host.
+    // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host. The
+    // failure of a surrounding host has been reported as its own.
     if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
@@ -196,19 +215,43 @@ function describeIgnored(target: string, resource: AnyResource, { message, cause
   return `${target} continues after a failed attempt at ${declaredAt(resource) ?? resource.id}. ${reason}`
 }
 
-/** A plan that lists a `read` as unknown also permits the resources that it expands to. */
-function requirePlanned(
-  run: Run,
-  target: string,
-  resource: AnyResource,
-  parentOf: ReadonlyMap<AnyResource, AnyResource>,
-): void {
-  try {
-    run.options.permits?.(target, resource)
-  } catch (error) {
-    const parent = parentOf.get(resource)
-    if (!parent) throw error
-    requirePlanned(run, target, parent, parentOf)
+/** The resources of a `read` belong to its `attempt` and its `around`. */
+const placeWithin = ({ attempt, around }: AnyResource, child: AnyResource): AnyResource => ({
+  ...(attempt && { attempt }),
+  ...child,
+  ...(around && { around: [...around, ...(child.around ?? [])] }),
+})
+
+/** The resource, and each `read` that it is within. */
+function lineageOf(resource: AnyResource, parentOf: ReadonlyMap<AnyResource, AnyResource>): readonly Ref[] {
+  const parent = parentOf.get(resource)
+  return [resource, ...(parent ? lineageOf(parent, parentOf) : [])]
+}
+
+/** A plan that lists a `read` or a role as unknown also permits the resources within it. */
+function requirePlanned(run: Run, target: string, candidates: readonly Ref[]): void {
+  const refusals: unknown[] = []
+  for (const candidate of candidates)
+    try {
+      run.options.permits?.(target, candidate)
+      return
+    } catch (error) {
+      refusals.push(error)
+    }
+  throw refusals[0]
+}
+
+/** The files of two hosts would replace each other, in every run. */
+function refuseSharedFetches({ fetchedFrom }: Run, host: string, list: readonly AnyResource[]): void {
+  for (const resource of list.filter(({ kind }) => kind === 'fetch')) {
+    const other = fetchedFrom.get(resource.id) ?? host
+    if (other !== host)
+      throw new PlaybookError(
+        `${resource.id} is fetched from both ${other} and ${host}`,
+        "Give each host its own folder: into: 'fetched/' + host.",
+        resource,
+      )
+    fetchedFrom.set(resource.id, host)
   }
 }
 

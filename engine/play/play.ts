@@ -1,4 +1,5 @@
 import pLimit from 'p-limit'
+import { percentage, type Serial } from '../inventory/lab.ts'
 import { counted, foldNames } from '../report/text.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { closest } from '../suggest.ts'
@@ -14,8 +15,8 @@ export interface PlayOptions {
   /** A group or host of the inventory, or an API such as the cluster's. */
   readonly on: string | ApiTarget<unknown, unknown>
   readonly roles: readonly AnyRole[]
-  /** Plays the hosts in batches of this size, and starts no further batch after a failure. */
-  readonly serial?: number
+  /** Plays the hosts in batches, such as `2`, `'25%'` or `[1, '50%']`, and starts no further one after a failure. */
+  readonly serial?: Serial
 }
 
 /**
@@ -36,12 +37,12 @@ export function play(title: string, options: PlayOptions): Step {
     plays: [title],
     readAhead(run: Run): void {
       const isHost = typeof on === 'string'
-      const targets = isHost ? run.hostsIn(on).slice(0, serial ?? run.options.forks) : [on.name]
+      const [targets = []] = isHost ? splitIntoBatches(run.hostsIn(on), serial ?? run.options.forks) : [[on.name]]
       for (const target of targets) run.ahead.start(title, target, () => readRoles(run, target, isHost, roles))
     },
     async perform(run: Run): Promise<void> {
       for (const option of Object.keys(ignored)) {
-        const text = `the play "${title}" ignores ${option}: its options are on, roles and serial (docs/guides/roles.md#from-ansible)`
+        const text = `the play "${title}" ignores ${option}: its options are on, roles and serial (docs/guides/from-ansible.md)`
         run.warnOnce(place ? `${place}: ${text}` : text)
       }
       const { onlyRoles } = run.options
@@ -57,7 +58,8 @@ export function play(title: string, options: PlayOptions): Step {
         run.emit({ type: 'notice', level: 'warning', text })
       }
       const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
-      const batches = { serial: serial ?? undefined, forks: serial ?? run.options.forks }
+      const sizes = splitIntoBatches(targets, serial ?? run.options.forks).map(({ length }) => length)
+      const batches = { serial: serial ?? undefined, forks: Math.max(1, ...sizes) }
       await playInBatches(run, title, targets, batches, target =>
         playRoles(run, title, target, typeof on === 'string', played),
       )
@@ -70,8 +72,8 @@ export const hidesHost = ({ lab }: Run, name: string): boolean =>
   lab.groups.get(name)?.length === 0 && lab.hosts.some(host => host.name === name)
 
 export interface Batches {
-  /** Hosts in a batch; by default all are in one. */
-  readonly serial?: number | undefined
+  /** By default all hosts are in one batch. */
+  readonly serial?: Serial | undefined
   /** Hosts of a batch that are worked on at once. */
   readonly forks: number
 }
@@ -81,7 +83,7 @@ export async function playInBatches(
   run: Run,
   title: string,
   targets: readonly string[],
-  { serial = targets.length, forks }: Batches,
+  { serial = '100%', forks }: Batches,
   work: (target: string) => Promise<void>,
 ): Promise<void> {
   const limit = pLimit(forks)
@@ -91,18 +93,32 @@ export async function playInBatches(
       if (!run.failures.has(target) || run.options.check) await limit(() => work(target))
     })
   // A check changes nothing, so it need not stop.
-  const size = run.options.check ? targets.length : serial
-  const waiting = [...targets]
+  const remaining = run.options.check ? [targets] : splitIntoBatches(targets, serial)
+  run.values.beginPlay()
   await withPlay(run, title, targets, async () => {
-    do await Promise.all(waiting.splice(0, size).map(playOn))
-    while (waiting.length > 0 && !endsRollout(run))
+    do await Promise.all(remaining.shift()?.map(playOn) ?? [])
+    while (remaining.length > 0 && !endsRollout(run))
   })
+  const waiting = remaining.flat()
   if (waiting.length > 0) {
     const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${foldNames(waiting)}`
     run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
   }
   stopIfFailed(run)
 }
+
+/** As in Ansible, a percentage is one of all the hosts, rounded down, but at least one host. */
+function splitIntoBatches(targets: readonly string[], serial: Serial): (readonly string[])[] {
+  const sizes = [serial]
+    .flat()
+    .map(size => (typeof size === 'number' ? size : Math.floor((Number.parseInt(size, 10) * targets.length) / 100)))
+  const [waiting, batches] = [[...targets], [] as string[][]]
+  while (waiting.length > 0) batches.push(waiting.splice(0, (sizes[batches.length] ?? sizes.at(-1)) || 1))
+  return batches
+}
+
+const isBatchSize = (size: unknown): boolean =>
+  typeof size === 'string' ? percentage.test(size) : typeof size === 'number' && size >= 1 && Math.floor(size) === size
 
 const endsRollout = ({ signal, lease, failures }: Run): boolean =>
   signal.aborted || lease?.refused !== undefined || failures.size > 0
@@ -128,8 +144,12 @@ function validateOptions(title: unknown, options: Readonly<Record<string, unknow
   const isTarget = typeof on === 'string' || typeof (on as ApiTarget<unknown, unknown> | undefined)?.open === 'function'
   if (!isTarget) throw new PlaybookError(`${name} has no group or host to run on`, "Add it: on: 'workers'.")
   if (!Array.isArray(roles)) throw new PlaybookError(`${name} has no list of roles`, 'Add it: roles: [roles.base].')
-  if (serial != null && !(typeof serial === 'number' && serial >= 1 && Math.floor(serial) === serial))
-    throw new PlaybookError(`${name} has serial: ${JSON.stringify(serial)}`, 'Give a whole number of hosts, from 1.')
+  const sizes = [serial ?? 1].flat()
+  if (sizes.length === 0 || !sizes.every(isBatchSize))
+    throw new PlaybookError(
+      `${name} has serial: ${JSON.stringify(serial)}`,
+      "Give a whole number of hosts, from 1, or '25%', or a list of these.",
+    )
   const odd = roles.findIndex(role => typeof role?.name !== 'string' || typeof role.resources !== 'function')
   if (odd >= 0)
     throw new PlaybookError(`${name}: number ${odd + 1} of its roles is not a role`, 'Create roles with defineRole.')

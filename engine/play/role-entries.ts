@@ -1,5 +1,6 @@
 /** Plays the entries of an inventory's `roles:`, in as few plays as their `serial` and `after` allow. */
 import { isDeepStrictEqual } from 'node:util'
+import pLimit from 'p-limit'
 import type { RoleEntry } from '../inventory/lab.ts'
 import { foldNames } from '../report/text.ts'
 import { evaluateRoles, mergeDuplicates, validateRole, type Wanted } from './ask-roles.ts'
@@ -32,7 +33,9 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     const selected = assignments.filter(entry => isSelected(run, entry))
     reportSplitRollouts(run, selected)
     // A check changes nothing, so nothing has to wait. In one list, a resource knows what earlier ones would create.
-    const plays = run.options.check ? [{ title, entries: selected }] : splitIntoPlays(title, selected)
+    const split = splitIntoPlays(title, selected)
+    const isOneList = run.options.check && !(await needsOtherHosts(run, split.slice(1)))
+    const plays = isOneList ? [{ title, entries: selected }] : split
     const remaining = [...plays]
     const otherStage = all.filter(entry => isSelected(run, entry) && !assignments.includes(entry))
     run.unlessDone.push(() => describeUnstarted(run, remaining))
@@ -42,6 +45,19 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     }
   },
 })
+
+/** Whether a role uses another host: a check must then know what the earlier plays would change there. */
+async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolean> {
+  const rolesOf = rolesByHost(
+    run,
+    plays.flatMap(({ entries }) => entries),
+  )
+  // The play itself reports a role that fails.
+  const lists = await pLimit(run.options.forks).map(rolesOf, ([host, roles]) =>
+    evaluateRoles(run, host, roles).catch(() => []),
+  )
+  return lists.flat().some(({ resource }) => resource.readsOtherHosts || resource.around)
+}
 
 /** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
 export const rehearse = (assignments: readonly Assignment[]): Step =>
@@ -98,7 +114,7 @@ const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assign
   play.every(
     other =>
       !after.includes(other.role.name) &&
-      other.serial === serial &&
+      isDeepStrictEqual(other.serial, serial) &&
       (serial === undefined || isDeepStrictEqual(new Set(other.on), new Set(on))),
   )
 
@@ -160,7 +176,8 @@ async function joinAcrossPlays(
   wanted: readonly Wanted[],
   all: readonly Assignment[],
 ): Promise<readonly Wanted[]> {
-  const isShared = ({ resource }: Wanted): boolean => resource.joinsAcrossPlays === true && !resource.attempt
+  const isShared = ({ resource }: Wanted): boolean =>
+    resource.joinsAcrossPlays === true && !resource.attempt && !resource.around
   if (!wanted.some(isShared)) return wanted
   const ofAll = await evaluateRoles(run, host, rolesByHost(run, all).get(host) ?? [])
   const first = wanted.findIndex(isShared)

@@ -32,6 +32,8 @@ export interface RoleView {
     readonly key?: string | undefined
     readonly source: 'mirror' | 'upstream'
     hostsOf(group: string): readonly string[]
+    /** The first host of a group that `--limit` has not left out, for something that only one host must do. */
+    firstSelected(group: string): string | undefined
     /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>
     /** Address for clients outside the hosts' network. In a cloud it is another one, and changes at each start. */
@@ -56,7 +58,28 @@ export { AddressesOf, addressesOf }
 export type Var = Json | AddressesOf
 // biome-ignore lint/suspicious/noExplicitAny: an interface has no index signature, and fits no other record.
 type Vars = Readonly<Record<string, any>>
-type Widened<V> = V extends string ? string : V extends number ? number : V extends boolean ? boolean : V
+/** The type that a default stands for: `false` for any boolean, `['git']` for any list of texts. */
+type Widened<V> = V extends string ? string : WidenedPart<V>
+/** Text within a map keeps its type, because a resource may need exactly that: `{ protocol: 'tcp' }`. */
+type WidenedPart<V> = V extends boolean
+  ? boolean
+  : V extends number
+    ? number
+    : V extends readonly [string, ...(readonly string[])]
+      ? readonly [string, ...string[]]
+      : IsLiteral<V> extends true
+        ? { [K in keyof V]: WidenedPart<V[K]> }
+        : V
+/** A list or a map as it is written, and not a declared type, which may be recursive. */
+type IsLiteral<V> = V extends readonly unknown[]
+  ? number extends V['length']
+    ? false
+    : true
+  : V extends object & Json
+    ? string extends keyof V
+      ? false
+      : true
+    : false
 /** The variables that a role receives: the shape of its defaults, with generated values resolved as late ones. */
 export type Resolved<V> = {
   readonly [K in keyof V]: V[K] extends AddressesOf ? Late<readonly string[]> : Widened<V[K]>
@@ -88,7 +111,9 @@ export type AnyRole = Role<any>
 const parts = ['name', 'summary', 'vars', 'needs', 'sources', 'resources']
 
 /** A role as it is written: its list may be nested and have conditions. */
-export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'resources'> {
+export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'vars' | 'resources'> {
+  /** Defaults, and thereby types; an inventory may set these variables and no others. */
+  readonly vars?: V
   resources(vars: Resolved<V>, view: RoleView): ResourceList
 }
 
@@ -98,7 +123,7 @@ const defined = new WeakSet<object>()
 export const isDefinedRole = (value: unknown): value is AnyRole => defined.has(value as object)
 
 /** Playbooks have no type checker: variables may be left out there, and a misspelt part would otherwise be ignored. */
-export function defineRole<const V extends Vars>(role: RoleDefinition<V>): Role<V> {
+export function defineRole<const V extends Vars = Record<never, never>>(role: RoleDefinition<V>): Role<V> {
   for (const part of Object.keys(role).filter(part => !parts.includes(part))) {
     const meant = closest(part, parts)
     if (meant) throw new PlaybookError(`the role ${role.name} has no part ${part}`, `Did you mean ${meant}?`)
@@ -151,6 +176,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
       name: lab.name,
       source: lab.source,
       hostsOf: group => lab.groups.get(group) ?? [],
+      firstSelected: group => lab.groups.get(group)?.find(name => lab.selected.includes(name)),
       addressOf: name => new Late<string>(`address of ${name}`, () => undefined),
       publicAddressOf: name => view.lab.addressOf(name),
       fact: <T>(name: Fact<T>) => new Late(name, () => facts[name] as T | undefined),

@@ -94,7 +94,16 @@ describe('serial', () => {
     expect((await run(play('Deploy', { on: 'pair', roles }), { forks: 1 })).changed).toEqual(['web1', 'web2'])
   })
 
-  it.each([0, -1, 1.5, '2'])('is not %j', serial => {
+  it.each([
+    ['30%', 'web4', 6],
+    ['1%', 'web1', 1],
+    [[1, '40%'], 'web6', 9],
+  ])('of %j, with a failure on %s, reaches %i hosts', async (serial, broken, reached) => {
+    await run([release, healthy(broken)].map(role => ({ role, serial: structuredClone(serial) })))
+    expect(released()).toEqual(names.slice(0, reached))
+  })
+
+  it.each([0, -1, 1.5, '2', '0%', '101%', [], [1, 0]].map(serial => ({ serial })))('is not $serial', ({ serial }) => {
     expect(() => play('Deploy', { on: 'all', roles: [], serial: serial as number })).toThrow('has serial:')
   })
 })

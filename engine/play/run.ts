@@ -14,6 +14,7 @@ import { noteSlip } from '../resources/declaring.ts'
 import { didYouMean } from '../suggest.ts'
 import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
+import { SharedValues } from './host-values.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
@@ -60,7 +61,12 @@ export class Run implements RunCore {
   readonly ports: Ports = new Ports(this)
   readonly ahead: ReadAhead = new ReadAhead()
   readonly gate: LossGate = new LossGate(this, () => (this.#facts.get(backupsFact) as BackupsOf | undefined)?.(this))
+  readonly values: SharedValues = new SharedValues((...asked) => readOn(this, ...asked))
+  /** The host from which each local file is fetched. */
+  readonly fetchedFrom = new Map<string, string>()
   found: ReadonlyMap<string, Found> = new Map()
+  /** In check mode: the last local step that would have run. Roles may read files that it has not written. */
+  skippedLocal: string | undefined
 
   readonly #connect: RunParts['connect']
   readonly #hosts = new Map<string, Promise<HostSession>>()
@@ -299,6 +305,7 @@ export class Run implements RunCore {
         key: this.lab.key,
         source: this.lab.source,
         hostsOf: group => this.#membersOf(group),
+        firstSelected: group => this.#membersOf(group).find(name => this.takesPart(name)),
         addressOf: name => {
           if (!this.#hasHost(name)) throw this.#noHost(name)
           return new Late(`address of ${name}`, () => this.#addressAmongHosts(name))
@@ -424,6 +431,7 @@ function reachOf(run: Run): Reach {
       return found?.is === 'running' ? found.published?.get(port) : undefined
     },
     readOn: (host, script, timeoutSeconds = 20) => readOn(run, host, script, timeoutSeconds),
+    values: run.values,
     shellOn: host => run.hostWriter(host),
     api: target => run.api(target),
     tunnelTo: host =>

@@ -22,7 +22,10 @@ export interface BundleEntry {
 export function uploadGroupOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
   const own = first && entryOf(first, wanting)
   if (!own) return []
-  const end = later.findIndex(({ puts, attempt }) => puts === undefined || attempt !== first.attempt)
+  const end = later.findIndex(
+    ({ puts, attempt, around }) =>
+      puts === undefined || attempt !== first.attempt || around?.at(-1) !== first.around?.at(-1),
+  )
   const bundle = (end < 0 ? later : later.slice(0, end)).flatMap(resource => {
     const entry = entryOf(resource, wanting)
     return entry ? [{ resource, entry }] : []

@@ -2,7 +2,7 @@ import type { UploadEntry } from '../connection/connection.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import type { Asked } from './ask.ts'
-import { runBatch } from './batch.ts'
+import { runBatch, takeWhile } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import { notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
@@ -13,6 +13,7 @@ import {
   isCondition,
   type Present,
   type Ref,
+  type Surroundings,
   type WillChange,
 } from './resource.ts'
 import { type Explain, readTexts } from './show-texts.ts'
@@ -105,6 +106,15 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   return { outcome: 'changed', changes: changes.length > 0 ? changes : pending, warnings, ...(output && { output }) }
 }
 
+/** For a resource within the `apply` of another, which has just probed it. Returns whether it was applied. */
+export async function convergeNested(resource: AnyResource, is: Present<Json> | Absent, on: unknown): Promise<boolean> {
+  const hasChanges = differs(resource, is)
+  const failure = hasChanges && resource.refuse?.(is, nothing)
+  if (failure) throw new AndamioError(failure)
+  await (hasChanges ? resource.apply(on, is) : resource.adopt?.(async () => on, is))
+  return hasChanges
+}
+
 /** Throws if later resources of the host must not be applied. */
 function refusal(
   resource: AnyResource,
@@ -139,6 +149,7 @@ interface ListTarget {
   /** Resources that earlier plays of the run have changed on this target, or would change; this list adds its own. */
   readonly changed: Set<string>
   readonly signal?: AbortSignal
+  readonly surroundings?: Surroundings
 }
 
 interface ListListener {
@@ -176,11 +187,6 @@ const isScripted = (resource: AnyResource): boolean => isCondition(resource) || 
 const isRescuable = (error: unknown): error is AndamioError =>
   error instanceof AndamioError && error.exit === exitCode.failed && error.failure.code !== 'plan-outdated'
 
-function takeWhile<T>(items: readonly T[], holds: (item: T) => boolean): readonly T[] {
-  const end = items.findIndex(item => !holds(item))
-  return end < 0 ? items : items.slice(0, end)
-}
-
 /** One pass over a list, with what is known about each resource so far. */
 class ListRun {
   readonly #target: ListTarget
@@ -213,6 +219,7 @@ class ListRun {
   }
 
   async converge(list: readonly AnyResource[]): Promise<void> {
+    const { surroundings, check } = this.#target
     await this.#insert(0, list)
     const reached: AnyResource[] = []
     // The list grows when a resource expands.
@@ -222,6 +229,7 @@ class ListRun {
         await this.#reportRestOfBatch()
         throw this.#target.signal.reason
       }
+      await surroundings?.reach(resource)
       if (this.#isSkipped(resource)) continue
       const began = performance.now()
       this.#listener.starts(resource)
@@ -232,6 +240,7 @@ class ListRun {
         throw error
       })
       this.#batch.delete(resource)
+      if (check) await surroundings?.predict(resource, verdict.outcome)
       if (verdict.outcome === 'unknown') this.#unknown.push(resource)
       else if (verdict.outcome !== 'failed' && !verdict.ignored) {
         await this.#followUp(resource, index, verdict)
@@ -242,6 +251,7 @@ class ListRun {
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
     if (this.#hasApplied) await confirm(lasting, this.#target)
+    await surroundings?.reach(undefined)
   }
 
   #report(resource: AnyResource, verdict: Verdict, seconds: number): void {
@@ -316,6 +326,8 @@ class ListRun {
       again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
+        // The surrounding host may be this one.
+        if (await target.surroundings?.prepareChange(resource)) await this.#refresh(this.#list.slice(index + 1))
         bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#stateToChange(other))
         for (const companion of bundle) await target.claim?.(companion.resource)
         // Stamp before the change as well as after it, so that a run killed in between loses no restart.

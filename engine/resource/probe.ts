@@ -100,6 +100,14 @@ export interface ApiSession<R, W> {
   close(): Promise<void>
 }
 
+/** Reads from a host for the roles of other hosts. */
+export interface HostValues {
+  /** Like `readOn`, but once in a play. A host that cannot be reached gives `unknown`. */
+  read(host: string, script: string, timeoutSeconds: number): Promise<Answer<string>>
+  /** In check mode: what the earlier plays would or may change on the host. */
+  pendingOn(host: string): readonly Ref[]
+}
+
 /** The parts of a run that a target may use to open its session. */
 export interface Reach {
   readonly lab: string
@@ -112,6 +120,7 @@ export interface Reach {
   addressOf(host: string): string | undefined
   /** Runs a read-only script on a host and returns its output; absent while the host does not exist. */
   readOn(host: string, script: string, timeoutSeconds?: number): Promise<Answer<string>>
+  readonly values?: HostValues
   /** Write access to a running host, for a change that spans several hosts. */
   shellOn(host: string): Promise<HostShell>
   /** The run's session with another target. */

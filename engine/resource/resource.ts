@@ -1,5 +1,5 @@
 import type { UploadEntry } from '../connection/connection.ts'
-import type { Change, Failure, Json, Loss } from '../report/events.ts'
+import type { Change, Failure, Json, Loss, Outcome } from '../report/events.ts'
 import type { Secret } from '../shell/secret.ts'
 import type { Health } from './health.ts'
 import type { HostWriter } from './host.ts'
@@ -25,26 +25,68 @@ export interface WillChange {
   earlier?(): readonly Ref[]
 }
 
-/**
- * One thing on a target: a file, a package, a unit, a node of the cluster. It can be probed, compared and applied, and
- * nothing else; `converge` alone decides whether `apply` runs.
- *
- * S is the state that a probe finds, plain JSON so that it can be recorded and compared. W is the writer for `apply`.
- */
-export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
-  readonly kind: string
-  /** Without late values: a plan contains the same id before and after the creation. */
-  readonly id: string
+/** What a resource depends on, and what depends on it. */
+interface Dependencies<S> {
   /** Dependencies beyond the order of the list: this resource is probed again after any of these was applied. */
   readonly after?: readonly Ref[]
   /** Later resources that are altered when this one is applied, e.g. the unit that a Debian package starts. */
   readonly alters?: readonly Ref[]
   /** The resources of its `freshAfter`: `converge` records their changes on the host (stamp.ts). */
   readonly watches?: readonly Ref[]
+  /** Its state depends on what earlier plays do on other hosts. */
+  readonly readsOtherHosts?: true
+  /** Pure. Resources that depend on its state; they are converged directly after it. */
+  expand?(is: Present<S> | Absent): readonly AnyResource[]
+}
+
+/** How a role has declared it, and how two declarations are merged. */
+interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
   readonly site?: { readonly stack?: string }
   /** Set by `attempt`: resources with the same `block` are tried together, or are the fallback if one of those fails. */
   readonly attempt?: { readonly block: symbol; readonly isFallback: boolean }
+  /** Set by `around`, outermost first. */
+  readonly around?: readonly Surround[]
+  /**
+   * Effects of `apply` that `diff` does not show, such as the text of a command: two roles may declare the same
+   * resource only if all of this is equal.
+   */
+  readonly wish?: Json
+  /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
+  join?(later: AnyResource): AnyResource | undefined
+  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
+  readonly joinsAcrossPlays?: true
+}
+
+/** What it can say about a change before that is made. */
+interface Predictions<S> {
+  /**
+   * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
+   * an earlier resource may still make it possible. Check mode then fails as the real run does, instead of predicting
+   * an impossible change. Called only if `diff` found something.
+   */
+  refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined
+  /** Whether the run continues after a refusal, and fails at its end, because the host is usable anyway. */
+  goesOn?(is: Present<S> | Absent): boolean
+  /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
+  unsure?(is: Present<S> | Absent, will: WillChange): string | undefined
+}
+
+/** What it tells the user besides its changes. */
+interface Explanations<S> {
+  /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
+  warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[]
+  /** Pure. The next step if these changes are left after it or a later resource was applied. */
+  adviseOn?(left: readonly Change[]): string | undefined
+  /** Pure. Texts within it, current and desired, for `--diff`. */
+  texts?(is: Present<S> | Absent): readonly TextPart[]
+  /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
+  // biome-ignore lint/suspicious/noExplicitAny: the state of its own probe.
+  readonly health?: Health<any>
+}
+
+/** When and with what else `converge` writes it. */
+interface Scheduling<S, W> {
   /**
    * Applying it ends with a wait for a condition that may become false again, like a pod that misses one probe on a busy
    * machine: then the end of the play applies it once more instead of failing.
@@ -55,50 +97,55 @@ export interface Resource<S extends Json = Json, W = HostWriter> extends Ref {
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string
   /**
-   * Effects of `apply` that `diff` does not show, such as the text of a command: two roles may declare the same
-   * resource only if all of this is equal.
-   */
-  readonly wish?: Json
-  readonly probe: Probe<S>
-  /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
-  // biome-ignore lint/suspicious/noExplicitAny: the state of its own probe.
-  readonly health?: Health<any>
-  /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
-  diff(is: Present<S> | Absent, will: WillChange): readonly Change[]
-  /**
-   * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
-   * an earlier resource may still make it possible. Check mode then fails as the real run does, instead of predicting
-   * an impossible change. Called only if `diff` found something.
-   */
-  refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined
-  /** Pure. The next step if these changes are left after it or a later resource was applied. */
-  adviseOn?(left: readonly Change[]): string | undefined
-  /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
-  warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[]
-  /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
-  unsure?(is: Present<S> | Absent, will: WillChange): string | undefined
-  /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
-  join?(later: AnyResource): AnyResource | undefined
-  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
-  readonly joinsAcrossPlays?: true
-  /** Pure. Resources that depend on its state; they are converged directly after it. */
-  expand?(is: Present<S> | Absent): readonly AnyResource[]
-  /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
-  adopt?(writer: () => Promise<W>, is: Present<S> | Absent): Promise<void>
-  /** Whether the run continues after a refusal, and fails at its end, because the host is usable anyway. */
-  goesOn?(is: Present<S> | Absent): boolean
-  /** Pure. Texts within it, current and desired, for `--diff`. */
-  texts?(is: Present<S> | Absent): readonly TextPart[]
-  /**
    * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive ones in a list may then be
    * written together with the first, which saves two round trips each. Undefined if `apply` does more.
    */
   puts?(is: Present<S> | Absent): UploadEntry | undefined
+  /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
+  adopt?(writer: () => Promise<W>, is: Present<S> | Absent): Promise<void>
+}
+
+/**
+ * One thing on a target: a file, a package, a unit, a node of the cluster. It needs a probe, a diff and an `apply`; all
+ * that it inherits besides its name is optional. `converge` alone decides whether `apply` runs.
+ *
+ * S is the state that a probe finds, plain JSON so that it can be recorded and compared. W is the writer for `apply`.
+ */
+export interface Resource<S extends Json = Json, W = HostWriter>
+  extends Ref,
+    Dependencies<S>,
+    Declaration,
+    Predictions<S>,
+    Explanations<S>,
+    Scheduling<S, W> {
+  readonly kind: string
+  /** Without late values: a plan contains the same id before and after the creation. */
+  readonly id: string
+  readonly probe: Probe<S>
+  /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
+  diff(is: Present<S> | Absent, will: WillChange): readonly Change[]
   /**
    * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
    * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
    */
   apply(on: W, is: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>
+}
+
+/** Resources on other hosts that are applied before and after a change. */
+export interface Surround {
+  readonly on: readonly string[]
+  readonly before: readonly AnyResource[]
+  readonly afterwards: readonly AnyResource[]
+}
+
+/** Follows a list of resources, and applies their surrounds. */
+export interface Surroundings {
+  /** The list has succeeded up to this resource, or to its end. */
+  reach(resource: AnyResource | undefined): Promise<void>
+  /** The resource is about to be applied. Returns whether anything was done first. */
+  prepareChange(resource: AnyResource): Promise<boolean>
+  /** In check mode, in place of `prepareChange`. */
+  predict(resource: AnyResource, outcome: Outcome): Promise<void>
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: a list of resources mixes states and writers; each resource checks its own.

@@ -70,6 +70,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     name: 'string',
   }),
   archiveAbsent: taken('archiveAbsent', 1, { name: 'string' }),
+  around: taken('around', 1, { on: 'any', before: 'list', afterwards: 'list' }, ['on', 'before', 'afterwards']),
   assertion: taken('assertion', 0, { id: 'string', script: 'string', expect: 'any', next: 'string', after: refs }),
   attempt: taken('attempt', 1, { rescue: 'list' }),
   authorizedKeys: taken('authorizedKeys', 0, { user: 'string', keys: 'list', exclusive: 'boolean' }, ['user', 'keys']),
@@ -87,6 +88,8 @@ const checks: { readonly [N in Name]?: Taken } = {
     creates: 'string',
     done: 'string',
     reason: 'string',
+    get: 'string',
+    want: 'any',
     freshAfter: refs,
   }),
   composeProject: taken('composeProject', 0, {
@@ -144,6 +147,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     },
     ['edits'],
   ),
+  fetchFile: taken('fetchFile', 0, { from: 'string', into: 'any', name: 'string' }, ['from', 'into']),
   file: taken('file', 0, {
     path: 'string',
     content: 'any',
@@ -188,6 +192,12 @@ const checks: { readonly [N in Name]?: Taken } = {
   pipPackages: taken('pipPackages', 1, { venv: 'string', user: 'string', index: 'string' }, ['venv']),
   pipPackagesAbsent: taken('pipPackagesAbsent', 1, { venv: 'string', user: 'string' }, ['venv']),
   read: taken('read', 0, { id: 'string', script: 'string', user: 'string', after: refs, timeoutSeconds: 'number' }),
+  readFrom: taken(
+    'readFrom',
+    1,
+    { id: 'string', script: 'string', secret: 'boolean', user: 'string', after: refs, timeoutSeconds: 'number' },
+    ['id', 'script'],
+  ),
   reboot: taken('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),
   symlink: taken('symlink', 0, { path: 'string', target: 'string' }),
   sysctl: taken('sysctl', 1, { name: 'string' }),

@@ -50,6 +50,12 @@ export type CommandOptions = Common &
         /** It runs once, and again after one of these resources, or its own text, `env` or `stdin`, has changed. */
         readonly freshAfter: Refs
       }
+    | {
+        /** Read-only fragment that prints the present value and exits 0. Plans show it beside the wanted one. */
+        readonly get: string
+        /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
+        readonly want: Eventual<string | number | Secret>
+      }
   )
 
 type Command = Resource<string | { readonly [key: string]: string }>
@@ -74,6 +80,8 @@ export function command(options: CommandOptions): Command {
     wish: { run, digest: secretDigest(definitionOf(options) ?? '') },
   }
   if ('freshAfter' in options && options.freshAfter) return { ...common, ...afterChanges(options, options.freshAfter) }
+  if (guardsOf(options)[0] === 'get' && 'get' in options)
+    return { ...common, ...untilEqual(options, options.get, options.want) }
   return {
     ...common,
     probe: guardOf(options),
@@ -84,22 +92,24 @@ export function command(options: CommandOptions): Command {
 }
 
 /** The first of these that a command has is its guard. */
-const guards = ['freshAfter', 'creates', 'done']
+const guardsOf = (options: CommandOptions): readonly string[] =>
+  ['freshAfter', 'creates', 'done', 'get'].filter(name => ![undefined, null].includes(Reflect.get(options, name)))
 
 function noteIgnoredGuards(options: CommandOptions): void {
-  const [used, ...ignored] = guards.filter(name => ![undefined, null].includes(Reflect.get(options, name)))
+  const [used, ...ignored] = guardsOf(options)
   if (ignored.length > 0)
     noteSlip(`the command ${options.id} has ${used}, so it ignores ${ignored.join(' and ')}. Keep one guard.`)
 }
 
 /** Probes are logged, so they get no secrets. */
 function describeUnsetSecrets(options: CommandOptions): readonly string[] {
-  const done = ('done' in options && options.done) || ''
+  const [guard = ''] = guardsOf(options)
+  const script = guard === 'creates' ? '' : Reflect.get(options, guard)
   return Object.entries(options.env ?? {})
-    .filter(([name, value]) => known(value) instanceof Secret && new RegExp(`\\$\\{?${name}\\b`).test(done))
+    .filter(([name, value]) => known(value) instanceof Secret && new RegExp(`\\$\\{?${name}\\b`).test(script))
     .map(
       ([name]) =>
-        `$${name} is empty in done, which gets no secrets. With freshAfter: [], the command runs whenever the secret changes.`,
+        `$${name} is empty in ${guard}, which gets no secrets. Let get print the present value, and give the secret as want.`,
     )
 }
 
@@ -111,7 +121,7 @@ function guardOf(options: CommandOptions): Command['probe'] {
   }
   if ('done' in options && options.done !== undefined) return doneProbe(options, options.done)
   throw new TypeError(
-    `the command ${options.id} needs creates, done or freshAfter, to show whether it must run (freshAfter: [] runs it once)`,
+    `the command ${options.id} needs creates, done or freshAfter, or get with want, to show whether it must run (freshAfter: [] runs it once)`,
   )
 }
 
@@ -123,6 +133,32 @@ const doneProbe = (options: Common, fragment: string): HostProbe<string> => ({
 case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`,
   parse: output => (output === 'yes' ? present('done') : absent),
 })
+
+function untilEqual(
+  options: CommandOptions,
+  get: string,
+  want: Eventual<string | number | Secret>,
+): Omit<Command, 'kind' | 'id'> {
+  if (want === undefined || want === null) throw new TypeError(`the command ${options.id} has get, and needs want too`)
+  const comparable = (value: string | number | Secret): string => {
+    const text = (value instanceof Secret ? value.reveal() : String(value)).replace(/\n+$/, '')
+    return known(want) instanceof Secret ? secretDigest(text) : text
+  }
+  const wanted = want instanceof Late ? want.map(comparable) : comparable(want)
+  return {
+    probe: {
+      of: 'host',
+      keys: [],
+      // After a failure, the output is dropped: it may be a secret.
+      script: () => `value=$(\n${inContext(options, `set +eu\n${get}`)}\n) && printf %s "$value"`,
+      // A late value may turn out to be a secret.
+      parse: output => (known(want) === undefined ? absent : present(comparable(output))),
+    },
+    diff: is => compare({ value: wanted }, is.is === 'present' ? { value: is.state } : {}),
+    warnings: () => describeUnsetSecrets(options),
+    apply: on => execute(on, options, scriptOf(options)),
+  }
+}
 
 /** For each command: the checksums of its inputs at its last success, and beside them the hash of its definition. */
 const markerFolder = '/var/lib/andamio/ran'

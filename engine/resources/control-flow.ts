@@ -49,17 +49,30 @@ export function read(
     },
     expand(is) {
       const output = is.is === 'present' ? is.state : ''
-      const { result, texts } = textsWithUndefined(() => strictly(() => then(output)))
-      if (texts.length > 0 && !output.includes('undefined'))
-        throw new AndamioError({
-          code: 'playbook-invalid',
-          message: `A resource within the read ${id} would write "undefined" to the host`,
-          next: 'Check the variables that it uses. If the word is meant, give the content as a Buffer.',
-        })
-      return flatResources([result], `the read ${id}`)
+      return resourcesWithin(id, [output], () => then(output))
     },
+    warnings: is =>
+      is.is === 'present' && is.state.includes('\uFFFD')
+        ? [`The output of the read ${id} is not UTF-8 text, so it arrives damaged. fetchFile copies bytes.`]
+        : [],
     apply: neverApplied,
   }
+}
+
+/** Returns the resources that the function of a read declares, which has received `outputs`. */
+export function resourcesWithin(
+  id: string,
+  outputs: readonly unknown[],
+  declare: () => ResourceList,
+): readonly AnyResource[] {
+  const { result, texts } = textsWithUndefined(() => strictly(declare))
+  if (texts.length > 0 && !outputs.some(output => typeof output === 'string' && output.includes('undefined')))
+    throw new AndamioError({
+      code: 'playbook-invalid',
+      message: `A resource within the read ${id} would write "undefined" to the host`,
+      next: 'Check the variables that it uses. If the word is meant, give the content as a Buffer.',
+    })
+  return flatResources([result], `the read ${id}`)
 }
 
 export interface AttemptOptions {
@@ -76,6 +89,7 @@ export function attempt(resources: ResourceList, { rescue = [] }: AttemptOptions
   const mark = (list: ResourceList, isFallback: boolean) =>
     flatResources([list], 'attempt').map(resource => {
       if (resource.attempt) throw new TypeError('attempts cannot be nested')
+      if (resource.around) throw new TypeError('an attempt cannot contain an around: put the attempt inside it')
       return { ...resource, attempt: { block, isFallback } }
     })
   return [...mark(resources, false), ...mark(rescue, true)]

@@ -13,6 +13,7 @@ const bringNothing = new Set([
   'apt-repository',
   'assertion',
   'authorized-keys',
+  'fetch',
   'firewall',
   'hostname',
   'nfs-export',

@@ -1,4 +1,5 @@
 import type { Change, Json } from '../../engine/report/events.ts'
+import { convergeNested } from '../../engine/resource/converge.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
@@ -23,11 +24,9 @@ interface Turn {
   readonly settings: Settings
 }
 
-async function applySettings(nodes: NodesWriter, { kind, id, probe, diff, apply, adopt }: Settings): Promise<boolean> {
-  const is = present(expectPresent(await (probe as ApiProbe<Json, NodesReader>).read(nodes), `${kind} ${id}`))
-  const differs = diff(is, { change: () => false }).length > 0
-  await (differs ? apply(nodes, is) : adopt?.(async () => nodes, is))
-  return differs
+async function applySettings(nodes: NodesWriter, settings: Settings): Promise<boolean> {
+  const answer = await (settings.probe as ApiProbe<Json, NodesReader>).read(nodes)
+  return convergeNested(settings, present(expectPresent(answer, `${settings.kind} ${settings.id}`)), nodes)
 }
 
 const restartKubelet = 'systemctl daemon-reload; systemctl restart kubelet'

@@ -4,6 +4,7 @@ import { type Phases, upPhases } from './phases.ts'
 
 export { ageSecrets } from '../../engine/play/age-secrets.ts'
 export { hosts } from '../../engine/play/hosts.ts'
+export { local } from '../../engine/play/local.ts'
 export { askSecret, secretFile } from '../../engine/play/operator-secrets.ts'
 export { inOrder, parallel, play, readingAhead } from '../../engine/play/play.ts'
 export { defineRole } from '../../engine/play/role.ts'

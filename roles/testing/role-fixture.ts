@@ -42,6 +42,7 @@ export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixtur
       name: 'demo',
       source: 'mirror',
       hostsOf: group => groups[group] ?? [],
+      firstSelected: group => groups[group]?.[0],
       addressOf: name => new Late(`address of ${name}`, () => address(name)),
       publicAddressOf: name => new Late(`public address of ${name}`, () => address(name)),
       varsOf: (_, role) => view.varsOf(role),

@@ -1,0 +1,83 @@
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { AndamioError } from '../errors.ts'
+import type { ResourceEnd } from '../report/events.ts'
+import { operator } from '../resource/resource.ts'
+import { resources } from '../resources/catalogue.ts'
+import { Secret } from '../shell/secret.ts'
+import { writeFiles } from '../testing/files.ts'
+import { useEmptyFolder } from '../testing/scratch.ts'
+import { local } from './local.ts'
+import { play } from './play.ts'
+import { defineRole } from './role.ts'
+import type { RunOptions } from './run-parts.ts'
+import type { Step } from './step.ts'
+import { performSteps } from './testing/runs.ts'
+
+const cwd = useEmptyFolder()
+beforeEach(() => {
+  vi.stubEnv('XDG_CACHE_HOME', join(cwd, 'cache'))
+  writeFiles(cwd, { 'src/a/page': 'one' })
+})
+
+async function run(steps: readonly Step[], options: Partial<RunOptions> = {}) {
+  const { exit, events } = await performSteps(steps, { options })
+  const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
+  return { exit, ends, outcomes: ends.map(({ outcome }) => outcome).join(' ') }
+}
+
+const build = () => local('Build', { cwd, sources: ['src'], creates: 'dist' }, $ => $`cp src/a/page dist`)
+const upload = () => {
+  const copy = () => [resources.operatorFile(join(cwd, 'copy'), readFileSync(join(cwd, 'dist')))]
+  return play('Upload', { on: operator, roles: [defineRole({ name: 'site', summary: '', resources: copy })] })
+}
+
+test('a check runs nothing, and calls the roles after it unknown', async () => {
+  expect(await run([build(), upload()], { check: true })).toMatchObject({ exit: 3, outcomes: 'would-change unknown' })
+  expect(readdirSync(cwd)).toEqual(['src'])
+})
+
+test('runs again only after its sources have changed, or its result is gone', async () => {
+  const outcomes = async (check = false) => (await run([build(), upload()], { check })).outcomes
+  expect([await outcomes(), await outcomes(), await outcomes(true)]).toEqual(['changed changed', 'ok ok', 'ok ok'])
+  writeFiles(cwd, { 'src/a/page': 'two' })
+  expect([await outcomes(true), await outcomes()]).toEqual(['would-change ok unknown', 'changed changed'])
+  rmSync(join(cwd, 'dist'))
+  expect(await outcomes()).toBe('changed ok')
+})
+
+test('a plan with such an unknown role permits its resources', async () => {
+  const permits: RunOptions['permits'] = (_, { kind }) => {
+    if (kind !== 'local' && kind !== 'role') throw new AndamioError({ code: 'plan-outdated', message: kind })
+  }
+  expect((await run([build(), upload()], { permits })).outcomes).toBe('changed changed')
+})
+
+test('done decides, and --verbose has the output', async () => {
+  const step = local('Tag', { cwd, done: async $ => (await $`test -e tag`.nothrow()).ok }, $ => $`echo v1 | tee tag`)
+  expect((await run([step], { verbose: true })).ends).toMatchObject([{ outcome: 'changed', output: 'v1' }])
+  expect((await run([step])).outcomes).toBe('ok')
+})
+
+test('a failure shows its output without secrets, and stops the run', async () => {
+  const env = { TOKEN: new Secret('hunter22') }
+  const step = local('Publish', { cwd, env, creates: 'never' }, $ => $`echo "bad token $TOKEN" >&2; exit 3`)
+  const { exit, ends } = await run([step, build()])
+  expect([exit, existsSync(join(cwd, 'dist'))]).toEqual([70, false])
+  expect(ends[0]?.failure).toMatchObject({ cause: 'a command ended with status 3', stderr: ['bad token ***'] })
+})
+
+test('a secret within a command is refused, and not passed as stars', async () => {
+  const step = local('Log in', { cwd, creates: 'out' }, $ => $`echo ${new Secret('hunter22')} >out`)
+  expect((await run([step])).ends[0]?.failure?.cause).toContain('a secret was converted')
+  expect(existsSync(join(cwd, 'out'))).toBe(false)
+})
+
+test.each([
+  [{}, 'needs creates, sources or done'],
+  [{ source: ['src'] }, 'did you mean sources?'],
+  [{ done: 'test -e dist' }, 'done a function'],
+])('refuses the options %j', (options, message) => {
+  expect(() => local('Build', options as never, () => undefined)).toThrow(message)
+})

@@ -1,0 +1,172 @@
+/** A step that runs commands on this machine with zx, such as a build. It is a resource, so check mode never runs it. */
+import { createHash } from 'node:crypto'
+import { createReadStream, existsSync } from 'node:fs'
+import { lstat, mkdir, readdir, readFile, readlink, realpath, rm, writeFile } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import type { Shell } from 'zx'
+import { lastLines } from '../connection/failures.ts'
+import { AndamioError } from '../errors.ts'
+import { onOperator, present, type Resource } from '../resource/resource.ts'
+import { compare, sha256 } from '../resources/content.ts'
+import { refusePlaceholders } from '../shell/placeholder.ts'
+import { Secret } from '../shell/secret.ts'
+import { didYouMean } from '../suggest.ts'
+import { cacheFolder } from './folders.ts'
+import { sharedTarget } from './hosts.ts'
+import { playResources } from './play.ts'
+import { calledFrom, PlaybookError } from './playbook-error.ts'
+import { defineStep, type Step } from './step.ts'
+
+/** It needs `creates`, `sources` or `done`, and runs unless all that it has are satisfied. */
+export interface LocalOptions {
+  /** A path that it creates. */
+  readonly creates?: string
+  /** Files and folders that it reads. It runs again when their content, its `env` or its own text has changed. */
+  readonly sources?: readonly string[]
+  /** Returns true if it need not run. It must change nothing, because check mode calls it too. */
+  readonly done?: ($: Shell) => boolean | Promise<boolean>
+  /** For its commands and its paths. Default: the working directory. */
+  readonly cwd?: string
+  /** Further environment variables: the only way to pass a secret. */
+  readonly env?: Readonly<Record<string, string | Secret>>
+  /** For each command. Default 1800. */
+  readonly timeoutSeconds?: number
+}
+
+type Work = ($: Shell) => unknown
+
+export function local(title: string, options: LocalOptions, work: Work): Step {
+  validate(title, options, work)
+  const place = calledFrom()
+  return defineStep({
+    title,
+    place,
+    plays: [title],
+    async perform(run) {
+      let isDone = false
+      const resource: Resource<boolean, undefined> = {
+        kind: 'local',
+        id: title,
+        probe: onOperator(async () => {
+          isDone = await isSatisfied(title, options, work)
+          return present(isDone)
+        }),
+        diff: is => compare({ done: true }, { done: is.is === 'present' && is.state }),
+        unsure: () => (isDone && run.skippedLocal ? `local ${run.skippedLocal} may change it` : undefined),
+        adviseOn: () => 'Check that the step creates its creates, makes done true, and leaves its sources as they are.',
+        apply: () => execute(title, options, work, place),
+      }
+      await playResources(run, title, sharedTarget, [{ role: '', resource }])
+      if (isDone) return
+      run.skippedLocal = title
+      run.ahead.discard()
+    },
+  })
+}
+
+const optionNames: readonly (keyof LocalOptions)[] = ['creates', 'sources', 'done', 'cwd', 'env', 'timeoutSeconds']
+
+function validate(title: unknown, options: LocalOptions | undefined, work: unknown): void {
+  if (typeof title !== 'string' || typeof options !== 'object' || typeof work !== 'function')
+    throw new PlaybookError(
+      'local takes a title, its options and a function',
+      "Write local('Build', { creates: 'dist' }, $ => $`make`).",
+    )
+  const name = `the local step ${JSON.stringify(title)}`
+  const odd = Object.keys(options).find(option => !optionNames.some(known => known === option))
+  if (odd) throw new PlaybookError(`${name} has no option ${odd}: ${didYouMean(odd, optionNames, 'it has')}`)
+  const { creates, sources, done } = options
+  if ((creates ?? sources ?? done) === undefined)
+    throw new PlaybookError(`${name} needs creates, sources or done, to show whether it must run`)
+  if (typeof (creates ?? '') !== 'string' || !Array.isArray(sources ?? []) || typeof (done ?? work) !== 'function')
+    throw new PlaybookError(`${name}: creates is a path, sources a list of paths, and done a function`)
+}
+
+async function isSatisfied(title: string, options: LocalOptions, work: Work): Promise<boolean> {
+  const { creates, sources, done, cwd = '.' } = options
+  if (creates !== undefined && !existsSync(resolve(cwd, creates))) return false
+  if (sources) {
+    const [now, recorded] = await Promise.all([
+      hashInputs(options, work),
+      readFile(recordOf(title, options), 'utf8').catch(() => ''),
+    ])
+    if (now !== recorded) return false
+  }
+  const answer = done ? await done(await shellFor(options, () => undefined)) : true
+  if (typeof answer !== 'boolean') throw new Error('done must return true or false')
+  return answer
+}
+
+/** The hash of the inputs at the last success. It belongs to the project, and not to a lab. */
+const recordOf = (title: string, { cwd = '.' }: LocalOptions): string =>
+  join(cacheFolder(), 'local-steps', sha256(`${resolve(cwd)}\0${title}`).slice(-32))
+
+async function hashInputs(options: LocalOptions, work: Work): Promise<string> {
+  const hash = createHash('sha256').update(JSON.stringify([String(work), variablesOf(options)]))
+  async function add(path: string): Promise<void> {
+    const found = await lstat(path)
+    hash.update(`\0${path}\0${found.mode}\0`)
+    if (found.isSymbolicLink()) hash.update(await readlink(path))
+    else if (found.isFile()) for await (const chunk of createReadStream(path)) hash.update(chunk)
+    else if (found.isDirectory()) for (const name of (await readdir(path)).sort()) await add(join(path, name))
+  }
+  for (const source of options.sources ?? []) await add(await realpath(resolve(options.cwd ?? '.', source)))
+  return hash.digest('hex')
+}
+
+const variablesOf = ({ env = {} }: LocalOptions): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    Object.entries(env).map(([name, value]) => [name, value instanceof Secret ? value.reveal() : value]),
+  )
+
+/** Returns the output of its commands. */
+async function execute(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
+  // Hash the inputs first: a change during the build was not read by it.
+  const [record, inputs] = [recordOf(title, options), options.sources && (await hashInputs(options, work))]
+  await rm(record, { force: true })
+  const chunks: Buffer[] = []
+  const output = () => Buffer.concat(chunks).toString().trimEnd()
+  try {
+    await work(await shellFor(options, chunk => chunks.push(chunk)))
+  } catch (error) {
+    throw new AndamioError({
+      code: 'command-failed',
+      message: `${title} failed on this machine`,
+      place: place ?? 'this machine',
+      cause: describeEnd(error),
+      stderr: lastLines(output()),
+      next: 'Fix the error above, then run the same command again.',
+    })
+  }
+  if (inputs) {
+    await mkdir(dirname(record), { recursive: true })
+    await writeFile(record, inputs, { mode: 0o600 })
+  }
+  return output()
+}
+
+/** zx throws the result of a command that has failed. */
+function describeEnd(error: unknown): string {
+  const { exitCode, signal, message = String(error) } = Object(error)
+  if (signal) return `a command was ended by ${signal}, which may be its time limit`
+  return typeof exitCode === 'number' ? `a command ended with status ${exitCode}` : message
+}
+
+/** A `$` that prints nothing itself, so that its output is redacted like all other. */
+async function shellFor(options: LocalOptions, onOutput: (chunk: Buffer) => void): Promise<Shell> {
+  // Named at run time, so that zx stays out of the bundle that every run loads.
+  const name: string = 'zx'
+  const { $, quote }: typeof import('zx') = await import(name)
+  return $({
+    cwd: resolve(options.cwd ?? '.'),
+    env: { ...process.env, ...variablesOf(options) },
+    timeout: (options.timeoutSeconds ?? 1800) * 1000,
+    quote(word) {
+      refusePlaceholders(word)
+      return quote(word)
+    },
+    log(entry) {
+      if (entry.kind === 'stdout' || entry.kind === 'stderr') onOutput(entry.data)
+    },
+  })
+}

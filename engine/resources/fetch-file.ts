@@ -1,0 +1,98 @@
+import { createHash, randomBytes } from 'node:crypto'
+import { createReadStream, createWriteStream } from 'node:fs'
+import { mkdir, rename, rm } from 'node:fs/promises'
+import { basename, dirname, join, resolve, sep } from 'node:path'
+import { finished } from 'node:stream/promises'
+import { fileURLToPath } from 'node:url'
+import type { HostWriter } from '../resource/host.ts'
+import { type Answer, absent, onOperator, present, type Resource, unknown } from '../resource/resource.ts'
+import { sh } from '../shell/sh.ts'
+import { checkPath } from './names.ts'
+import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
+
+export interface FetchFileOptions {
+  /** A file on the host, or a link to one. */
+  readonly from: string
+  /** A folder on this machine, created if it is missing. Give each host its own: `'fetched/' + host`. */
+  readonly into: URL | string
+  /** Its path within that folder, which it must not leave. Default: the name that it has on the host. */
+  readonly name?: string
+}
+
+type FetchState = { readonly hasSource: boolean; readonly copy: 'same' | 'different' | null }
+
+const timeoutSeconds = 3600
+
+/**
+ * A copy of a host's file on this machine, exact to the byte, and replaced atomically. The file may be secret, so the
+ * copy has mode 0600, and reports show no checksum.
+ */
+export function fetchFile({ from, into, name = basename(from) }: FetchFileOptions): Resource<FetchState> {
+  const folder = resolve(into instanceof URL ? fileURLToPath(into) : into)
+  const path = resolve(folder, name)
+  if (!path.startsWith(join(folder, sep)))
+    throw new TypeError(`fetchFile: the name ${JSON.stringify(name)} leads out of ${folder}`)
+  const content = `copy of ${checkPath(from)}`
+  return {
+    kind: 'fetch',
+    id: path,
+    after: [{ kind: 'file', id: from }],
+    probe: {
+      of: 'both',
+      host: {
+        of: 'host',
+        keys: [],
+        timeoutSeconds: 300,
+        script: () => sh`[ ! -f ${from} ] || sha256sum <${from}`,
+        parse: output => (output === '' ? absent : present(output.slice(0, 64))),
+      },
+      api: onOperator(() => hashFile(path)),
+      combine: compareHashes,
+    },
+    diff(is) {
+      const copy = is.is === 'present' ? is.state.copy : null
+      return copy === 'same' ? [] : [{ attribute: 'content', before: copy, after: content }]
+    },
+    unsure: (is, will) =>
+      is.is === 'present' && is.state.copy ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
+    refuse: (is, will) =>
+      is.is === 'present' && !is.state.hasSource
+        ? prerequisiteMissing('fetchFile', [{ kind: 'file', id: from }], will)
+        : undefined,
+    adviseOn: () => `${from} is still being written. Fetch a copy of it that stays as it is.`,
+    apply: on => receive(on, from, path),
+  }
+}
+
+function compareHashes(source: Answer<string>, copy: Answer<string>): Answer<FetchState> {
+  if (source.is === 'unknown') return source
+  if (copy.is === 'unknown') return copy
+  const hasSource = source.is === 'present'
+  if (copy.is === 'absent') return present({ hasSource, copy: null })
+  return present({ hasSource, copy: hasSource && source.state === copy.state ? 'same' : 'different' })
+}
+
+async function hashFile(path: string): Promise<Answer<string>> {
+  const hash = createHash('sha256')
+  try {
+    for await (const chunk of createReadStream(path)) hash.update(chunk)
+    return present(hash.digest('hex'))
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    return code === 'ENOENT' ? absent : unknown(`${path} on this machine: ${message}`)
+  }
+}
+
+async function receive(on: HostWriter, from: string, path: string): Promise<void> {
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+  const temporary = join(dirname(path), `.andamio-${randomBytes(6).toString('hex')}`)
+  const stdout = createWriteStream(temporary, { flags: 'wx', mode: 0o600 })
+  const received = on.run(sh`cat -- ${from}`, { what: `fetch ${from}`, timeoutSeconds, stdout })
+  const ends = await Promise.allSettled([finished(stdout), received.finally(() => stdout.end())])
+  try {
+    for (const end of ends) if (end.status === 'rejected') throw end.reason
+    await rename(temporary, path)
+  } finally {
+    await rm(temporary, { force: true })
+  }
+}

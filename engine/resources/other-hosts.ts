@@ -1,0 +1,170 @@
+/** What a role may do on another host than its own: read a value, and surround its own changes. */
+import { foldNames } from '../report/text.ts'
+import type { ApiTarget, Reach } from '../resource/probe.ts'
+import {
+  type AnyResource,
+  flatResources,
+  present,
+  type Ref,
+  type ResourceList,
+  type Surround,
+} from '../resource/resource.ts'
+import { flatRefs, type Refs } from '../resource/stamp.ts'
+import { asUser } from '../shell/as-user.ts'
+import { Secret } from '../shell/secret.ts'
+import { didYouMean } from '../suggest.ts'
+import { neverApplied } from './assertion.ts'
+import { resourcesWithin } from './control-flow.ts'
+
+export interface ReadFromOptions<IsSecret extends boolean = boolean> {
+  /** What is read: `public key`. */
+  readonly id: string
+  /** Read-only POSIX sh that prints the value, as text of up to 1 MiB, and exits 0. It also runs in check mode. */
+  readonly script: string
+  /** Gives the value as a `Secret`, and hides the script's errors. */
+  readonly secret?: IsSecret
+  /** Default `root`. */
+  readonly user?: string
+  /**
+   * Resources of the other host that may change the value. Default: all of its earlier plays. If one will change, check
+   * mode says unknown.
+   */
+  readonly after?: Refs
+  /** Default 10. */
+  readonly timeoutSeconds?: number
+}
+
+type Value<IsSecret extends boolean> = IsSecret extends true ? Secret : string
+
+/** What one host has answered. */
+interface Reading {
+  readonly host: string
+  readonly value?: string | Secret
+  /** Why there is no value. */
+  readonly problem?: string
+  /** In check mode: what may change the value first. */
+  readonly changedBy?: Ref | undefined
+}
+
+const hostsOfLab: ApiTarget<Reach, undefined> = {
+  name: 'other hosts',
+  open: async lab =>
+    present({ reader: lab, writerFor: () => undefined, roundTrips: () => 0, close: async () => undefined }),
+}
+
+/**
+ * Reads a value from another host, also one outside `--limit`. `then` gets the output without its final newlines, or
+ * for a list of hosts an object with the output of each, and returns the resources that depend on it. An earlier play
+ * must have created the value: it is read once in a play, for all hosts. If a script fails or prints nothing, the host
+ * stops here, and check mode says unknown.
+ */
+export function readFrom<Hosts extends string | readonly string[], IsSecret extends boolean = false>(
+  hosts: Hosts,
+  options: ReadFromOptions<IsSecret>,
+  then: (output: Hosts extends string ? Value<IsSecret> : Readonly<Record<string, Value<IsSecret>>>) => ResourceList,
+): AnyResource {
+  const names = hostNames(hosts, 'readFrom takes a host, or a list of hosts, first')
+  if (typeof then !== 'function')
+    throw new TypeError('readFrom takes a function from the output to a list of resources')
+  const id = `${options.id} of ${foldNames(names) || 'no host'}`
+  const readingsOf = (is: { readonly is: string; readonly state?: readonly Reading[] }) => is.state ?? []
+  const firstMissing = (is: Parameters<typeof readingsOf>[0]) => readingsOf(is).find(({ problem }) => problem)
+  return {
+    kind: 'read',
+    id,
+    readsOtherHosts: true,
+    probe: {
+      of: 'api',
+      target: hostsOfLab,
+      read: async (lab: Reach) => present(await Promise.all(names.map(host => readOne(lab, host, options)))),
+    },
+    diff: is => (firstMissing(is) ? [{ attribute: 'known', before: false, after: true }] : []),
+    unsure(is) {
+      const { host, changedBy } = readingsOf(is).find(({ changedBy }) => changedBy) ?? {}
+      return changedBy ? `${changedBy.kind} ${changedBy.id} on ${host} may change it` : firstMissing(is)?.problem
+    },
+    refuse(is) {
+      const { host, problem = '' } = firstMissing(is) ?? {}
+      return {
+        code: 'state-unknown',
+        message: `Cannot read ${options.id} of ${host}, so nothing that depends on it was changed`,
+        cause: problem,
+        next: `Check that ${host} can be reached, and that an earlier play creates the value there. In roles: of an inventory, name that role in after.`,
+      }
+    },
+    expand(is) {
+      const values = Object.fromEntries(readingsOf(is).map(({ host, value }) => [host, value]))
+      const output = (typeof hosts === 'string' ? values[hosts] : values) as Parameters<typeof then>[0]
+      return resourcesWithin(id, Object.values(values), () => then(output))
+    },
+    apply: neverApplied,
+  }
+}
+
+async function readOne(lab: Reach, host: string, options: ReadFromOptions): Promise<Reading> {
+  const all = lab.hostsOf('all')
+  if (!lab.values || !all.includes(host))
+    return { host, problem: `the lab has no host ${host}; ${didYouMean(host, all, 'there are')}` }
+  const { secret, after, timeoutSeconds = 10 } = options
+  const causes = after && flatRefs(after)
+  const changedBy = lab.values
+    .pendingOn(host)
+    .findLast(({ kind, id }) => causes?.some(cause => cause.kind === kind && cause.id === id) ?? true)
+  const answer = await lab.values.read(host, limitedScript(options), timeoutSeconds)
+  if (answer.is !== 'present')
+    return { host, changedBy, problem: answer.is === 'unknown' ? answer.why : `${host} does not exist yet` }
+  if (answer.state.includes('\uFFFD')) return { host, changedBy, problem: `${host}: its output is not UTF-8 text` }
+  const text = answer.state
+  if (!secret) return { host, changedBy, value: text }
+  const value = new Secret(text)
+  // From now on, all output is searched for it.
+  value.reveal()
+  return { host, changedBy, value }
+}
+
+const longestValue = 2 ** 20
+
+/** The host itself cuts the output off, so that a huge one is never sent. */
+function limitedScript({ script, user, secret }: ReadFromOptions): string {
+  const mark = ' andamio-status='
+  return `out=$({ (
+${user ? asUser(user, script) : script}
+)${secret ? ' 2>/dev/null' : ''}; printf '${mark}%s' $?; } | head -c ${longestValue + mark.length + 1})
+case $out in
+  (*'${mark}0') out=\${out%'${mark}0'} ;;
+  (*'${mark}'[1-9]*) echo "the script ended with status \${out##*=}" >&2; exit 1 ;;
+  (*) echo 'the script prints more than 1 MiB' >&2; exit 1 ;;
+esac
+case $out in (*[![:space:]]*) printf %s "$out" ;; (*) echo 'the script prints nothing' >&2; exit 1 ;; esac`
+}
+
+export interface AroundOptions {
+  /** The host of `before` and `afterwards`, or several. It may be outside `--limit`. */
+  readonly on: string | readonly string[]
+  /** Applied just before the first of the resources changes, and not at all if none does. */
+  readonly before: ResourceList
+  /** Undoes `before`. It must hold in every run in which the resources succeed, also if none has changed. */
+  readonly afterwards: ResourceList
+}
+
+/**
+ * Resources whose changes another host surrounds, as a load balancer drains a server and enables it again. After a
+ * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
+ */
+export function around(resources: ResourceList, { on, before, afterwards }: AroundOptions): AnyResource[] {
+  const listOf = (list: ResourceList) => flatResources([list], 'around')
+  const surround: Surround = {
+    on: hostNames(on, 'around: on must be a host, or a list of hosts'),
+    before: listOf(before),
+    afterwards: listOf(afterwards),
+  }
+  if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
+    throw new TypeError('before and afterwards cannot contain another around')
+  return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
+}
+
+function hostNames(hosts: string | readonly string[], mistake: string): readonly string[] {
+  const names = [hosts].flat()
+  if (names.some(name => typeof name !== 'string')) throw new TypeError(`${mistake}, not ${JSON.stringify(hosts)}`)
+  return [...new Set(names)]
+}
