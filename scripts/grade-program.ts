@@ -1,10 +1,7 @@
-import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
+import { type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { type Options, optionsOf } from '../engine/play/options.ts'
 import type { Read } from '../engine/play/read-arguments.mjs'
 import { readOptions } from '../engine/play/read-options.mjs'
-import { toFileSystemError } from '../engine/play/stop.ts'
-import { watchOutput } from '../engine/process/output.mjs'
-import { failureText } from '../engine/report/failures.ts'
 import { refuseUnwritable, writeReport } from '../engine/report/file.ts'
 import { counted } from '../engine/report/text.ts'
 import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
@@ -13,11 +10,12 @@ import type { Graded } from '../lab/commands/grade/marks.ts'
 import * as results from '../lab/commands/grade/result.ts'
 import { loadRubric, type Rubric } from '../lab/commands/grade/rubric.ts'
 import type { About } from '../lab/program/about.ts'
-import { statusOf } from '../lab/program/playbook.ts'
+import { describeCommand } from '../lab/program/commands.mjs'
+import { reportErrors, statusOf } from '../lab/program/playbook.ts'
 import type { ProgramSurroundings } from '../lab/program/run-playbook.ts'
 
 const about: About = {
-  summary: 'Gives points for the checks of a rubric, and writes a self-reported result to hand in.',
+  summary: describeCommand('grade', 'Writes a self-reported result to hand in.'),
   uses: ['inventory', 'yes'],
   args: [
     { name: 'rubric', help: 'a YAML file, or a shipped rubric: file-manager, kubeadm, etcd-restore', required: false },
@@ -49,14 +47,12 @@ export async function gradeProgram(
   args: readonly string[],
   surroundings: ProgramSurroundings = process,
 ): Promise<ExitCode> {
-  const { stdout, stderr, env } = surroundings
-  if (surroundings === process) watchOutput()
   const read = readOptions('grade', args, about)
   if ('help' in read) {
-    stdout.write(read.help)
+    surroundings.stdout.write(read.help)
     return exitCode.done
   }
-  try {
+  return reportErrors(async () => {
     const options = optionsOf('grade', read, about)
     refuseContradictions(read)
     const rubric = options.args.rubric ? await loadRubric(options.args.rubric) : undefined
@@ -66,12 +62,7 @@ export async function gradeProgram(
       message: 'There is no rubric to grade',
       next: 'Name a YAML file, or a shipped rubric such as file-manager.',
     })
-  } catch (thrown) {
-    const error = toFileSystemError(thrown) ?? thrown
-    if (!(error instanceof AndamioError)) throw error
-    stderr.write(failureText(error.failure, stderr, env))
-    return error.exit
-  }
+  }, surroundings)
 }
 
 const excluded = {

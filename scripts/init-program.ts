@@ -1,13 +1,12 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Command, Option } from 'commander'
+import { Option } from 'commander'
 import { type Document, parseDocument } from 'yaml'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { labsFolder, stateFolder } from '../engine/play/folders.ts'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import { counted } from '../engine/report/text.ts'
 import { isFolder } from '../kube/images/context.ts'
 import { showPath } from '../kube/manifest/read/reading.ts'
@@ -21,7 +20,7 @@ import { isRoot } from '../providers/local/namespaces.ts'
 import { cannotBe } from '../providers/local/preflight.ts'
 import { findProgram } from '../providers/shared/call-tool.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: [
@@ -41,10 +40,10 @@ export async function initProgram(args: readonly string[]): Promise<number> {
   // As a plain `up` chooses.
   const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
   const usual = cannotBe() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
-  const program = quietly(new Command(calledAs('init')))
-    .description(
-      "Writes an inventory that runs a project: it finds the project's manifests and Dockerfiles, or converts its Compose file.",
-    )
+  const program = scriptCommand(
+    'init',
+    "It finds the project's manifests and Dockerfiles, or converts its Compose file.",
+  )
     .argument('[folder]', 'the project', '.')
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
@@ -54,7 +53,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
-  return asProgram(program, about, args, async () => {
+  return runScript(program, about, args, async () => {
     const { from, out, compose } = program.opts<{ from: string; out: string; compose?: true }>()
     const root = resolve(program.args[0] ?? '.')
     if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Name the project's folder." })

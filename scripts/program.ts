@@ -28,5 +28,3 @@ export const runScript = (
     understood(read, command.name())
     return work()
   })
-
-export const asProgram = runScript

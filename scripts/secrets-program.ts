@@ -7,7 +7,7 @@ import { access, appendFile, mkdir, mkdtemp, readFile, realpath, rename, rm, sta
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { armor, Encrypter, identityToRecipient } from 'age-encryption'
-import { Argument, Command } from 'commander'
+import { Argument } from 'commander'
 import { AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import {
@@ -19,12 +19,11 @@ import {
   readIdentities,
   secretsForm,
 } from '../engine/play/age-secrets.ts'
-import { quietly } from '../engine/play/read-arguments.mjs'
 import { counted } from '../engine/report/text.ts'
 import { quote } from '../engine/shell/quote.ts'
 import { createKey } from '../kube/backup/key.ts'
 import { findProgram } from '../providers/shared/call-tool.ts'
-import { asProgram } from './program.ts'
+import { runScript, scriptCommand } from './program.ts'
 
 const about = {
   examples: ['edit secrets.age    in an inventory, a variable then is { secret: secrets.age#NAME }'],
@@ -33,11 +32,10 @@ const about = {
 
 /** Main program of scripts/secrets.mjs. Returns its exit status. */
 export function secretsProgram(args: readonly string[]): Promise<number> {
-  const program = quietly(new Command(calledAs('secrets')))
-    .description('Opens a file of secrets in $VISUAL or $EDITOR, and keeps it encrypted with age.')
+  const program = scriptCommand('secrets', 'Opens it in $VISUAL or $EDITOR, and keeps it encrypted with age.')
     .addArgument(new Argument('<action>', 'what to do').choices(['edit']))
     .argument('<file>', 'a file that ends in .age; it is created if need be, and so is your key')
-  return asProgram(program, about, args, async () => {
+  return runScript(program, about, args, async () => {
     process.stdout.write(`${await editSecrets(program.args[1] ?? '')}\n`)
     return exitCode.done
   })

@@ -23,12 +23,6 @@ export interface Purpose {
   readonly recover?: Recover | undefined
 }
 
-/** Goes by name and steps, not by `About`, so that it holds for users' own `up` and `down` too. */
-export const purposeOf = (playbook: string, steps: readonly Step[]): Pick<Purpose, 'buildsLab' | 'removesLab'> => ({
-  buildsLab: playbook === 'up' || createsHosts(steps),
-  removesLab: playbook === 'down',
-})
-
 export const createsHosts = (steps: readonly Step[]): boolean =>
   steps.some(({ plays }) => plays?.includes(hosts().title))
 
@@ -44,7 +38,7 @@ interface Call {
 }
 
 export function buildOf({ playbook, steps, command, asked, skipsRoles, ...traits }: Call): Build | undefined {
-  const { buildsLab = purposeOf(playbook, steps).buildsLab, completedBy = playbook } = traits
+  const { buildsLab, completedBy = playbook } = traits
   if (!buildsLab) return undefined
   const advice = commandFor(
     { asked: { inventory: asked.inventory } },

@@ -7,6 +7,3 @@ import type * as Vocabulary from './vocabulary.ts'
  * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
  */
 export type Steps = (words: typeof Vocabulary, options: Options) => readonly Step[] | Promise<readonly Step[]>
-
-/** Steps of which some are lists, as the phases are. */
-export type NestedSteps = (words: typeof Vocabulary) => readonly (Step | readonly Step[])[]

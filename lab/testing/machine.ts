@@ -28,7 +28,8 @@ import { labHere } from '../../providers/testing/lab-here.ts'
 import type { CallResult } from '../../providers/testing/stand-in.ts'
 import { vagrantProvider } from '../../providers/vagrant/provider.ts'
 import { VagrantStandIn } from '../../providers/vagrant/testing/stand-in.ts'
-import { buildOf, locateLab, purposeOf, type Recover } from '../identity/locate.ts'
+import { buildOf, createsHosts, locateLab, type Recover } from '../identity/locate.ts'
+import { commandsByName } from '../program/commands.mjs'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
   title: 'Test',
@@ -90,15 +91,15 @@ export class TestMachine {
 
   async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
     const { check = false, yes = true, pruneData = false, onEvent, ignored, recover, ...context } = more
-    const purpose = purposeOf(name, steps)
+    const traits = { buildsLab: createsHosts(steps), ...commandsByName.get(name)?.traits }
     let folder = ''
     const noteFolder = stepOf(run => {
       folder = run.stateFolder
     })
     const { exit, events } = await performSteps([noteFolder, ...steps], {
       exclusive: true,
-      build: buildOf({ playbook: name, steps, command: more.command ?? name, asked: {}, skipsRoles: false }),
-      locate: search => locateLab(search, { ...purpose, yes, ignored, recover }),
+      build: buildOf({ ...traits, playbook: name, steps, command: more.command ?? name, asked: {}, skipsRoles: false }),
+      locate: search => locateLab(search, { ...traits, yes, ignored, recover }),
       lab,
       options: { playbook: name, check, yes, pruneData },
       command: name,
