@@ -1,0 +1,75 @@
+// Gives every andamio command in the manual's code blocks to the parser of that command.
+import { readdirSync, readFileSync } from 'node:fs'
+import { Command } from 'commander'
+import { expect, test, vi } from 'vitest'
+import { optionsOf, understood } from '../engine/play/options.ts'
+import { readArguments } from '../engine/play/read-arguments.mjs'
+import { readOptions } from '../engine/play/read-options.mjs'
+import { commandsByName } from '../lab/program/commands.mjs'
+import { written } from '../lab/testing/in-process.ts'
+
+const project = new URL('../', import.meta.url)
+const list = (folder: string, recursive: boolean) =>
+  readdirSync(new URL(folder, project), { recursive, encoding: 'utf8' }).map(name => folder + name)
+const pages = [...list('', false), ...list('docs/', true), ...list('rubrics/', true)].filter(name =>
+  name.endsWith('.md'),
+)
+
+const start =
+  /(?:^\s*|&& |\bif |\bsudo |=\S+ )(?:npx andamio +([\w-]+)|npx zx (?:playbooks|scripts)\/([\w-]+)\.mjs)(.*)/
+
+/** In a block with prompts, the other lines are output. */
+function listCommandLines(page: string): readonly string[] {
+  const blocks = [...page.matchAll(/^ *```.*\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
+  return blocks.flatMap(block => block.match(/(?<=^\$ ).*/gm) ?? block.split('\n')).filter(line => start.test(line))
+}
+
+/** Splits as a shell does, up to a comment, a redirection or the next command. */
+function splitArguments(text: string): readonly string[] {
+  const words = text.match(/(?:'[^']*'|"[^"]*"|[^\s'";])+|;/g) ?? []
+  const end = words.findIndex(word => /^(#|;|&|\||\d?[<>])/.test(word))
+  return words.slice(0, end < 0 ? undefined : end).map(word => word.replace(/(['"])(.*?)\1/g, '$2'))
+}
+
+/** A script builds its parser when it is called, and `--help` does nothing else. */
+async function findParser(program: string): Promise<Command> {
+  const exported = Object.entries<(args: string[]) => Promise<number>>(await import(new URL(program, project).href))
+  const [, main] = exported.find(([name]) => name.endsWith('Program')) ?? expect.unreachable(`${program} has no main`)
+  const [parse, write] = [vi.spyOn(Command.prototype, 'parse'), vi.spyOn(process.stdout, 'write').mockReturnValue(true)]
+  await main(['--help']).finally(() => write.mockRestore())
+  return parse.mock.contexts.at(-1) as Command
+}
+
+/** Throws what a user would be told. */
+async function parse(line: string): Promise<void> {
+  const [, command, name = command ?? '', rest = ''] = start.exec(line) ?? []
+  // A command that takes any arguments would accept its explanation.
+  if (/\S {2,}[^\s#]/.test(line.replace(/ #.*/, ''))) throw new Error('its explanation needs a #')
+  if (['help', '--help', '--version'].includes(name)) return
+  const { program } = commandsByName.get(name) ?? expect.unreachable(`there is no command ${name}`)
+  const args = splitArguments(rest)
+  if (args.includes('--help')) return
+  if (program) understood(readArguments(await findParser(program), args), name)
+  else {
+    const [, about] = await written(name)
+    optionsOf(name, readOptions(name, args, about), about)
+  }
+}
+
+test('every command in the manual can be pasted', async () => {
+  const lines = pages.flatMap(page =>
+    listCommandLines(readFileSync(new URL(page, project), 'utf8')).map(line => ({ page, line })),
+  )
+  const wrong: string[] = []
+  for (const { page, line } of lines) await parse(line).catch(error => wrong.push(`${page}: ${line}: ${error.message}`))
+  expect(lines.length).toBeGreaterThan(80)
+  expect(wrong).toEqual([])
+})
+
+test.each([
+  ['npx andamio stauts', 'no command stauts'],
+  ['npx andamio up --chekc', "unknown option '--chekc'"],
+  ['npx zx playbooks/up.mjs --out plan.json', '--out goes with --check'],
+  ['npx andamio init --from nowhere', 'Allowed choices'],
+  ['npx andamio forward   local ports', 'needs a #'],
+])('%s is found to be wrong', (line, message) => expect(parse(line)).rejects.toThrow(message))
