@@ -15,6 +15,7 @@ import { sectionOf } from './parts.ts'
 it.each([
   { release: '3b60f18', chapter: 1 },
   { release: '118efce7', chapter: 2 },
+  { release: 'd3028871', chapter: 3 },
 ])('a backup of the release $release opens whole', async ({ release, chapter }) => {
   const fixture = (name: string): string =>
     fileURLToPath(new URL(`../../../playbooks/fixtures/releases/${release}/${name}`, import.meta.url))
