@@ -331,6 +331,7 @@ for name in ${ours.join(' ')}; do mkdir $name; echo ${clusterUid} >$name/etcd.db
 for (const { release, chapter, replaced } of [
   { release: '3b60f18', chapter: 1, replaced: 'with 2,001 files' },
   { release: '118efce7', chapter: 2, replaced: 'with 2 files' },
+  { release: 'd3028871', chapter: 3, replaced: 'with 1 file' },
 ])
   step(`a backup of the release ${release} is restored over another cluster`, async () => {
     const fixture = (name: string): string => join(project, 'playbooks/fixtures/releases', release, name)
