@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import type { Steps } from '../lab/program/steps.ts'
 import { resources, Secret } from './lib/index.mjs'
+import type { playbook } from './lib/playbook.mjs'
 
 const reference = readFileSync(new URL('../docs/reference/resources.md', import.meta.url), 'utf8')
 
@@ -53,8 +53,8 @@ function findRefusal(name: string, args: readonly unknown[]): string | undefined
   return undefined
 }
 
-/** The compiler checks that defaults stand for their types at any depth, and that variables may be left out. */
-export const typed: Steps = ({ defineRole, play, resources, Secret }) => {
+/** The compiler checks that defaults stand for their types at any depth, and that steps may be nested. */
+export const typed: Parameters<typeof playbook>[2] = ({ defineRole, play, resources, Secret }) => {
   const role = defineRole({
     name: 'typed',
     summary: '',
@@ -64,7 +64,7 @@ export const typed: Steps = ({ defineRole, play, resources, Secret }) => {
       resources.firewall({ allow }),
     ],
   })
-  return [play('Typed', { on: 'all', roles: [role, defineRole({ name: 'bare', summary: '', resources: () => [] })] })]
+  return [[play('Typed', { on: 'all', roles: [role, defineRole({ name: 'bare', summary: '', resources: () => [] })] })]]
 }
 
 test('the reference is read, and a wrong option is noticed', () => {

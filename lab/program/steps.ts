@@ -7,3 +7,7 @@ import type * as Vocabulary from './vocabulary.ts'
  * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
  */
 export type Steps = (words: typeof Vocabulary, options: Options) => readonly Step[] | Promise<readonly Step[]>
+
+/** What `playbook` accepts: its lists may be nested, and `condition && step` may be false. */
+export type StepsAsWritten = (...args: Parameters<Steps>) => StepList | Promise<StepList>
+type StepList = readonly (Step | StepList | false | undefined)[]

@@ -18,7 +18,7 @@ export const beforeSteps = []
  * Runs a playbook as a program.
  * @param {string} name
  * @param {import('../../lab/program/about.ts').About} about
- * @param {import('../../lab/program/steps.ts').Steps} steps
+ * @param {import('../../lab/program/steps.ts').StepsAsWritten} steps
  */
 export async function playbook(name, about, steps) {
   watchOutput()
@@ -32,7 +32,9 @@ export async function playbook(name, about, steps) {
   const { statusOf } = await loadProgram('playbook')
   for (const prepare of beforeSteps) await prepare()
   performance.mark('andamio loaded')
-  await asProgram(() => statusOf(name, about, read, steps, process))
+  // The run flattens the lists.
+  const flat = /** @type {import('../../lab/program/steps.ts').Steps} */ (steps)
+  await asProgram(() => statusOf(name, about, read, flat, process))
 }
 
 /**
