@@ -2,6 +2,8 @@ import { createSocket } from 'node:dgram'
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
+import { within } from '../../engine/connection/failures.ts'
+import { AndamioError } from '../../engine/errors.ts'
 import { loopback, type Ports } from '../../engine/play/ports.ts'
 
 /** Asks a name server of the lab for a name's IPv4 addresses. SSH carries no UDP, so there the query uses TCP. */
@@ -21,6 +23,43 @@ export async function resolveAt(ports: Ports, server: string, name: string, port
   })
   await once(relay.bind(0, loopback), 'listening')
   return resolve(`${loopback}:${relay.address().port}`).finally(() => relay.close())
+}
+
+/** Every cluster has this name. */
+export const clusterName = 'kubernetes.default.svc.cluster.local'
+
+/** RFC 1035, 4.1: a header with one question, the name's labels, then type A and class IN. */
+const question = Buffer.concat([
+  Buffer.from('000101000001000000000000', 'hex'),
+  ...clusterName.split('.').map(label => Buffer.concat([Buffer.of(label.length), Buffer.from(label)])),
+  Buffer.from('0000010001', 'hex'),
+])
+
+const responseCodes: Readonly<Record<number, string>> = { 0: 'no address', 2: 'SERVFAIL', 3: 'NXDOMAIN', 5: 'REFUSED' }
+
+export interface Reply {
+  /** `not sent`: SSH has failed, or sshd does not forward connections. That says nothing about the server. */
+  readonly is: 'resolved' | 'unresolved' | 'refused' | 'unreachable' | 'not sent'
+  readonly why: string
+}
+
+/** Asks for `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
+export async function lookUp(connect: () => Promise<Duplex>, seconds: number): Promise<Reply> {
+  const stream = await within(seconds, connect()).catch((error: Error) => error)
+  if (stream instanceof Error) {
+    const why = stream.message.replace('(SSH) Channel open failure: ', '').replace(' to it', '')
+    if (stream instanceof AndamioError) return { is: 'not sent', why }
+    if (/connection refused/i.test(why)) return { is: 'refused', why }
+    return { is: /no connection|timed out|no route|unreachable/i.test(why) ? 'unreachable' : 'not sent', why }
+  }
+  const timer = setTimeout(() => stream.destroy(), seconds * 1000)
+  const response = await queryByTcp(stream, question).catch(() => Buffer.of())
+  clearTimeout(timer)
+  stream.destroy()
+  if (response.length < 12) return { is: 'unresolved', why: 'it does not answer' }
+  const [code, answers] = [response.readUInt8(3) & 0xf, response.readUInt16BE(6)]
+  if (code === 0 && answers > 0) return { is: 'resolved', why: '' }
+  return { is: 'unresolved', why: `it answers ${responseCodes[code] ?? `with code ${code}`}` }
 }
 
 /** Over TCP, each message follows its length (RFC 1035, 4.2.2). */

@@ -105,6 +105,8 @@ export interface System<V extends Vars = Vars> {
    * Returns the system's needs; undefined if the lab does not have it. Throws a usage error for an invalid variable.
    */
   use(vars: Resolved<V>, view: SystemView): Use | undefined
+  /** Its cheapest request, which `up` and `status` send through each node. Stores nothing, and throws if it fails. */
+  readonly request?: (run: Run, node: string) => Promise<void>
   /** Checks of `verify`. */
   readonly checks?: Checks<V>
   /** Disruptive checks that `verify --disturb` adds. */
@@ -130,6 +132,7 @@ const systemFields: Record<keyof System, true> = {
   requires: true,
   use: true,
   folder: true,
+  request: true,
   checks: true,
   disruptiveChecks: true,
   demo: true,

@@ -23,7 +23,9 @@ import { needExportedData } from '../steps/export-move.ts'
 import { imageBuilder, imageBuilderAfterImport } from '../steps/image-builder.ts'
 import { updateKubeconfig } from '../steps/kubeconfig.ts'
 import { mirror } from '../steps/mirror.ts'
+import { repairNetwork } from '../steps/network-repair.ts'
 import { storeProtection } from '../steps/protect.ts'
+import { awaitRequests } from '../steps/requests.ts'
 import { needNoRestore } from '../steps/restore-marker.ts'
 import { askToRetire, retire } from '../steps/retire.ts'
 import { supply } from '../steps/supply.ts'
@@ -53,7 +55,7 @@ export interface Phases {
   buildCluster(plays: ClusterPlays): Step
   /** Updates the kubeconfig, removes the hosts that have left the inventory, and creates the systems' credentials. */
   retireHosts(): readonly Step[]
-  /** Applies the inventory's own roles, and checks the control plane. */
+  /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]
 }
 
@@ -72,7 +74,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),
     credentials(),
   ],
-  finish: () => [...ownRoles.plays('Apply your roles', 'after-cluster'), checkControlPlane()],
+  finish: () => [...ownRoles.plays('Apply your roles', 'after-cluster'), checkControlPlane(), awaitRequests()],
 })
 
 /** A restore needs prepared nodes for its data, and the survey must see that data. So both come earlier than in `up`. */
@@ -117,4 +119,5 @@ const joinNodes = ({ network, join }: ClusterPlays): readonly Step[] => [
   removeApiProxy(),
   encryptSecrets(),
   awaitWorkloadStatus(),
+  repairNetwork(),
 ]

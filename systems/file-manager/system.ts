@@ -35,6 +35,7 @@ export default defineSystem({
     )
   },
   // Loaded only when needed, because they import the client.
+  request: async (run, node) => (await import('./checks/request.ts')).request(run, node),
   checks: async lab => (await import('./checks/index.ts')).checks(lab),
   disruptiveChecks: async lab => (await import('./checks/index.ts')).disruptiveChecks(lab),
   demo: async lab => (await import('./checks/index.ts')).demo(lab),

@@ -10,6 +10,8 @@ import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
 import { readiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
+import { expectPresent } from '../../../kube/nodes/target.ts'
+import { dnsPart, requestAdmission, requestNetwork, requestSystems } from '../../steps/requests.ts'
 import { newestBackup } from '../backup/history.ts'
 
 import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'
@@ -42,7 +44,7 @@ export interface LabState {
   readonly causes: readonly Cause[]
 }
 
-/** Asks hosts and API at once. Does not throw if they do not answer. */
+/** Asks hosts and API at once. Does not throw if they do not answer. With `outages`, it also sends requests. */
 export async function readState(run: Run, outages?: Outages): Promise<LabState> {
   const reading = readEvidence(run)
   const [seen, evidence, firewalls, disks, hostOutages = []] = await Promise.all([
@@ -60,15 +62,11 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
   // The evidence explains a unit better than its resource does.
   const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
   // Without a cluster, all else is a consequence, or can wait.
+  const ofRoles = hostOutages.filter(({ part }) => !explained.includes(part))
+  const hasHostFault = firewalls.length > 0 || [...onHosts, ...ofRoles].some(isFault)
   const others =
     'nodes' in seen
-      ? [
-          ...hostOutages.filter(({ part }) => !explained.includes(part)),
-          ...seen.claimCauses,
-          ...seen.outages,
-          ...objectCauses(run.lab, seen, onHosts),
-          ...seen.serviceCauses,
-        ]
+      ? [...ofRoles, ...(await clusterCauses(run, seen, onHosts, outages !== undefined && !hasHostFault))]
       : await apiServerCauses(run, evidence, onHosts)
   return {
     seen,
@@ -76,6 +74,33 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
     firewalls,
     causes: [...findUnfinishedRestore(run), ...disks, ...onHosts, ...others, ...findUnfinishedRun(run)],
   }
+}
+
+const isFault = ({ isWarning }: Cause): boolean => !isWarning
+
+/** A broken network or webhook explains pods that fail. A failed request is itself explained by any other fault. */
+async function clusterCauses(
+  run: Run,
+  seen: Seen,
+  onHosts: readonly Cause[],
+  sendsRequests: boolean,
+): Promise<readonly Cause[]> {
+  const ofObjects = (known: readonly Cause[]) => [
+    ...seen.claimCauses,
+    ...seen.outages,
+    ...objectCauses(run.lab, seen, known),
+    ...seen.serviceCauses,
+  ]
+  if (!sendsRequests || nodesUnready(run, seen).length > 0) return ofObjects(onHosts)
+  const isSound = seen.failing.length === 0 && !ofObjects(onHosts).some(isFault)
+  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const [network, admission, systems] = await Promise.all([
+    requestNetwork(run, reader),
+    requestAdmission(run, reader),
+    isSound ? requestSystems(run) : [],
+  ])
+  const causes = [...network.filter(({ part }) => isSound || part !== dnsPart), ...admission]
+  return [...causes, ...(causes.length > 0 ? [] : systems), ...ofObjects([...onHosts, ...causes])]
 }
 
 /** What makes the lab unhealthy: what does not exist or answer, and all the rest. */
@@ -90,7 +115,7 @@ export function troublesOf(
     ...findings.flatMap(({ trouble }) => trouble ?? []),
   ]
   // Some causes have no symptom yet: a node stays Ready for a while without its kubelet.
-  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(({ isWarning }) => !isWarning)
+  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(isFault)
   return { notThere, unready: [...symptoms, ...hidden.map(({ text }) => text)] }
 }
 

@@ -1,0 +1,47 @@
+/** Tests by a dry run whether pods can be created. */
+import { ApiRefusal } from '../api/errors.ts'
+import { type AnyObject, type ObjectRef, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import { stringsAt } from '../manifest/references.ts'
+import { images } from '../versions.ts'
+
+export interface FailingWebhook {
+  readonly name: string
+  /** The configuration that has it. */
+  readonly configuration: ObjectRef
+  readonly why: string
+}
+
+/** Meets the Pod Security level `restricted`, which is checked before validating webhooks are called. */
+const pod: AnyObject = {
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { namespace: 'default', name: 'andamio-dry-run' },
+  spec: {
+    securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
+    containers: [
+      {
+        name: 'main',
+        image: images.pause,
+        securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+      },
+    ],
+  },
+}
+
+/** The webhook that keeps pods from being created because it does not answer. A quota or a policy that says no works. */
+export async function findFailingWebhook(reader: ClusterReader): Promise<FailingWebhook | undefined> {
+  const refusal = await reader.dryRunCreate(pod, { noRetry: true }).then(
+    () => '',
+    (error: unknown) => (error instanceof ApiRefusal ? (error.failure.cause ?? '') : Promise.reject(error)),
+  )
+  const [, name, why = ''] = /failed calling webhook "([^"]+)": (?:failed to call webhook: )?(.*)/.exec(refusal) ?? []
+  if (name === undefined) return undefined
+  const configurations = await Promise.all(
+    ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'].map(kind =>
+      reader.list({ apiVersion: 'admissionregistration.k8s.io/v1', kind }),
+    ),
+  )
+  const found = configurations.flat().find(object => stringsAt(object, 'webhooks.name').includes(name))
+  return found && { name, configuration: refOf(found), why }
+}

@@ -1,0 +1,110 @@
+// The check that ends `up` and `status`. Objects can explain a failure, but only requests prove that the lab works.
+
+import { AndamioError } from '../../engine/errors.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
+import { shortened } from '../../engine/report/text.ts'
+import { cluster } from '../../kube/api/cluster.ts'
+import { showRef } from '../../kube/api/objects.ts'
+import type { ClusterReader } from '../../kube/api/reader.ts'
+import { findFailingWebhook } from '../../kube/checks/admission.ts'
+import { systemsIn } from '../inventory/lab-systems.ts'
+import { commandOf } from './control-plane-health.ts'
+import { canTestNetwork, hasChangedLab, readNetwork, runsWithSoundNetwork } from './network-repair.ts'
+
+/** A request that has failed, in the form of a cause of `status`. */
+export type FailedRequest = { readonly part: string; readonly text: string; readonly next: string }
+
+export const dnsPart = 'the cluster DNS'
+
+export async function requestNetwork(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
+  const { faults, dns } = await readNetwork(run, reader)
+  const next = commandOf(run, 'up')
+  return [
+    ...faults.map(({ node, why }) => ({ part: `the network of ${node}`, text: `${node} ${why}`, next })),
+    ...(dns && !run.isPartial ? [{ part: dnsPart, text: `Names do not resolve in pods: ${dns}`, next }] : []),
+  ]
+}
+
+/** andamio never deletes a webhook: it may guard something. */
+export async function requestAdmission(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
+  const webhook = await findFailingWebhook(reader)
+  if (!webhook) return []
+  const { name, configuration, why } = webhook
+  const remove = commandOf(run, 'kubectl', 'delete', configuration.kind.toLowerCase(), configuration.name)
+  return [
+    {
+      part: showRef(configuration),
+      text: `No pod can be created, because the webhook ${name} does not answer: ${why}`,
+      next: `Start the webhook's server, or remove it: ${remove}`,
+    },
+  ]
+}
+
+/** Each system's own request, through every node. A failure counts if it repeats: a pod may just be ending. */
+export async function requestSystems(run: Run): Promise<readonly FailedRequest[]> {
+  const failures = systemsIn(run).map(async ({ system: { name, request } }) => {
+    if (!request) return []
+    const nodes = run.hostsIn('cluster')
+    const results = await Promise.allSettled(nodes.map(node => request(run, node).catch(() => request(run, node))))
+    const failed = results.find(result => result.status === 'rejected')
+    if (!failed) return []
+    const through = nodes.filter((_, index) => results[index]?.status === 'rejected')
+    const text = `${name} serves no request through ${shortened(through, 4).join(', ')}: ${failed.reason.message}`
+    return [{ part: name, text, next: commandOf(run, 'verify', name) }]
+  })
+  return (await Promise.all(failures)).flat()
+}
+
+/** Under `--limit`, only the network among its hosts: pods and webhooks may depend on the others. */
+async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
+  const isKnown = runsWithSoundNetwork.has(run) && !hasChangedLab(run)
+  const sent = [isKnown ? [] : requestNetwork(run, reader)]
+  if (!run.isPartial) sent.push(requestAdmission(run, reader), requestSystems(run))
+  return (await Promise.all(sent)).flat()
+}
+
+const title = 'Send requests'
+
+/** Seconds until requests must pass. After a change, endpoints, rules and clients follow the pods with a delay. */
+const limitSeconds = { afterChange: 180, otherwise: 20 }
+
+/** Lets a run succeed only if the lab serves requests. Changes nothing. */
+export const awaitRequests = (): Step =>
+  defineStep({
+    title,
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.options.check || !canTestNetwork(run)) return
+      await withPlay(run, title, [cluster.name], async () => {
+        const api = await run.apiWriter(cluster, cluster.name)
+        const limit = hasChangedLab(run) ? limitSeconds.afterChange : limitSeconds.otherwise
+        let failed: readonly FailedRequest[] = []
+        const ask = async (): Promise<true | string> => {
+          failed = await sendRequests(run, api)
+          if (failed.some(isHopeless)) throw notServing(run, failed)
+          return failed[0]?.text ?? true
+        }
+        await api.until('requests to pass', limit, ask).catch((error: unknown) => {
+          const isLate = error instanceof AndamioError && error.failure.code === 'wait-timeout'
+          throw isLate && failed.length > 0 ? notServing(run, failed) : error
+        })
+      })
+    },
+  })
+
+/** Everything has been applied, so nothing will create a webhook's Service. */
+const isHopeless = ({ text }: FailedRequest): boolean => /service "[^"]+" not found/.test(text)
+
+function notServing(run: Run, failed: readonly FailedRequest[]): AndamioError {
+  const next = failed[0]?.next ?? ''
+  return new AndamioError({
+    code: 'lab-not-ready',
+    message: `The lab ${run.lab.name} does not serve requests`,
+    cause: shortened(
+      failed.map(({ text }) => text),
+      4,
+    ).join('; '),
+    next: next === commandOf(run, 'up') ? `Find the cause: ${commandOf(run, 'status')}` : next,
+  })
+}
