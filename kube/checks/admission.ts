@@ -2,7 +2,7 @@
 import { ApiRefusal } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { stringsAt } from '../manifest/references.ts'
+import { listWebhookConfigurations } from '../backup/webhooks.ts'
 import { images } from '../versions.ts'
 
 export interface FailingWebhook {
@@ -37,11 +37,8 @@ export async function findFailingWebhook(reader: ClusterReader): Promise<Failing
   )
   const [, name, why = ''] = /failed calling webhook "([^"]+)": (?:failed to call webhook: )?(.*)/.exec(refusal) ?? []
   if (name === undefined) return undefined
-  const configurations = await Promise.all(
-    ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'].map(kind =>
-      reader.list({ apiVersion: 'admissionregistration.k8s.io/v1', kind }),
-    ),
+  const found = (await listWebhookConfigurations(reader)).find(({ webhooks }) =>
+    webhooks?.some(one => one.name === name),
   )
-  const found = configurations.flat().find(object => stringsAt(object, 'webhooks.name').includes(name))
   return found && { name, configuration: refOf(found), why }
 }

@@ -12,6 +12,7 @@ import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { Node } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
+import { webhooksResumed } from '../../kube/backup/webhooks.ts'
 import { checkNetwork, listAgents, type NetworkState, type NodeFault } from '../../kube/checks/network.ts'
 import { flannel } from '../../roles/flannel/role.ts'
 import { commandOf } from './control-plane-health.ts'
@@ -37,14 +38,17 @@ export const runsWithSoundNetwork = new WeakSet<Run>()
 
 const title = 'Check the network'
 
-/** Comes before the manifests, whose pods may need the network to become ready. */
+/** Comes before the manifests, whose pods may need the network. Webhooks that a restore has suspended can work from here on. */
 export const repairNetwork = (): Step =>
   defineStep({
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (!canTestNetwork(run)) return
-      const list = async () => [{ resource: nodeNetwork(run), role: flannel.name }]
+      const list = async () => [
+        { resource: nodeNetwork(run), role: flannel.name },
+        { resource: webhooksResumed(run.lab.name), role: 'backup' },
+      ]
       await withPlay(run, title, [cluster.name], () => playList(run, title, cluster.name, false, list))
       stopIfFailed(run)
     },
@@ -57,7 +61,7 @@ const repairLimitSeconds = 180
 const isStaleBridge = ({ hasStaleBridge }: NodeFault): boolean => hasStaleBridge === true
 
 /** Restarts Flannel and kube-proxy on the nodes whose requests fail. */
-export function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
+function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
   let hasRestarted = false
 
   function readSettled(reader: ClusterReader): Promise<NetworkState> {

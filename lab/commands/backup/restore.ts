@@ -22,6 +22,7 @@ import {
   installKeys,
   stageEtcd,
 } from '../../../kube/backup/restore-etcd.ts'
+import { suspendWebhooks } from '../../../kube/backup/webhooks.ts'
 import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/export-move.ts'
@@ -210,6 +211,19 @@ function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
 
 function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<void> {
   const api = () => run.apiWriter(cluster, cluster.name)
+  const webhooks: Task = {
+    target: cluster.name,
+    kind: 'restore',
+    id: 'webhooks',
+    changes: [
+      {
+        attribute: 'webhooks',
+        before: null,
+        after: "suspended for the cluster's own objects, until its nodes have joined",
+      },
+    ],
+    perform: async () => suspendWebhooks(await api()),
+  }
   const nodes: Task = {
     target: cluster.name,
     kind: 'restore',
@@ -218,7 +232,7 @@ function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<v
     perform: async () => releaseNodes(await api(), founder),
   }
   const [before, after] = [backup.storageAddress, addressOf(run, exportOf(run))]
-  if (!before || !after || before === after) return playTasks(run, titles.adapt, [nodes])
+  if (!before || !after || before === after) return playTasks(run, titles.adapt, [webhooks, nodes])
   const volumes: Task = {
     target: cluster.name,
     kind: 'restore',
@@ -226,5 +240,5 @@ function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<v
     changes: [{ attribute: 'server', before, after }],
     perform: async () => moveNfsVolumes(await api(), before, after),
   }
-  return playTasks(run, titles.adapt, [nodes, volumes])
+  return playTasks(run, titles.adapt, [webhooks, nodes, volumes])
 }
