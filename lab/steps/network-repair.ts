@@ -94,7 +94,7 @@ function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
     diff: is =>
       [...nodesOf(is.is === 'present' ? is.state : [])].map(([node, fault]) => ({
         attribute: `Flannel and kube-proxy on ${node}`,
-        before: describe([fault]).replace(/: .*/, ''),
+        before: fault.node === node ? fault.why.replace(/: .*/, '') : `not reached by ${fault.node}`,
         after: 'restarted',
       })),
     async apply(on, is) {

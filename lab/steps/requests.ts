@@ -59,9 +59,12 @@ export async function requestSystems(run: Run): Promise<readonly FailedRequest[]
 /** Under `--limit`, only the network among its hosts: pods and webhooks may depend on the others. */
 async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   const isKnown = runsWithSoundNetwork.has(run) && !hasChangedLab(run)
-  const sent = [isKnown ? [] : requestNetwork(run, reader)]
-  if (!run.isPartial) sent.push(requestAdmission(run, reader), requestSystems(run))
-  return (await Promise.all(sent)).flat()
+  const [network, admission] = await Promise.all([
+    isKnown ? [] : requestNetwork(run, reader),
+    run.isPartial ? [] : requestAdmission(run, reader),
+  ])
+  // On a broken network, a system's request would only time out.
+  return [...network, ...admission, ...(run.isPartial || network.length > 0 ? [] : await requestSystems(run))]
 }
 
 const title = 'Send requests'

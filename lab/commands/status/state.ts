@@ -94,13 +94,10 @@ async function clusterCauses(
   if (!sendsRequests || nodesUnready(run, seen).length > 0) return ofObjects(onHosts)
   const isSound = seen.failing.length === 0 && !ofObjects(onHosts).some(isFault)
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
-  const [network, admission, systems] = await Promise.all([
-    requestNetwork(run, reader),
-    requestAdmission(run, reader),
-    isSound ? requestSystems(run) : [],
-  ])
+  const [network, admission] = await Promise.all([requestNetwork(run, reader), requestAdmission(run, reader)])
   const causes = [...network.filter(({ part }) => isSound || part !== dnsPart), ...admission]
-  return [...causes, ...(causes.length > 0 ? [] : systems), ...ofObjects([...onHosts, ...causes])]
+  const systems = isSound && causes.length === 0 ? await requestSystems(run) : []
+  return [...causes, ...systems, ...ofObjects([...onHosts, ...causes])]
 }
 
 /** What makes the lab unhealthy: what does not exist or answer, and all the rest. */
