@@ -2,6 +2,7 @@
 # The task sheet is file-manager.md.
 name: file-manager
 title: A distributed file manager
+replaces: [be707505b6c575b69f2c7818ede2a603a96bf67466d4653c0011ec559bdea9d8] # andamio 0.5.0
 checks:
   # The lab: 1 point
   - id: nodes
@@ -22,7 +23,8 @@ checks:
     title: One broker is ready
     points: 1
     get: deployment/broker-deployment
-    expect: { spec.replicas: 1, status.readyReplicas: 1 }
+    expect: { spec.replicas: 1 }
+    rollout: complete
     hint: See kubectl describe deployment broker-deployment.
   - id: server
     title: A server is ready
@@ -56,22 +58,21 @@ checks:
     title: Three servers are ready
     points: 1
     get: deployment/server-deployment
-    expect: { status.readyReplicas: { atLeast: 3 } }
-    hint: Set replicas to 3.
+    expect: { spec.replicas: { atLeast: 3 } }
+    rollout: complete
+    hint: Set replicas to 3, and see kubectl rollout status deployment/server-deployment.
   - id: balanced
     title: The Service spreads connections over three servers
     points: 0.5
     get: endpointslices
     selector: kubernetes.io/service-name=server-service
-    distinct: { endpoints.targetRef.name: { atLeast: 3 } }
-    hint: The selector of server-service must match three pods.
+    distinct: { 'endpoints[conditions.ready=true].targetRef.name': { atLeast: 3 } }
+    hint: The selector of server-service must match three ready pods.
   - id: shared-folder
-    title: The servers mount a claim, and a folder for their files
+    title: The servers keep their files on a claim
     points: 0.5
     get: deployment/server-deployment
-    expect:
-      spec.template.spec.volumes.persistentVolumeClaim: { exists: true }
-      spec.template.spec.containers.volumeMounts.mountPath: /app/FileManagerDir
+    mounts: { /app/FileManagerDir: { claim: { exists: true } } }
     hint: Mount a PersistentVolumeClaim at /app/FileManagerDir.
 
   # Advanced 2: 3 points
@@ -80,7 +81,7 @@ checks:
     points: 1
     get: pods
     selector: app=server
-    where: { status.phase: Running }
+    where: { status.conditions: { some: { type: Ready, status: 'True' } } }
     distinct: { spec.nodeName: { atLeast: 3 } }
     hint: Remove the nodeSelector, and add a preferred podAntiAffinity on kubernetes.io/hostname.
   - id: nfs-volume
@@ -98,8 +99,8 @@ checks:
     title: The servers use that claim
     points: 0.5
     get: deployment/server-deployment
-    expect: { spec.template.spec.volumes.persistentVolumeClaim.claimName: nfs-pvc }
-    hint: Name nfs-pvc as the claimName of the servers' volume.
+    mounts: { /app/FileManagerDir: { claim: nfs-pvc } }
+    hint: Name nfs-pvc as the claimName of the volume at /app/FileManagerDir.
   - id: nfs-mounted
     title: Every worker has the volume mounted
     points: 1

@@ -55,6 +55,7 @@ test('a lab that does not exist is not graded', async () => {
 test.each([
   [[], 'There is no rubric'],
   [['file-manager', '--kubeconfig', 'k', '--disturb'], 'exclude each other'],
+  [['file-manager', '--namespace', '../a'], 'not the name of a namespace'],
   [['file-manager', '--context', 'k'], 'goes with --kubeconfig'],
   [['file-manager', '--out', 'a', '--html', 'a'], 'the same file'],
   [['file-manager', '--out', 'package.json'], 'another file'],
@@ -72,7 +73,7 @@ describe('--kubeconfig', () => {
     expect([server.script, server.unexpected]).toEqual([[], []])
   })
 
-  function gradeWith(changes: { cluster?: object; user?: object }, ...args: string[]) {
+  function gradeWith(changes: { cluster?: object; user?: object; context?: object }, ...args: string[]) {
     const { port, ca } = server.endpoint()
     write('ca.crt', ca)
     const cluster = {
@@ -82,7 +83,7 @@ describe('--kubeconfig', () => {
     }
     const file = write('config', {
       'current-context': 'kind',
-      contexts: [{ name: 'kind', context: { cluster: 'c', user: 'u' } }],
+      contexts: [{ name: 'kind', context: { cluster: 'c', user: 'u', ...changes.context } }],
       clusters: [{ name: 'c', cluster: { ...cluster, ...changes.cluster } }],
       users: [{ name: 'u', user: changes.user ?? { token: 'hunter2' } }],
     })
@@ -100,6 +101,16 @@ describe('--kubeconfig', () => {
 2 of 2.5 points; 0.5 not graded (self-reported)
 `,
     })
+  })
+
+  test("warns of the context's namespace, and grades it with --namespace", async () => {
+    const context = { namespace: 'ana' }
+    server.script.push(ready, configMap('Shop'))
+    expect((await gradeWith({ context })).stdout).toMatch(/^warning: web: .*; add --namespace ana$/m)
+    server.script.push(ready, { ...configMap('Shop'), request: request.replace('default', 'ana') })
+    const { stdout } = await gradeWith({ context }, '--namespace', 'ana')
+    expect(stdout).toMatch(/^shop, context kind, namespace ana\n +2\/2 /)
+    expect(stdout).not.toContain('warning')
   })
 
   test('writes three files in which markup stays text, and writes them again', async () => {

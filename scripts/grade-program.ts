@@ -8,7 +8,7 @@ import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
 import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
 import type { Graded } from '../lab/commands/grade/marks.ts'
 import * as results from '../lab/commands/grade/result.ts'
-import { loadRubric, type Rubric } from '../lab/commands/grade/rubric.ts'
+import { loadRubric, namespacePattern, type Rubric } from '../lab/commands/grade/rubric.ts'
 import type { About } from '../lab/program/about.ts'
 import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors, statusOf } from '../lab/program/playbook.ts'
@@ -28,6 +28,7 @@ const about: About = {
     { flags: '--disturb', help: 'include the checks that change the lab; asks first' },
     { flags: '--kubeconfig <file>', help: 'grade the objects of any cluster, without an inventory' },
     { flags: '--context <name>', help: 'with --kubeconfig: another than its current context' },
+    { flags: '--namespace <name>', help: "grade this namespace, in place of the rubric's or default" },
     { flags: '--collect <folder>', help: 'join the results in a folder into one CSV' },
   ],
   examples: [
@@ -66,7 +67,7 @@ export async function gradeProgram(
 }
 
 const excluded = {
-  collect: ['inventory', 'kubeconfig', 'disturb', 'student', 'html', 'junit'],
+  collect: ['inventory', 'kubeconfig', 'disturb', 'student', 'html', 'junit', 'namespace'],
   kubeconfig: ['inventory', 'disturb'],
 }
 
@@ -81,12 +82,19 @@ function refuseContradictions(read: Read): void {
 }
 
 async function grade(
-  rubric: Rubric,
+  given: Rubric,
   read: Read,
   { values, extra }: Options,
   surroundings: ProgramSurroundings,
 ): Promise<ExitCode> {
   const { argv, env, stdout, stderr } = surroundings
+  const { namespace } = values
+  if (namespace !== undefined && !namespacePattern.test(namespace))
+    throw usageError({
+      message: `--namespace ${namespace} is not the name of a namespace`,
+      next: 'Write lower-case letters, digits and dashes.',
+    })
+  const rubric = { ...given, namespace: namespace ?? given.namespace }
   await results.refuseResultFiles(values)
   let graded: Graded | undefined
   if (values.kubeconfig) graded = await gradeCluster(rubric, values.kubeconfig, values.context)
@@ -100,7 +108,8 @@ async function grade(
     if (graded === undefined) return exit
     stderr.write('\n')
   }
-  const result = await results.createResult(rubric, graded, values.student)
+  const target = namespace ? `${graded.target}, namespace ${namespace}` : graded.target
+  const result = await results.createResult(rubric, { ...graded, target }, values.student)
   stdout.write(results.formatResult(result, stdout))
   const { written, kept } = await results.writeResultFiles(values, result)
   if (written.length > 0) stdout.write(`Result: ${written.join(', ')}\n`)

@@ -1,7 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { SubjectAccessReviewSpec } from 'kubernetes-types/authorization/v1.js'
 import type { ApiClient } from './client.ts'
 import { ApiRefusal, isAlreadyThere, isNotFound, isUnknownKind } from './errors.ts'
-import { builtIn, pathOf, type ServedKind } from './kinds.ts'
+import { builtIn, groupPath, pathOf, type ServedKind } from './kinds.ts'
 import type { AnyObject, KindRef, KubeObject, ObjectRef, Pod } from './objects.ts'
 
 /** Field manager of the fields that we apply. */
@@ -172,6 +173,26 @@ export class ClusterReader {
   async #discover(path: '/api' | '/apis'): Promise<readonly DiscoveredGroup[]> {
     const call = { method: 'GET', path, accept: aggregatedDiscovery } as const
     return (await this.client.call<{ items: readonly DiscoveredGroup[] }>(call)).items
+  }
+
+  /** The OpenAPI 3 document of a group's version. */
+  openApi<T>(apiVersion: string): Promise<T> {
+    return this.client.call<T>({ method: 'GET', path: `/openapi/v3${groupPath(apiVersion)}`, noRetry: true })
+  }
+
+  /** Whether a subject may make a request. Within a namespace, its administrator may ask this, too. */
+  async isAllowed(spec: SubjectAccessReviewSpec): Promise<boolean> {
+    const apiVersion = 'authorization.k8s.io/v1'
+    const namespace = spec.resourceAttributes?.namespace
+    const kind = namespace ? 'LocalSubjectAccessReview' : 'SubjectAccessReview'
+    const resource = `${kind.toLowerCase()}s`
+    const { status } = await this.client.call<{ status: { allowed: boolean } }>({
+      method: 'POST',
+      path: pathOf({ apiVersion, kind, resource, namespaced: Boolean(namespace) }, { namespace }),
+      query: { dryRun: 'All' },
+      body: { apiVersion, kind, metadata: { namespace }, spec },
+    })
+    return status.allowed
   }
 
   async readiness(): Promise<Readiness> {

@@ -1,6 +1,6 @@
 /**
  * `grade --kubeconfig` against a real API server with its controllers: every way to read objects, every kind of
- * credentials, and the file manager's rubric for each variant and for planted mistakes. Kubelets are simulated.
+ * credentials, the checks of meaning, and the file manager's rubric for each variant and for planted mistakes. Kubelets are simulated.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -31,9 +31,9 @@ function write(name: string, content: string): string {
   return join(folder, name)
 }
 
-async function grade(rubric: string, config = kubeconfig): Promise<Result> {
+async function grade(rubric: string, config = kubeconfig, ...flags: readonly string[]): Promise<Result> {
   const [out, output] = [join(folder, 'result.json'), new Sink()]
-  const args = [rubric, '--kubeconfig', config, '--out', out]
+  const args = [rubric, '--kubeconfig', config, '--out', out, ...flags]
   rmSync(out, { force: true })
   const exit = await gradeProgram(args, { argv: args, env: {}, stdout: output, stderr: output })
   expect([0, 3, 70], output.text).toContain(exit)
@@ -141,6 +141,122 @@ step('certificate files and tokens work; what a token may not read is not graded
   expect(readFileSync(out, 'utf8')).toBe(earlier)
 })
 
+/** Grades checks in a namespace. Returns `OUTCOME: SAW` of each, with a line for each warning. */
+async function gradeIn(namespace: string, checks: readonly string[], config = kubeconfig): Promise<readonly string[]> {
+  const lines = checks.map((check, i) => `- { id: c${i}, points: 1, ${check} }`)
+  const rubric = write('checks.yaml', ['name: checks', 'checks:', ...lines].join('\n'))
+  const result = await grade(rubric, config, '--namespace', namespace)
+  return result.checks.map(({ outcome, saw, warnings = [] }) => [`${outcome}: ${saw}`, ...warnings].join('\n'))
+}
+
+async function expectMarks(namespace: string, marks: Readonly<Record<string, RegExp>>, config?: string): Promise<void> {
+  const seen = await gradeIn(namespace, Object.keys(marks), config)
+  expect(seen).toEqual(Object.values(marks).map(mark => expect.stringMatching(mark)))
+}
+
+function createIn(namespace: string, ...objects: readonly string[]): void {
+  const all = [`{ apiVersion: v1, kind: Namespace, metadata: { name: ${namespace} } }`, ...objects]
+  kubectl(`apply -n ${namespace} -f -`, all.map(object => `---\n${object}\n`).join(''))
+}
+
+const passed = /^passed: .*$/
+const deployment = (name: string, replicas: number, pod: string) =>
+  `{ apiVersion: apps/v1, kind: Deployment, metadata: { name: ${name} }, spec: { replicas: ${replicas},
+     selector: { matchLabels: { app: server } }, template: { metadata: { labels: { app: server } }, spec: ${pod} } } }`
+
+step('fields compare as the API means them, and unknown ones are named', async () => {
+  const pod = `{ hostNetwork: false, containers: [{ name: app, image: "docker.io/library/nginx:1.20" }],
+    volumes: [{ name: keys, secret: { secretName: db, defaultMode: 0400 } }] }`
+  createIn('stored', deployment('idle', 0, pod))
+  const idle = (field: string) => `get: deploy/idle, expect: { spec.template.spec.${field} }`
+  await expectMarks('stored', {
+    [idle('hostNetwork: false, status.availableReplicas: 0')]: passed,
+    [idle('volumes.secret.defaultMode: 0400')]: passed,
+    [idle('containers.image: "nginx:1.20"')]: passed,
+    [idle('securityContext: { exists: true }')]: /^failed: .*securityContext is empty/,
+    [idle('containers: { every: { resources.limits.cpu: { not: 1 }, env.valeu: { not: 1 } } }')]:
+      /^passed: .*\nDeployment has no field spec.template.spec.containers.env.valeu; did you mean value\?$/,
+    'get: pods, where: { spec.containers.securityContext.priviledged: true }, count: 0':
+      /^passed: .*\nPod has no field .*; did you mean privileged\?$/,
+    'get: pods, where: { metadata.labels.example.org/team: a, spec.containers.0.name: a }, count: 0':
+      /^passed: .*\n.*did you mean spec.containers\[0\]\?$/,
+    'get: widgets.example.org, where: { spec.anything: 1 }, count: 0': passed,
+    'get: gadgets.example.com, count: 0': /^passed: .*\nthe cluster has no kind gadgets.example.com/,
+    'get: podz, count: 0': /^failed: the cluster has no kind podz; did you mean pods?\?$/,
+  })
+})
+
+step('as tells what RBAC allows, however the roles are written', async () => {
+  const rbac = 'apiVersion: rbac.authorization.k8s.io/v1'
+  const binding = (name: string, role: string, subject: string) =>
+    `{ ${rbac}, kind: RoleBinding, metadata: { name: ${name} }, roleRef: ${role}, subjects: [${subject}] }`
+  createIn(
+    'access',
+    '{ apiVersion: v1, kind: ServiceAccount, metadata: { name: app } }',
+    `{ ${rbac}, kind: Role, metadata: { name: reader }, rules: [
+       { apiGroups: [""], resources: [pods, pods/log], verbs: [get, list, delete] },
+       { apiGroups: [""], resources: [secrets], resourceNames: [db], verbs: [get] },
+       { apiGroups: [apps], resources: ["*"], verbs: [watch] } ] }`,
+    binding('apps', '{ kind: Role, name: reader }', '{ kind: Group, name: "system:serviceaccounts:access" }'),
+    binding('ana', '{ kind: ClusterRole, name: view }', '{ kind: User, name: ana }, { kind: Group, name: class }'),
+    '{ apiVersion: v1, kind: ServiceAccount, metadata: { name: owner } }',
+    binding('owners', '{ kind: ClusterRole, name: admin }', '{ kind: ServiceAccount, name: owner }'),
+  )
+  await expectMarks('access', {
+    'as: sa/app, can: ["get,list po", get pods/log, get secret/db, watch deployments.apps]': passed,
+    'as: sa/app, cannot: [create pods/exec, get secrets, list pods -A, list pods -n shop, get nodes, "* *"]': passed,
+    'as: serviceaccount/app, can: "list,watch pods", cannot: "create,delete pods"':
+      /^failed: serviceaccount\/app cannot watch pods; can delete pods$/,
+    'as: "serviceaccount/access:app", namespace: shop, cannot: get pods': passed,
+    'as: sa/nobody, cannot: get pods': /^failed: ServiceAccount access\/nobody does not exist$/,
+    'as: sa/app, cannot: get secrest': /^failed: the cluster has no kind secrest/,
+    'as: user/ana, can: list services, cannot: get secrets': passed,
+    'as: group/class, can: list services': passed,
+  })
+  const config = parse(readFileSync(kubeconfig, 'utf8'))
+  const user = { token: kubectl('create token owner -n access') }
+  const owner = write('owner.conf', stringify({ ...config, users: [{ ...config.users[0], user }] }))
+  await expectMarks(
+    'access',
+    { 'as: sa/app, can: get pods': passed, 'as: sa/app, can: get nodes': /^not-graded/ },
+    owner,
+  )
+})
+
+step("a stuck rollout and a claim at another path lose the file manager's points", async () => {
+  const servers = (image: string, volume: string, claim = 'nfs-pvc') =>
+    deployment(
+      'server-deployment',
+      3,
+      `{ containers: [{ name: server, image: ${image}, volumeMounts: [{ name: ${volume}, mountPath: /app/FileManagerDir/ }] }],
+         volumes: [{ name: private, emptyDir: {} }, { name: shared, persistentVolumeClaim: { claimName: ${claim} } }] }`,
+    )
+  const storage = ['nfs-pvc', 'other'].flatMap(name => {
+    const size = 'storageClassName: "", accessModes: [ReadWriteMany]'
+    return [
+      `{ apiVersion: v1, kind: PersistentVolume, metadata: { name: for-${name} }, spec: { ${size}, capacity: { storage: 1Mi },
+         hostPath: { path: /data }, claimRef: { namespace: servers, name: ${name} } } }`,
+      `{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: ${name} },
+         spec: { ${size}, volumeName: for-${name}, resources: { requests: { storage: 1Mi } } } }`,
+    ]
+  })
+  const service = `{ apiVersion: v1, kind: Service, metadata: { name: server-service },
+    spec: { selector: { app: server }, ports: [{ port: 32001 }] } }`
+  const ids = ['server', 'replicas', 'balanced', 'shared-folder', 'nfs-claim']
+  async function listPassed(): Promise<readonly string[]> {
+    const { checks } = await grade('file-manager', kubeconfig, '--namespace', 'servers')
+    return checks.filter(({ id, outcome }) => ids.includes(id) && outcome === 'passed').map(({ id }) => id)
+  }
+  createIn('servers', ...storage, service, servers('crash', 'private'))
+  const endpoints = () => kubectl('get endpointslices -n servers -o jsonpath={.items[*].endpoints[*].conditions.ready}')
+  await expect.poll(endpoints, patience).toBe('false false false')
+  expect(await listPassed()).toEqual([])
+  createIn('servers', servers('server', 'shared'))
+  await expect.poll(listPassed, patience).toEqual(ids)
+  createIn('servers', servers('missing', 'shared', 'other'))
+  expect(await listPassed()).toEqual(['server', 'balanced', 'shared-folder'])
+})
+
 const earned = async (): Promise<number> => (await grade('file-manager')).total.earned
 
 step("the file manager's variants earn rising points", async () => {
@@ -166,10 +282,10 @@ step('each of its checks of objects fails for a planted mistake', async () => {
   const status = { conditions: [{ type: 'Ready', status: 'False' }] }
   kubectl(`patch node/worker3 --subresource status --type merge -p ${JSON.stringify({ status })}`)
   expect(await idsThat('failed', 'file-manager')).toEqual(['nodes'])
-  for (const { id, object, patch } of fileManagerMistakes) {
-    expect(await idsThat('passed', 'file-manager')).toContain(id)
+  for (const { ids, object, patch } of fileManagerMistakes) {
+    expect(await idsThat('passed', 'file-manager')).toEqual(expect.arrayContaining(ids))
     kubectl(`patch ${object} --type json -p ${patch}`)
-    await expect.poll(() => idsThat('failed', 'file-manager'), patience).toContain(id)
+    await expect.poll(() => idsThat('failed', 'file-manager'), patience).toEqual(expect.arrayContaining(ids))
   }
   expect(await idsThat('failed', 'file-manager')).toContain('spread')
 })

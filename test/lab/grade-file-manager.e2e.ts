@@ -49,9 +49,9 @@ step('each check fails for a planted mistake', async () => {
   await expectFailure(['export'], () => lab.on('nfs', 'exportfs -o ro 192.0.2.1:/mnt/nfs-share'))
   const targetPort = JSON.stringify([{ op: 'add', path: '/spec/ports/0/targetPort', value: 1 }])
   await expectFailure(['reachable'], () => lab.kubectl(`patch service broker-service --type json -p '${targetPort}'`))
-  for (const { id, object, patch } of fileManagerMistakes) {
-    const ids = id === 'replicas' ? [id, 'spread', 'nfs-mounted'] : [id]
-    await expectFailure(ids, () => lab.kubectl(`patch ${object} --type json -p '${patch}'`))
+  for (const { ids, object, patch } of fileManagerMistakes) {
+    const failing = ids.includes('replicas') ? [...ids, 'spread', 'nfs-mounted'] : ids
+    await expectFailure(failing, () => lab.kubectl(`patch ${object} --type json -p '${patch}'`))
   }
   await expectFailure(['nodes'], () => lab.on('worker3', 'systemctl stop kubelet'))
 })

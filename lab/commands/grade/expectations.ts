@@ -3,8 +3,18 @@ import * as z from 'zod'
 import { only } from '../../../engine/inventory/provider-fields.ts'
 import { clip, oneLine, shortened } from '../../../engine/report/text.ts'
 import { parseQuantity, quantityPattern } from '../../../kube/manifest/quantity.ts'
-
-type Scalar = string | number | boolean
+import {
+  equals,
+  type Field,
+  isConfidential,
+  isPresent,
+  isSet,
+  joinPaths,
+  readFields,
+  rootField,
+  type Scalar,
+  valuesOf,
+} from './fields.ts'
 
 interface Conditions {
   readonly atLeast?: string | number | undefined
@@ -14,108 +24,271 @@ interface Conditions {
   readonly allOf?: readonly Scalar[] | undefined
   readonly exists?: boolean | undefined
   readonly not?: Expected | undefined
-  readonly some?: Fields | undefined
-  readonly every?: Fields | undefined
+  readonly anyOf?: readonly Expected[] | undefined
+  readonly some?: Expected | undefined
+  readonly every?: Expected | undefined
 }
 
-export type Expected = Scalar | readonly Scalar[] | Conditions
-/** By path, such as `spec.replicas`. */
-export type Fields = { readonly [path: string]: Expected }
+/** Below `some` and `every`, a map may have both conditions and fields. */
+export type Expected = Scalar | readonly Scalar[] | Conditions | Fields
+/** By path, such as `spec.replicas`; `anyOf` has alternatives. */
+export type Fields = { readonly [path: string]: Expected | readonly Fields[] | undefined }
 
 const hasKeys = (map: object): boolean => Object.keys(map).length > 0
 const scalar = z.union([z.string(), z.number(), z.boolean()], { error: 'a text, a number, true or false' })
 const scalars = z.array(scalar, { error: 'a list of values' }).min(1, { error: 'at least one value' })
 const anAmount = { error: 'a number, or a quantity such as 512Mi' }
 const amount = z.union([z.number(), z.string().regex(quantityPattern, anAmount)], anAmount)
+const someFields = { error: 'fields with their values, such as { spec.replicas: 3 }' }
+
+const alternatives = <T extends z.ZodType>(each: T) =>
+  z
+    .array(each, { error: 'a list of alternatives' })
+    .min(1, { error: 'at least one alternative' })
+    .optional()
+    .describe('Alternatives, of which one must match.')
+
+const conditionsOf = (inner: z.ZodType<Expected>) => ({
+  atLeast: amount.optional(),
+  atMost: amount.optional(),
+  contains: z.string({ error: 'a text' }).min(1, { error: 'a text' }).optional(),
+  oneOf: scalars.optional(),
+  allOf: scalars.optional().describe('Values that a list must have, in any order.'),
+  exists: z.boolean({ error: 'true or false' }).optional(),
+  not: inner.optional().describe('What the field must not be. A missing field passes.'),
+  anyOf: alternatives(inner),
+  some: item.optional().describe('What at least one item or value must match.'),
+  every: item.optional().describe('What all items or values must match.'),
+})
 
 export const expected: z.ZodType<Expected> = z.lazy(() => {
-  const conditions = only('conditions', {
-    atLeast: amount.optional(),
-    atMost: amount.optional(),
-    contains: z.string({ error: 'a text' }).min(1, { error: 'a text' }).optional(),
-    oneOf: scalars.optional(),
-    allOf: scalars.optional().describe('Values that a list must have, in any order.'),
-    exists: z.boolean({ error: 'true or false' }).optional(),
-    not: expected.optional().describe('What the field must not be. A missing field passes.'),
-    some: fields.optional().describe('Fields of at least one item of a list.'),
-    every: fields.optional().describe('Fields of all items of a list.'),
-  }).refine(hasKeys, { error: 'at least one condition', when: ({ issues }) => issues.length === 0 })
+  const conditions = only('conditions', conditionsOf(expected)).refine(hasKeys, {
+    error: 'at least one condition',
+    when: ({ issues }) => issues.length === 0,
+  })
   return z.union([scalar, scalars, conditions], { error: 'a value, a list, or conditions such as { atLeast: 3 }' })
 })
 
-export const fields: z.ZodType<Fields> = z
-  .record(z.string(), expected, { error: 'fields with their values, such as { spec.replicas: 3 }' })
+const item: z.ZodType<Expected> = z.lazy(() => {
+  const map = z.object(conditionsOf(item)).catchall(expected).refine(hasKeys, { error: 'at least one field' })
+  return z.union([scalar, map], { error: 'a value, conditions, or fields such as { name: web }' })
+})
+
+export const fields: z.ZodType<Fields> = z.lazy(() =>
+  z
+    .object({ anyOf: alternatives(fields) }, someFields)
+    .catchall(expected)
+    .refine(hasKeys, { error: 'at least one field' }),
+)
+
+export const counts = z
+  .record(z.string(), expected, { error: 'fields with their numbers, such as { spec.nodeName: 3 }' })
   .refine(hasKeys, { error: 'at least one field' })
 
-/** The values at a path; a list stands for its items. Keys may contain dots, as those of labels and ConfigMaps do. */
-export function readField(root: unknown, path: string): readonly unknown[] {
-  if (Array.isArray(root)) return root.flatMap(item => readField(item, path))
-  if (root === null || typeof root !== 'object') return []
-  return Object.entries(root).flatMap(([key, value]) => {
-    if (key === path) return value ?? []
-    return path.startsWith(`${key}.`) ? readField(value, path.slice(key.length + 1)) : []
-  })
+const conditionNames = new Set(Object.keys(conditionsOf(expected)))
+const isList = (wanted: Expected): wanted is readonly Scalar[] => Array.isArray(wanted)
+const isMap = (wanted: Expected): wanted is Conditions => typeof wanted === 'object' && !isList(wanted)
+
+const fieldsIn = (wanted: Conditions): readonly (readonly [string, Expected])[] =>
+  Object.entries(wanted).filter(([name]) => !conditionNames.has(name))
+
+/** The paths that `wanted` reads, also below `some` and `every`. */
+export function listPaths(wanted: Expected | undefined): readonly string[] {
+  if (wanted === undefined || !isMap(wanted)) return []
+  return [
+    ...[wanted.not, wanted.some, wanted.every, ...(wanted.anyOf ?? [])].flatMap(listPaths),
+    ...fieldsIn(wanted).flatMap(([path, inner]) => [path, ...listPaths(inner).map(below => joinPaths(path, below))]),
+  ]
 }
 
-export const hasFields = (root: unknown, wanted: Fields): boolean =>
-  Object.entries(wanted).every(([path, value]) => matches(readField(root, path), value))
+/** What a path of the rubric has led to. */
+interface Found {
+  readonly path: string
+  readonly fields: readonly Field[]
+}
 
-const isList = (wanted: Expected): wanted is readonly Scalar[] => Array.isArray(wanted)
+interface Mismatch {
+  readonly text: string
+  readonly fields: readonly Field[]
+}
 
-/** One matching value is enough, except for a list, which must be equal, and for `allOf`, `not` and `every`. */
-export function matches(values: readonly unknown[], wanted: Expected): boolean {
+interface Verdict {
+  /** None if it has passed. */
+  readonly mismatches: readonly Mismatch[]
+  /** Where it has passed in a way that the rubric's author may not have meant. */
+  readonly warnings: readonly string[]
+}
+
+const pass = (...warnings: readonly string[]): Verdict => ({ mismatches: [], warnings })
+const fail = (text: string, fields: readonly Field[]): Verdict => ({ mismatches: [{ text, fields }], warnings: [] })
+const hasPassed = ({ mismatches }: Verdict): boolean => mismatches.length === 0
+const showMismatches = ({ mismatches }: Verdict): string => mismatches.map(({ text }) => text).join('; ')
+const alone = (field: Field): Found => ({ path: field.path, fields: [field] })
+
+const combine = (verdicts: readonly Verdict[]): Verdict => ({
+  mismatches: verdicts.flatMap(({ mismatches }) => mismatches),
+  warnings: verdicts.flatMap(({ warnings }) => warnings),
+})
+
+const descend = ({ path, fields }: Found, below: string): Found => ({
+  path: joinPaths(path, below),
+  fields: fields.flatMap(field => readFields(field, below)),
+})
+
+function judge(found: Found, wanted: Expected): Verdict {
+  if (!isMap(wanted)) return judgeValues(found, wanted)
+  const { anyOf, some, every, ...others } = wanted
+  const conditions = Object.fromEntries(Object.entries(others).filter(([name]) => conditionNames.has(name)))
+  return combine([
+    ...fieldsIn(wanted).map(([path, inner]) => judge(descend(found, path), inner)),
+    hasKeys(conditions) ? judgeValues(found, conditions) : pass(),
+    anyOf === undefined ? pass() : judgeAnyOf(found, anyOf),
+    some === undefined ? pass() : judgeSome(found, some),
+    every === undefined ? pass() : judgeEvery(found, every),
+  ])
+}
+
+function judgeAnyOf(found: Found, anyOf: readonly Expected[]): Verdict {
+  const verdicts = anyOf.map(alternative => judge(found, alternative))
+  const fields = combine(verdicts).mismatches.flatMap(mismatch => mismatch.fields)
+  return verdicts.find(hasPassed) ?? fail([...new Set(verdicts.map(showMismatches))].join('; or '), fields)
+}
+
+/** An item that lacks the field has no fields to compare, but it fails a condition on the value. */
+const itemsOf = ({ fields }: Found, wanted: Expected): readonly Field[] =>
+  listPaths(wanted).length > 0 ? fields.filter(isPresent) : fields
+
+/** Reports the nearest item: it has the fewest mismatches, and if possible the first field, such as the name. */
+function judgeSome(found: Found, wanted: Expected): Verdict {
+  const first = isMap(wanted) ? Object.fromEntries(fieldsIn(wanted).slice(0, 1)) : {}
+  const ranked = itemsOf(found, wanted).map(field => {
+    const verdict = judge(alone(field), wanted)
+    return { verdict, distance: verdict.mismatches.length + (hasPassed(judge(alone(field), first)) ? 0 : 1.5) }
+  })
+  return ranked.sort((a, b) => a.distance - b.distance)[0]?.verdict ?? fail(`${found.path} is missing`, [])
+}
+
+function judgeEvery(found: Found, wanted: Expected): Verdict {
+  const items = itemsOf(found, wanted)
+  if (items.length === 0) return fail(`${found.path} is missing`, [])
+  const skipped = found.fields.find(field => !items.includes(field))
+  const warnings = skipped
+    ? [`${skipped.path} is missing, so every skips it; to fail, put every at the outer list`]
+    : []
+  return combine([...items.map(field => judge(alone(field), wanted)), pass(...warnings)])
+}
+
+function judgeValues(found: Found, wanted: Expected): Verdict {
+  if (!matchesValues(found, wanted)) return fail(describeMismatch(found, wanted), found.fields)
+  const trap = findTrap(found, wanted)
+  return trap ? pass(trap) : pass()
+}
+
+/** One matching value is enough, except for a list, which must be equal, and for `allOf` and `not`. */
+function matchesValues(found: Found, wanted: Expected): boolean {
+  const values = valuesOf(found.fields)
   if (typeof wanted !== 'object') return values.some(value => equals(value, wanted))
-  if (isList(wanted)) return values.length === wanted.length && wanted.every((item, i) => equals(values[i], item))
-  const { allOf, exists, not, every, ...ofOneValue } = wanted
-  if (allOf?.some(item => !matches(values, item))) return false
-  if (exists !== undefined && exists !== values.length > 0) return false
-  if (not !== undefined && matches(values, not)) return false
-  if (every && !(values.length > 0 && values.every(value => hasFields(value, every)))) return false
+  if (isList(wanted))
+    return values.length === wanted.length && values.every((value, i) => equals(value, wanted[i] as Scalar))
+  const { allOf, exists, not, ...ofOneValue } = wanted as Conditions
+  if (allOf?.some(one => !matchesValues(found, one))) return false
+  if (exists !== undefined && exists !== found.fields.some(isSet)) return false
+  if (not !== undefined && hasPassed(judge(found, not))) return false
   return !hasKeys(ofOneValue) || values.some(value => meets(value, ofOneValue))
 }
 
-const meets = (value: unknown, { atLeast, atMost, contains, oneOf, some }: Conditions): boolean =>
-  (atLeast === undefined || parseQuantity(value) >= parseQuantity(atLeast)) &&
-  (atMost === undefined || parseQuantity(value) <= parseQuantity(atMost)) &&
-  (contains === undefined || (typeof value === 'string' && value.includes(contains))) &&
-  (oneOf === undefined || oneOf.some(item => equals(value, item))) &&
-  (some === undefined || hasFields(value, some))
+const meets = (field: Field, { atLeast, atMost, contains, oneOf }: Conditions): boolean =>
+  (atLeast === undefined || parseQuantity(field.value) >= parseQuantity(atLeast)) &&
+  (atMost === undefined || parseQuantity(field.value) <= parseQuantity(atMost)) &&
+  (contains === undefined || (typeof field.value === 'string' && field.value.includes(contains))) &&
+  (oneOf === undefined || oneOf.some(one => equals(field, one)))
 
-/** YAML reads `True` as a boolean, and the API rewrites `0.5` as `500m`. */
-function equals(value: unknown, wanted: Scalar): boolean {
-  if (typeof value === 'object') return false
-  if (typeof wanted === 'boolean') return String(value).toLowerCase() === String(wanted)
-  if (String(value) === String(wanted)) return true
-  return [value, wanted].some(side => /[a-zA-Z]$/.test(String(side))) && parseQuantity(value) === parseQuantity(wanted)
+/** Spellings that read like a demand on all values, or on a value that is not empty, and are none. */
+function findTrap(found: Found, wanted: Expected): string | undefined {
+  const { path } = found
+  // A volume has one of many sources, so most volumes lack any given field.
+  const fields = found.fields.filter(field => isPresent(field) || !field.key.includes('.volumes.'))
+  if (isList(wanted)) {
+    const skipped = fields.some(isPresent) && fields.find(field => !isPresent(field))
+    return skipped
+      ? `${skipped.path} is missing, and the list ignores that; for all items, write { every: VALUE }`
+      : undefined
+  }
+  const { atLeast, atMost, oneOf, exists }: Conditions = isMap(wanted) ? wanted : {}
+  if (exists && fields.some(({ key, value }) => key.startsWith('Secret.data.') && value === ''))
+    return `${path} is empty, which counts as set; to demand a value, write { exists: true, not: '' }`
+  const isLimit = typeof wanted === 'boolean' || (atLeast ?? atMost ?? oneOf) !== undefined
+  const matching = fields.filter(field => matchesValues(alone(field), wanted))
+  if (!isLimit || matching.length === fields.length) return undefined
+  const shown = isHidden(found, wanted) ? '…' : showExpected(wanted)
+  return `${path} matches for only ${matching.length} of ${fields.length} items; write { every: ${shown} } for all, or { some: ${shown} } for one`
+}
+
+const isHidden = ({ fields }: Found, wanted: Expected): boolean =>
+  isConfidential(fields[0]?.key ?? '', [JSON.stringify(wanted), ...fields.map(({ value }) => value)])
+
+const isObject = ({ value }: Field): boolean => typeof value === 'object'
+
+function showValues({ fields }: Found): string {
+  const values = valuesOf(fields).map(({ value }) => showValue(value))
+  return values.length === 0 ? 'missing' : shortened(values, 4).join(', ')
+}
+
+function describeMismatch(found: Found, wanted: Expected): string {
+  const { path, fields } = found
+  const { not, exists }: Conditions = isMap(wanted) ? wanted : {}
+  const isMissing = valuesOf(fields).length === 0
+  // The fields below `not` may be confidential.
+  if (not !== undefined && listPaths(not).length > 0 && hasPassed(judge(found, not))) {
+    const culprit = fields.find(field => hasPassed(judge(alone(field), not)))
+    return `${culprit?.path ?? path} is not allowed`
+  }
+  if (isHidden(found, wanted) || listPaths(wanted).length > 0)
+    return `${path} is ${isMissing ? 'missing' : 'not as expected'}`
+  if (!fields.some(isObject)) return `${path} is ${showValues(found)}, expected ${showExpected(wanted)}`
+  if (exists === undefined) return `${path} has fields, expected ${showExpected(wanted)}`
+  return `${path} is ${exists ? 'empty' : 'set'}, expected ${showExpected(wanted)}`
+}
+
+function describeMatch(root: Found, wanted: Conditions): readonly string[] {
+  const alternative = wanted.anyOf?.find(one => hasPassed(judge(root, one)))
+  const own = fieldsIn(wanted).map(([path, inner]) => {
+    const found = descend(root, path)
+    return `${path} is ${isHidden(found, inner) || found.fields.some(isObject) ? 'as expected' : showValues(found)}`
+  })
+  return alternative && isMap(alternative) ? [...own, ...describeMatch(root, alternative)] : own
 }
 
 export interface Comparison {
   readonly passed: boolean
-  /** The fields that differ; if none does, all of them. */
+  /** The fields that differ; if none does, all of them. It has no confidential value, actual or expected. */
   readonly saw: string
+  /** The fields that differ. */
+  readonly wrong: readonly Field[]
+  readonly warnings: readonly string[]
 }
 
-/** Of a field that `isHidden`, neither the actual nor the expected value is named. */
-export function compare(root: unknown, wanted: Fields, isHidden: (path: string) => boolean = () => false): Comparison {
-  const all = Object.entries(wanted).map(([path, value]): Comparison => {
-    const values = readField(root, path)
-    const passed = matches(values, value)
-    const isOpaque = isHidden(path) || values.some(item => typeof item === 'object')
-    const actual = values.length === 0 ? 'missing' : shortened(values.map(showValue), 4).join(', ')
-    if (passed) return { passed, saw: `${path} is ${isOpaque ? 'as expected' : actual}` }
-    if (isHidden(path)) return { passed, saw: `${path} is ${values.length === 0 ? actual : 'not as expected'}` }
-    return { passed, saw: `${path} ${isOpaque ? 'differs' : `is ${actual}`}, expected ${showExpected(value)}` }
-  })
-  const failed = all.filter(({ passed }) => !passed)
-  return { passed: failed.length === 0, saw: (failed.length > 0 ? failed : all).map(({ saw }) => saw).join('; ') }
+/** `kind` is that of an object of Kubernetes. */
+export function compare(value: unknown, wanted: Fields, kind?: string): Comparison {
+  const root = alone(rootField(value, kind))
+  const verdict = judge(root, wanted)
+  const passed = hasPassed(verdict)
+  return {
+    passed,
+    saw: passed ? describeMatch(root, wanted).join('; ') : showMismatches(verdict),
+    wrong: verdict.mismatches.flatMap(({ fields }) => fields),
+    warnings: verdict.warnings,
+  }
 }
+
+export const isCount = (count: number, wanted: Expected): boolean => compare({ count }, { count: wanted }).passed
 
 const showValue = (value: unknown): string => oneLine(clip(String(value), 80)) || 'empty'
 
 /** As it is written in a rubric: `3`, `{ atLeast: 3 }`. */
-export function showExpected(wanted: Expected | Fields): string {
+export function showExpected(wanted: Expected): string {
   if (typeof wanted !== 'object') return showValue(wanted)
-  if (Array.isArray(wanted)) return `[${wanted.map(showValue).join(', ')}]`
+  if (isList(wanted)) return `[${wanted.map(showExpected).join(', ')}]`
   const entries = Object.entries(wanted).map(([key, value]) => `${key}: ${showExpected(value)}`)
   return `{ ${entries.join(', ')} }`
 }

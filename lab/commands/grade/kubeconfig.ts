@@ -7,14 +7,15 @@ import { usageError } from '../../../engine/errors.ts'
 import { ApiClient } from '../../../kube/api/client.ts'
 import { ClusterReader } from '../../../kube/api/reader.ts'
 import { type Endpoint, Wire } from '../../../kube/api/wire.ts'
+import { judgeAccess } from './access.ts'
 import { type Graded, markChecks, NotGraded } from './marks.ts'
-import { ClusterObjects, judgeObjects } from './objects.ts'
+import { ClusterObjects } from './objects.ts'
 import type { Rubric } from './rubric.ts'
 import { readSmallFile } from './small-file.ts'
 
-/** Only checks of the form `get` are graded. Throws `kubeconfig-unsupported`. */
+/** Only checks of the forms `get` and `as` are graded. Throws `kubeconfig-unsupported`. */
 export async function gradeCluster(rubric: Rubric, file: string, context?: string): Promise<Graded> {
-  const { name, endpoint } = await readKubeconfig(file, context).catch((error: Error) => {
+  const { name, namespace, endpoint } = await readKubeconfig(file, context).catch((error: Error) => {
     throw usageError({
       code: 'kubeconfig-unsupported',
       message: 'The kubeconfig cannot be used',
@@ -27,9 +28,11 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
   const objects = new ClusterObjects(async () => new ClusterReader(client), rubric.namespace)
   const marks = await markChecks(rubric, {
     disturbs: () => false,
-    async look(check) {
-      if (!('get' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
-      return judgeObjects(check, await objects.select(check))
+    async look(check, warn) {
+      if (!('get' in check || 'as' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
+      if (namespace !== 'default' && !(check.namespace ?? rubric.namespace))
+        warn(`grade looks in the namespace default, not in that of the context; add --namespace ${namespace}`)
+      return 'get' in check ? objects.judge(check, warn) : judgeAccess(check, objects)
     },
   }).finally(() => client.close())
   return { target: `context ${name}`, marks }
@@ -54,7 +57,13 @@ const unsupported: Readonly<Record<string, string>> = {
   as: 'grade does not impersonate',
 }
 
-async function readKubeconfig(file: string, chosen?: string): Promise<{ name: string; endpoint: Endpoint }> {
+interface Context {
+  readonly name: string
+  readonly namespace: string
+  readonly endpoint: Endpoint
+}
+
+async function readKubeconfig(file: string, chosen?: string): Promise<Context> {
   const config = parseConfig(await readSmallFile(file))
   const name = chosen ?? config['current-context']
   if (!name) throw new Error('it has no current-context; choose one with --context')
@@ -89,7 +98,7 @@ async function readKubeconfig(file: string, chosen?: string): Promise<{ name: st
   }
   if (!endpoint.token && !(endpoint.cert && endpoint.key))
     throw new Error(`the user ${context.user} has neither a token nor a client certificate with its key`)
-  return { name, endpoint }
+  return { name, namespace: String(context.namespace || 'default'), endpoint }
 }
 
 /** The parser's own messages quote the file, which has credentials. */

@@ -1,4 +1,4 @@
-// Grades a lab: asks what may be done on it, then makes the checks of all four forms.
+// Grades a lab: asks what may be done on it, then makes the checks of all forms.
 import { basename } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import { limitTo } from '../../../engine/inventory/groups.ts'
@@ -16,9 +16,10 @@ import { chosenSystems } from '../../inventory/lab-systems.ts'
 import { isUsersTurn } from '../../steps/manual-cluster.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
-import { compare, type Fields } from './expectations.ts'
-import { type Graded, type Mark, markChecks, NotGraded, type Target } from './marks.ts'
-import { ClusterObjects, judgeObjects, requireReady } from './objects.ts'
+import { judgeAccess } from './access.ts'
+import { compare } from './expectations.ts'
+import { type Graded, type Mark, markChecks, NotGraded, type Target, type Warn } from './marks.ts'
+import { ClusterObjects, requireReady } from './objects.ts'
 import { judgeRequest } from './requests.ts'
 import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
 
@@ -120,10 +121,11 @@ class GradedLab implements Target {
     return idsOf(check).some(id => disruptive.some(one => one.id === id) && !harmless.some(one => one.id === id))
   }
 
-  async look(check: RubricCheck): Promise<string> {
+  async look(check: RubricCheck, warn: Warn): Promise<string> {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded('needs --disturb')
-    if ('get' in check) return judgeObjects(check, await this.#objects.select(check))
+    if ('get' in check) return this.#objects.judge(check, warn)
+    if ('as' in check) return judgeAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)
     try {
       if ('verify' in check) return await this.#verify(idsOf(check))
@@ -181,12 +183,7 @@ class GradedLab implements Target {
     try {
       const options = { timeoutSeconds: timeout, maxOutputBytes: 1e6, signal: this.#run.signal }
       const { code, signal, stdout } = await connection.exec(`${exportKubeconfig}\nset -e\n${script}`, options)
-      // A command may print a Secret.
-      return compare(
-        { status: code ?? signal, output: `${stdout}`.trim() },
-        wanted as Fields,
-        path => path === 'output',
-      )
+      return compare({ status: code ?? signal, output: `${stdout}`.trim() }, wanted)
     } catch (error) {
       if (failureOf(error).code !== 'command-timeout') throw error
       await this.#requireHost(host)

@@ -18,7 +18,11 @@ export interface Mark {
   readonly saw: string
   /** What to do if it did not pass. */
   readonly hint?: string | undefined
+  /** For the rubric's author: the check may not mean what it seems to. They do not change the outcome. */
+  readonly warnings?: readonly string[] | undefined
 }
+
+export type Warn = (warning: string) => void
 
 export interface Graded {
   /** `lab NAME`, or `context NAME` of a kubeconfig. */
@@ -32,7 +36,7 @@ export class NotGraded extends Error {}
 /** A lab, or the cluster of a kubeconfig. */
 export interface Target {
   /** Returns what it saw. Only `CheckFailed` fails the check; any other error leaves it not graded. */
-  look(check: RubricCheck): Promise<string>
+  look(check: RubricCheck, warn: Warn): Promise<string>
   disturbs(check: RubricCheck): boolean
 }
 
@@ -41,8 +45,8 @@ const longestSaw = 500
 
 /** Objects are read first and together. Disturbing checks come last, because the lab may not recover from them. */
 export async function markChecks({ checks }: Rubric, target: Target): Promise<readonly Mark[]> {
-  const reads = checks.filter(check => 'get' in check)
-  const others = checks.filter(check => !('get' in check))
+  const reads = checks.filter(check => 'get' in check || 'as' in check)
+  const others = checks.filter(check => !reads.some(read => read === check))
   const marks = await pLimit(concurrentReads).map(reads, check => markCheck(check, target))
   for (const check of others.toSorted((a, b) => Number(target.disturbs(a)) - Number(target.disturbs(b))))
     marks.push(await markCheck(check, target))
@@ -51,11 +55,13 @@ export async function markChecks({ checks }: Rubric, target: Target): Promise<re
 
 async function markCheck(check: RubricCheck, target: Target): Promise<Mark> {
   const { id, title, points, hint } = check
+  const warnings = new Set<string>()
+  const clean = (text: string): string => clip(oneLine(forLog(text)), longestSaw)
   const mark = (outcome: Mark['outcome'], saw: string): Mark => {
-    return { id, title, points, outcome, saw: clip(oneLine(forLog(saw)), longestSaw) }
+    return { id, title, points, outcome, saw: clean(saw), ...(warnings.size > 0 && { warnings: [...warnings] }) }
   }
   try {
-    return mark('passed', await target.look(check))
+    return mark('passed', await target.look(check, warning => warnings.add(clean(warning))))
   } catch (error) {
     if (error instanceof RunStopped) throw error
     if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: hint ?? error.next }

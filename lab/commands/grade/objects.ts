@@ -1,14 +1,20 @@
 // The form `get` of a check: it selects objects of the cluster and compares their fields.
 import { unlessAborted } from '../../../engine/connection/failures.ts'
-import { expect } from '../../../engine/play/checks.ts'
+import { CheckFailed, expect } from '../../../engine/play/checks.ts'
+import { failureOf } from '../../../engine/play/stop.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { builtIn, type ServedKind } from '../../../kube/api/kinds.ts'
 import { type AnyObject, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { compare, type Fields, hasFields, matches, readField, showExpected } from './expectations.ts'
-import { NotGraded } from './marks.ts'
+import { ownerLabel } from '../../../kube/manifest/ownership.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
+import { compare, type Expected, isCount, listPaths, showExpected } from './expectations.ts'
+import { findUnknownFields, type OpenApi } from './field-names.ts'
+import { type Field, isPresent, itemSelector, joinPaths, readFields, rootField, withoutItems } from './fields.ts'
+import { NotGraded, type Warn } from './marks.ts'
 import type { CheckOf } from './rubric.ts'
+import { judgeMount, judgeRollout } from './workloads.ts'
 
 /** Shorter than the retries of a request, so that a silent API is reported soon. */
 const readySeconds = 20
@@ -23,23 +29,42 @@ export async function requireReady(reader: ClusterReader): Promise<void> {
 
 /** The objects of a cluster. It is opened once, so that many checks wait only once for one that does not answer. */
 export class ClusterObjects {
+  /** Of the checks that name none. */
+  readonly namespace: string
   readonly #open: () => Promise<ClusterReader>
-  readonly #namespace: string
+  readonly #schemas = new Map<string, Promise<OpenApi>>()
   #reader: Promise<ClusterReader> | undefined
   #kinds: Promise<ReadonlyMap<string, ServedKind>> | undefined
 
-  /** `namespace` is for the checks that name none. */
-  constructor(open: () => Promise<ClusterReader>, namespace: string) {
+  constructor(open: () => Promise<ClusterReader>, namespace = 'default') {
     this.#open = open
-    this.#namespace = namespace
+    this.namespace = namespace
+  }
+
+  reader(): Promise<ClusterReader> {
+    this.#reader ??= this.#open().then(reader => requireReady(reader).then(() => reader))
+    return this.#reader
+  }
+
+  /** Returns what it saw; throws `CheckFailed`. */
+  async judge(check: CheckOf<'get'>, warn: Warn): Promise<string> {
+    const [word = ''] = check.get.split('/')
+    // Only a name with its group can be that of a CRD which is not installed; any other is probably a typo.
+    if (permitsNone(check.count) && word.includes('.') && !(await this.#findKind(word))) {
+      warn(await this.#describeUnknownKind(word))
+      return `${word}: 0 found`
+    }
+    const selection = await this.select(check)
+    for (const warning of await this.#checkFieldNames(check, await this.requireKind(word), selection)) warn(warning)
+    const claims = check.mounts && (await this.select({ get: 'persistentvolumeclaims', namespace: check.namespace }))
+    return judgeObjects(check, { ...selection, claims: claims?.objects.map(({ metadata }) => metadata.name) }, warn)
   }
 
   /** Returns the objects that are not being deleted, and words for what was asked. */
-  async select({ get, namespace = this.#namespace, selector }: Query): Promise<Selection> {
-    this.#reader ??= this.#open().then(reader => requireReady(reader).then(() => reader))
-    const reader = await this.#reader
+  async select({ get, namespace = this.namespace, selector }: Query): Promise<Selection> {
+    const reader = await this.reader()
     const [word = '', name] = get.split('/')
-    const kind = await this.#findKind(reader, word.toLowerCase())
+    const kind = await this.requireKind(word)
     const scope = kind.namespaced ? { namespace } : {}
     const found =
       name === undefined
@@ -55,17 +80,53 @@ export class ClusterObjects {
     }
   }
 
-  async #findKind(reader: ClusterReader, word: string): Promise<ServedKind> {
-    const known = builtIn.find(({ kind, resource }) => word === resource || word === kind.toLowerCase())
-    if (known) return known
-    this.#kinds ??= reader.kindsByName()
-    const kinds = await this.#kinds
-    const kind = kinds.get(word)
-    const meant = kind ? undefined : closest(word, kinds.keys())
-    expect(kind !== undefined, `the cluster has no kind ${word}${meant ? `; did you mean ${meant}?` : ''}`)
-    return kind
+  /** By any name that kubectl takes. Throws `CheckFailed`. */
+  async requireKind(word: string): Promise<ServedKind> {
+    const kind = await this.#findKind(word)
+    if (kind) return kind
+    throw new CheckFailed(await this.#describeUnknownKind(word))
+  }
+
+  async #findKind(word: string): Promise<ServedKind | undefined> {
+    const name = word.toLowerCase()
+    const known = builtIn.find(({ kind, resource }) => name === resource || name === kind.toLowerCase())
+    return known ?? (await this.#discover()).get(name)
+  }
+
+  async #describeUnknownKind(word: string): Promise<string> {
+    const meant = closest(word.toLowerCase(), (await this.#discover()).keys())
+    return `the cluster has no kind ${word}${meant ? `; did you mean ${meant}?` : ''}`
+  }
+
+  #discover(): Promise<ReadonlyMap<string, ServedKind>> {
+    this.#kinds ??= this.reader().then(reader => reader.kindsByName())
+    return this.#kinds
+  }
+
+  /** The schema of a group has megabytes, so it is read only for paths that no object has. */
+  async #checkFieldNames(check: CheckOf<'get'>, kind: ServedKind, { objects }: Selection): Promise<readonly string[]> {
+    const paths = [check.where, check.expect, check.distinct]
+      .flatMap(listPaths)
+      .flatMap(listNamedFields)
+      .filter(path => !objects.some(object => readFields(rootField(object), path).some(isPresent)))
+    if (paths.length === 0) return []
+    const { apiVersion } = kind
+    const schema = this.#schemas.get(apiVersion) ?? this.reader().then(reader => reader.openApi<OpenApi>(apiVersion))
+    this.#schemas.set(apiVersion, schema)
+    return schema.then(
+      document => findUnknownFields(document, kind, paths),
+      error => [`the names of fields were not checked: ${failureOf(error).message}`],
+    )
   }
 }
+
+/** `env[name=A].value` names `env.value` and `env.name`. */
+const listNamedFields = (path: string): readonly string[] => [
+  withoutItems(path),
+  ...[...path.matchAll(itemSelector)].flatMap(({ index, 2: field }) =>
+    field === undefined ? [] : joinPaths(withoutItems(path.slice(0, index)), field),
+  ),
+]
 
 type Query = Pick<CheckOf<'get'>, 'get' | 'namespace' | 'selector'>
 
@@ -74,36 +135,74 @@ export interface Selection {
   readonly objects: readonly AnyObject[]
   /** `Deployment default/web`, `pods in default with app=web`. */
   readonly asked: string
+  /** For `mounts`: the names of the namespace's claims. */
+  readonly claims?: readonly string[] | undefined
 }
 
+const permitsNone = (count: Expected | undefined): boolean =>
+  count === 0 || (Object(count).anyOf as readonly Expected[] | undefined)?.includes(0) === true
+
 /** Returns what it saw; throws `CheckFailed`. */
-export function judgeObjects(check: CheckOf<'get'>, { kind, objects: all, asked }: Selection): string {
-  const { where = {}, count, expect: wanted = {}, distinct = {} } = check
-  const isSecret = kind === 'Secret'
-  const objects = all.map(object => (isSecret ? decodeSecret(object) : object)).filter(one => hasFields(one, where))
+export function judgeObjects(check: CheckOf<'get'>, selection: Selection, warn: Warn): string {
+  const { kind, objects: all, asked } = selection
+  const { where = {}, count, distinct = {} } = check
+  const objects = all
+    .map(object => (kind === 'Secret' ? decodeSecret(object) : object))
+    .filter(object => compare(object, where, kind).passed)
   const number = check.where ? `${objects.length} of ${all.length} match` : `${objects.length} found`
   const existence = objects.length > 0 ? 'exists' : 'does not exist'
   const found = check.get.includes('/') && !check.where ? `${asked} ${existence}` : `${asked}: ${number}`
-  expect(objects.length > 0 || count === 0, found)
-  if (count !== undefined) expect(matches([objects.length], count), `${found}, expected ${showExpected(count)}`)
+  if (objects.length === 0 && !permitsNone(count)) {
+    if (count !== undefined && isCount(0, count))
+      warn(`an empty selection fails; to permit it, write count: { anyOf: [0, ${showExpected(count)}] }`)
+    throw new CheckFailed(found)
+  }
+  if (count !== undefined) expect(isCount(objects.length, count), `${found}, expected ${showExpected(count)}`)
 
-  // An annotation of kubectl repeats the values of a Secret.
-  const isHidden = (path: string): boolean => isSecret && path !== 'type'
   const seen = objects.map(object => {
-    const { passed, saw } = compare(object, wanted, isHidden)
-    expect(passed, `${showRef({ kind, ...object.metadata })}: ${saw}`)
-    return saw
+    try {
+      return judgeObject(check, object, selection, warn)
+    } catch (error) {
+      if (!(error instanceof CheckFailed)) throw error
+      throw new CheckFailed(`${showRef({ kind, ...object.metadata })}: ${error.message}`)
+    }
   })
   return [found, new Set(seen).size === 1 ? seen[0] : '', ...judgeDistinct(objects, distinct)]
     .filter(Boolean)
     .join('; ')
 }
 
-function judgeDistinct(objects: readonly AnyObject[], distinct: Fields): readonly string[] {
+function judgeObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = [] }: Selection, warn: Warn): string {
+  const { passed, saw, wrong, warnings } = compare(object, check.expect ?? {}, kind)
+  const rewrites = object.metadata.labels?.[ownerLabel] ? wrong.flatMap(describeRewrite) : []
+  for (const warning of passed ? warnings : rewrites) warn(warning)
+  expect(passed, saw)
+  const mounts = Object.entries(check.mounts ?? {}).map(([path, wanted]) => judgeMount(object, path, wanted, claims))
+  return [saw, ...mounts, check.rollout && judgeRollout(object)].filter(Boolean).join('; ')
+}
+
+/** What `up` writes into an app's objects in place of the submitted values; see lab/apps/platform.ts. */
+const rewritten: Readonly<Record<string, (value: string) => boolean>> = {
+  storageClassName: value => ['local', 'nfs'].includes(value),
+  ingressClassName: value => value.startsWith('traefik'),
+  imagePullPolicy: value => value === 'IfNotPresent',
+  image: value => value.startsWith(`${labRegistry.name}/`),
+}
+
+function describeRewrite({ key, value }: Field): readonly string[] {
+  const [name] = Object.entries(rewritten).find(([one, test]) => key.endsWith(`.${one}`) && test(`${value}`)) ?? []
+  if (name === undefined) return []
+  const remedy =
+    name === 'image' ? 'do not grade the name of a built image' : `accept both: { oneOf: [YOURS, ${value}] }`
+  return [`up may have replaced the submitted ${name} by ${value}; ${remedy}`]
+}
+
+function judgeDistinct(objects: readonly AnyObject[], distinct: Readonly<Record<string, Expected>>): readonly string[] {
   return Object.entries(distinct).map(([path, wanted]) => {
-    const { size } = new Set(readField(objects, path).map(value => JSON.stringify(value)))
+    const values = objects.flatMap(object => readFields(rootField(object), path)).filter(isPresent)
+    const { size } = new Set(values.map(({ value }) => JSON.stringify(value)))
     const saw = `${path} has ${counted(size, 'distinct value')}`
-    expect(matches([size], wanted), `${saw}, expected ${showExpected(wanted)}`)
+    expect(isCount(size, wanted), `${saw}, expected ${showExpected(wanted)}`)
     return saw
   })
 }

@@ -6,7 +6,7 @@ import { megabytes } from '../../../engine/report/text.ts'
 import type { AnyObject, Ingress, Service } from '../../../kube/api/objects.ts'
 import { NoAnswer } from '../../../kube/checks/cluster-reader.ts'
 import { ask, reason } from '../../../kube/checks/http.ts'
-import { compare, type Fields } from './expectations.ts'
+import { compare } from './expectations.ts'
 import { NotGraded } from './marks.ts'
 import type { Selection } from './objects.ts'
 import type { CheckOf } from './rubric.ts'
@@ -59,12 +59,7 @@ async function request(run: Run, check: HttpCheck, url: string, address: string)
   }
   const body = check.expect.body === undefined ? undefined : await readBody(response, url)
   response.destroy()
-  // A page may show a Secret.
-  const { passed, saw } = compare(
-    { status: response.statusCode, body },
-    check.expect as Fields,
-    path => path === 'body',
-  )
+  const { passed, saw } = compare({ status: response.statusCode, body }, check.expect)
   expect(passed, `GET ${url}: ${saw}`)
   return `GET ${url}: ${saw}`
 }

@@ -7,7 +7,7 @@ import type { Output } from '../../../engine/report/failures.ts'
 import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
 import { junitReporter } from '../../../engine/report/junit.ts'
 import { styleOf } from '../../../engine/report/layout.ts'
-import { harmless, wrap } from '../../../engine/report/text.ts'
+import { harmless, shortened, wrap } from '../../../engine/report/text.ts'
 import { addUp, type Graded, type Mark, type Total } from './marks.ts'
 import type { Rubric } from './rubric.ts'
 
@@ -19,7 +19,7 @@ export interface Result {
   /** Not verified: the owner of the cluster or of the file can change every field. */
   readonly selfReported: true
   readonly student?: string | undefined
-  readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256'>
+  readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256' | 'scoring'>
   readonly target: string
   /** ISO 8601. */
   readonly time: string
@@ -36,7 +36,7 @@ export async function createResult(rubric: Rubric, { target, marks }: Graded, st
     format: resultFormat,
     selfReported: true,
     student,
-    rubric: { name: rubric.name, title: rubric.title, sha256: rubric.sha256 },
+    rubric: { name: rubric.name, title: rubric.title, sha256: rubric.sha256, scoring: rubric.scoring },
     target,
     time: new Date().toISOString(),
     version: JSON.parse(await readBeside('../../../package.json')).version,
@@ -72,7 +72,11 @@ export function formatResult({ rubric, target, checks, total }: Result, stream: 
   // One cause usually leaves many checks out.
   const next = new Set(checks.flatMap(({ outcome, hint }) => (outcome === 'not-graded' && hint ? `next: ${hint}` : [])))
   const heading = `${rubric.title ?? rubric.name}, ${target}`
-  return `${[heading, ...rows, `${style.bold(showTotal(total))} (self-reported)`, ...next].join('\n')}\n`
+  const warnings = [...new Set(checks.flatMap(mark => mark.warnings ?? []))].map(warning => {
+    const ids = checks.filter(mark => mark.warnings?.includes(warning)).map(({ id }) => id)
+    return `${style.warn('warning')}: ${shortened(ids, 3).join(', ')}: ${warning}`
+  })
+  return `${[heading, ...rows, ...warnings, `${style.bold(showTotal(total))} (self-reported)`, ...next].join('\n')}\n`
 }
 
 const writers = {

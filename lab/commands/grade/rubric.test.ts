@@ -59,6 +59,12 @@ test.each([
   ['id: a, points: 1', '3:3', 'exactly one of get, http, run, verify'],
   [`${pods}, verify: S1-A1`, '3:3', 'exactly one of'],
   [`${pods}/web, selector: a=b`, '3:38', 'a name and a selector exclude each other'],
+  ['id: a, points: 1, as: sa/app', '3:3', 'needs can or cannot'],
+  ['id: a, points: 1, as: app, can: get pods', '3:27', 'serviceaccount/NAME'],
+  ['id: a, points: 1, as: sa/app, cannot: delte pods', '3:43', 'delte is no verb'],
+  ['id: a, points: 1, as: sa/app, can: [pods]', '3:41', 'VERB RESOURCE'],
+  [`${pods}, mounts: { data: { claim: a } }`, '3:44', 'no absolute path'],
+  [`${pods}, expect: { anyOf: [] }`, '3:51', 'at least one alternative'],
   ['id: a, points: 1, run: ls', '3:3', 'checks.0.on: is missing'],
   ['id: a, points: 1, http: service/a, expect: { code: 200 }', '3:50', 'unknown key'],
 ])('refuses %s', (check, place, message) => {
@@ -96,6 +102,12 @@ test('the hash changes with a value, not with a comment or line ends', () => {
   const hashOf = (text: string) => parseRubric('r.yaml', text).sha256
   expect(hashOf(`# mine\n${rubricWith(pods)}`.replaceAll('\n', '\r\n'))).toBe(hashOf(rubricWith(pods)))
   expect(hashOf(rubricWith(`${pods}, count: 2`))).not.toBe(hashOf(rubricWith(pods)))
+})
+
+test('the hash of the scoring changes with a check, not with its wording', () => {
+  const scoringOf = (check: string) => parseRubric('r.yaml', rubricWith(`${pods}, ${check}`)).scoring
+  expect(scoringOf('hint: Look., count: 1, title: Pods')).toBe(scoringOf('count: 1'))
+  expect(scoringOf('expect: { a: 1.10 }')).not.toBe(scoringOf('expect: { a: 1.1 }'))
 })
 
 test.each(['nowhere.yaml', '/dev/zero', '.'])('%s is no rubric', async path => {

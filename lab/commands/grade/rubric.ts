@@ -2,12 +2,14 @@
 import { createHash } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { isPair, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
 import { listOf, only } from '../../../engine/inventory/provider-fields.ts'
 import { reportIssue } from '../../../engine/inventory/shape.ts'
-import { expected, fields } from './expectations.ts'
+import { actionPattern, findUnknownVerb, subjectPattern } from './access.ts'
+import { counts, expected, fields } from './expectations.ts'
 import { readSmallFile } from './small-file.ts'
 
 const matching = (what: string, pattern: RegExp) => z.string({ error: what }).regex(pattern, { error: what })
@@ -17,7 +19,11 @@ const between = (what: string, least: number, most: number) => {
 }
 const text = matching('a text', /\S/)
 const name = matching('a name of letters, digits, dots and dashes', /^[A-Za-z0-9][\w.-]{0,62}$/)
-const namespace = matching('a namespace', /^[a-z0-9][a-z0-9-]*$/)
+export const namespacePattern = /^[a-z0-9][a-z0-9-]*$/
+const namespace = matching('a namespace', namespacePattern)
+const anAction = 'VERB RESOURCE, such as "get pods", "get pods/log" or "list secrets -A"'
+const action = matching(anAction, actionPattern)
+const actions = z.union([action, z.array(action).min(1, { error: 'at least one action' })], { error: anAction })
 
 const common = {
   id: name.describe('Unique in the rubric; the heading of its column in the CSV.'),
@@ -35,7 +41,12 @@ const forms = {
     where: fields.optional().describe('Selects only the objects that have these fields.'),
     count: expected.optional().describe('Number of selected objects. Only `count: 0` passes without any.'),
     expect: fields.optional().describe('Fields that every selected object must have.'),
-    distinct: fields.optional().describe('Number of different values of a field among the selected objects.'),
+    distinct: counts.optional().describe('Number of different values of a field among the selected objects.'),
+    rollout: z.literal('complete', { error: 'complete' }).optional().describe('All pods are up to date and available.'),
+    mounts: z
+      .record(z.string(), fields, { error: 'paths with their volumes, such as { /data: { claim: data } }' })
+      .optional()
+      .describe('By path: claim, container, and the fields of the volumeMount and its volume.'),
   }),
   http: only('a check', {
     ...common,
@@ -62,13 +73,23 @@ const forms = {
       .union([name, z.array(name).min(1, { error: 'at least one id' })], { error: 'an id of verify, or a list' })
       .describe('Checks of `andamio verify`, in order. All must pass.'),
   }),
+  as: only('a check', {
+    ...common,
+    as: matching('serviceaccount/NAME, serviceaccount/NAMESPACE:NAME, user/NAME or group/NAME', subjectPattern),
+    namespace: namespace.optional(),
+    can: actions.optional().describe('What RBAC must allow the subject.'),
+    cannot: actions.optional().describe('What RBAC must deny it.'),
+  }),
 }
 
 const rubricOf = <T extends z.ZodType>(check: T) =>
   only('a rubric: name, checks', {
     name,
     title: text.optional(),
-    namespace: namespace.default('default').describe('Of the checks that name none.'),
+    namespace: namespace.optional().describe('Of the checks that name none; default: default.'),
+    replaces: listOf('hashes', matching('the SHA-256 of a rubric, as a result has it', /^[0-9a-f]{64}$/))
+      .optional()
+      .describe('Earlier versions of this rubric, whose results keep their points in --collect.'),
     checks: listOf('checks', check).min(1, { error: 'at least one check' }),
   })
 
@@ -81,13 +102,18 @@ export type RubricCheck = CheckOf<Form>
 export type Rubric = z.infer<typeof rubricShape> & {
   /** Of its values: comments, layout and line ends do not change it. */
   readonly sha256: string
+  /** Likewise, but without titles and hints: only what affects points changes it. */
+  readonly scoring: string
 }
 
 const shippedFolder = fileURLToPath(new URL('../../../rubrics/', import.meta.url))
 
+const listShippedRubrics = (): readonly string[] =>
+  readdirSync(shippedFolder).flatMap(file => /^(.*)\.yaml$/.exec(file)?.[1] ?? [])
+
 /** Reads a file, or the shipped rubric of this name. Throws `rubric-unreadable` and `rubric-invalid`. */
 export async function loadRubric(given: string): Promise<Rubric> {
-  const shipped = readdirSync(shippedFolder).flatMap(file => /^(.*)\.yaml$/.exec(file)?.[1] ?? [])
+  const shipped = listShippedRubrics()
   const file = shipped.includes(given) ? `${shippedFolder}${given}.yaml` : given
   const content = await readSmallFile(file).catch((error: Error) => {
     throw usageError({
@@ -108,11 +134,32 @@ export function parseRubric(file: string, content: string): Rubric {
     const { checks } = (document.value ?? {}) as { readonly checks?: unknown }
     if (Array.isArray(checks)) for (const index of checks.keys()) validateCheck(document, checks, index)
     document.throwIfAny()
-    const sha256 = createHash('sha256').update(JSON.stringify(document.value)).digest('hex')
-    return { ...rubricShape.parse(document.value), sha256 }
+    const written = readNumbersAsWritten(content)
+    const scored = written.checks.map(({ title, hint, ...check }) => check)
+    const hashes = { sha256: hash(document.value), scoring: hash([written.namespace, scored]) }
+    return { ...rubricShape.parse(written), ...hashes }
   } catch (error) {
     throw error instanceof InventoryError ? rubricInvalid(error) : error
   }
+}
+
+const hash = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex')
+
+/** YAML 1.2 reads the version 1.10 as 1.1, and the mode 0400 as 400, for which kubectl sends 256. */
+function readNumbersAsWritten(content: string): z.input<typeof rubricShape> {
+  const document = parseDocument(content, { merge: true })
+  visit(document, {
+    Scalar(_, node, parents) {
+      const { value, source = '' } = node
+      const keys = parents.filter(isPair).map(({ key }) => String(key))
+      if (typeof value !== 'number' || source === String(value)) return
+      if (!keys.some(key => ['expect', 'where', 'mounts'].includes(key))) return
+      if (/^0[0-7]+$/.test(source) && keys.some(key => /(^|\.)(defaultMode|mode)$/.test(key)))
+        node.value = Number.parseInt(source, 8)
+      else if (!/^at(Least|Most)$/.test(keys.at(-1) ?? '')) node.value = source
+    },
+  })
+  return document.toJS()
 }
 
 function validateCheck(document: InventoryDocument, checks: readonly unknown[], index: number): void {
@@ -128,6 +175,13 @@ function validateCheck(document: InventoryDocument, checks: readonly unknown[], 
   reportIssues(document, forms[form].safeParse(check).error?.issues, path)
   if (form === 'get' && String(check.get).includes('/') && 'selector' in check)
     document.problem([...path, 'selector'], 'a name and a selector exclude each other', 'leave out one', 'key')
+  for (const mountPath of Object.keys(Object(check.mounts)).filter(key => /^\D/.test(key) && !key.startsWith('/')))
+    document.problem([...path, 'mounts', mountPath], 'is no absolute path', 'write { /PATH: { claim: NAME } }', 'key')
+  if (form !== 'as') return
+  if (!('can' in check || 'cannot' in check)) document.problem(path, 'a check with as needs can or cannot')
+  for (const key of ['can', 'cannot'])
+    for (const unknown of [check[key]].flat().flatMap(action => findUnknownVerb(String(action)) ?? []))
+      document.problem([...path, key], `${unknown.verb} is no verb of RBAC`, unknown.hint)
 }
 
 /** Of a union, reports the alternative that has the type of the value. */

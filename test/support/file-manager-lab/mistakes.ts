@@ -1,7 +1,7 @@
 const server = 'deployment/server-deployment'
 const pod = '/spec/template/spec'
 
-/** A JSON patch for each check of the file manager's rubric that it must fail, in an order in which it passed before. */
+/** JSON patches with the checks of the file manager's rubric that they fail, in an order in which those passed before. */
 export const fileManagerMistakes = (
   [
     ['broker', 'deployment/broker-deployment', '/spec/replicas', 2],
@@ -11,7 +11,10 @@ export const fileManagerMistakes = (
     ['balanced', 'service/server-service', '/spec/selector/tier', 'none'],
     ['replicas', server, '/spec/replicas', 2],
     ['server', server, '/spec/replicas', 0],
-    ['shared-folder', server, `${pod}/containers/0/volumeMounts/1/mountPath`, '/data'],
-    ['nfs-claim', server, `${pod}/volumes/1/persistentVolumeClaim/claimName`, 'local-pvc'],
+    ['shared-folder nfs-claim', server, `${pod}/containers/0/volumeMounts/1/mountPath`, '/data'],
   ] as const
-).map(([id, object, path, value]) => ({ id, object, patch: JSON.stringify([{ op: 'add', path, value }]) }))
+).map(([ids, object, path, value]) => ({
+  ids: ids.split(' '),
+  object,
+  patch: JSON.stringify([{ op: 'add', path, value }]),
+}))

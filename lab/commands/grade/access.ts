@@ -1,0 +1,67 @@
+// The form `as` of a check: it asks the API what a subject may do, as `kubectl auth can-i` does.
+import { expect } from '../../../engine/play/checks.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { didYouMean } from '../../../engine/suggest.ts'
+import { groupOf } from '../../../kube/api/objects.ts'
+import type { ClusterObjects } from './objects.ts'
+import type { CheckOf } from './rubric.ts'
+
+export const subjectPattern = /^(?:(?:serviceaccount|sa)\/(?:([a-z0-9-]+):)?([a-z0-9.-]+)|(user|group)\/(\S+))$/
+export const actionPattern = /^([a-z*]+(?:,[a-z*]+)*) ([A-Za-z*][\w.-]*)(?:\/(\S+))?(?: (-A|-n [a-z0-9-]+))?$/
+
+const verbs = 'get list watch create update patch delete deletecollection impersonate bind escalate approve sign use *'
+
+/** After a slash, any other word is the name of an object. */
+const subresources = new Set(
+  'log exec attach portforward proxy status scale eviction token binding approval finalize resize ephemeralcontainers'.split(
+    ' ',
+  ),
+)
+
+/** A misspelled verb is denied to everybody, so `cannot` would always pass. */
+export function findUnknownVerb(action: string): { readonly verb: string; readonly hint: string } | undefined {
+  const known = verbs.split(' ')
+  const verb = actionPattern
+    .exec(action)?.[1]
+    ?.split(',')
+    .find(one => !known.includes(one))
+  return verb === undefined ? undefined : { verb, hint: didYouMean(verb, known, 'the verbs') }
+}
+
+/** Returns what it saw; throws `CheckFailed`. */
+export async function judgeAccess(check: CheckOf<'as'>, cluster: ClusterObjects): Promise<string> {
+  const namespace = check.namespace ?? cluster.namespace
+  const [reader, subject] = await Promise.all([cluster.reader(), findSubject(check.as, namespace, cluster)])
+  async function review(action: string, isWanted: boolean) {
+    const [, verbs = '', word = '', part, scope = `-n ${namespace}`] = actionPattern.exec(action) ?? []
+    const kind = word === '*' ? undefined : await cluster.requireKind(word)
+    const resource = {
+      group: kind ? groupOf(kind) : '*',
+      resource: kind?.resource ?? '*',
+      ...(part && { [subresources.has(part) ? 'subresource' : 'name']: part }),
+      ...(scope !== '-A' && kind?.namespaced !== false && { namespace: scope.slice('-n '.length) }),
+    }
+    const answers = verbs.split(',').map(async verb => {
+      const isAllowed = await reader.isAllowed({ ...subject, resourceAttributes: { ...resource, verb } })
+      return isAllowed === isWanted ? [] : [`${isAllowed ? 'can' : 'cannot'} ${action.replace(verbs, verb)}`]
+    })
+    return (await Promise.all(answers)).flat()
+  }
+  const [can, cannot] = [[check.can ?? []].flat(), [check.cannot ?? []].flat()]
+  const reviews = [...can.map(action => review(action, true)), ...cannot.map(action => review(action, false))]
+  const wrong = (await Promise.all(reviews)).flat()
+  expect(wrong.length === 0, `${check.as} ${shortened(wrong, 6).join('; ')}`)
+  return `${check.as} ${[...can.map(one => `can ${one}`), ...cannot.map(one => `cannot ${one}`)].join('; ')}`
+}
+
+/** With the groups that the API gives the subject when it logs in. */
+async function findSubject(written: string, within: string, cluster: ClusterObjects) {
+  const [, namespace = within, account, type, name = ''] = subjectPattern.exec(written) ?? []
+  const everyone = 'system:authenticated'
+  if (type === 'user') return { user: name, groups: [everyone] }
+  if (type === 'group') return { groups: [name, everyone] }
+  const { objects, asked } = await cluster.select({ get: `serviceaccount/${account}`, namespace })
+  expect(objects.length > 0, `${asked} does not exist`)
+  const groups = ['system:serviceaccounts', `system:serviceaccounts:${namespace}`, everyone]
+  return { user: `system:serviceaccount:${namespace}:${account}`, groups }
+}

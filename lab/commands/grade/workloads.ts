@@ -1,0 +1,60 @@
+// What `rollout` and `mounts` of a check ask of a workload: things that no single field tells.
+import { expect } from '../../../engine/play/checks.ts'
+import { counted } from '../../../engine/report/text.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/reading.ts'
+import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { statusOf } from '../../../kube/manifest/status.ts'
+import { compare, type Fields } from './expectations.ts'
+import { normalizePath } from './fields.ts'
+import { NotGraded } from './marks.ts'
+
+/** As `kubectl rollout status`, but a workload without pods has shown nothing. Returns what it saw. */
+export function judgeRollout(object: AnyObject): string {
+  if (!['Deployment', 'StatefulSet', 'DaemonSet'].includes(object.kind))
+    throw new NotGraded(`a ${object.kind} has no rollout; name a Deployment, StatefulSet or DaemonSet`)
+  // `up` does not wait for a paused rollout, and calls it ready.
+  const { ready, why } = statusOf({ ...object, spec: { ...(object.spec as Mapping), paused: false } })
+  expect(ready, `the rollout is not complete: ${why}`)
+  const pods = Number(fieldAt(object, ['spec', 'replicas']) ?? fieldAt(object, ['status', 'desiredNumberScheduled']))
+  expect(pods > 0, 'it has no pods')
+  return `the rollout of ${counted(pods, 'pod')} is complete`
+}
+
+/** `claims` are the names of those that exist in the workload's namespace. Returns what it saw. */
+export function judgeMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
+  const all = listMounts(object)
+  const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))
+  const elsewhere = [...new Set(all.map(({ mountPath }) => mountPath))].join(', ')
+  expect(mounts.length > 0, `nothing is mounted at ${path}${elsewhere && `, only at ${elsewhere}`}`)
+  const comparisons = mounts.map(mount => {
+    const [absent] = stringsAt(mount, 'persistentVolumeClaim.claimName').filter(claim => !claims.includes(claim))
+    const { passed, saw } = absent
+      ? { passed: false, saw: `the claim ${absent} does not exist` }
+      : compare(mount, wanted, 'mount')
+    return { passed, saw: `${path} has the volume ${mount.name}: ${saw}` }
+  })
+  const match = comparisons.find(({ passed }) => passed)
+  expect(match !== undefined, comparisons[0]?.saw ?? '')
+  return match.saw
+}
+
+/** Each has the fields of the volumeMount and of its volume, and the names of `container` and `claim`. */
+function listMounts(object: AnyObject): readonly Mapping[] {
+  const pod = podSpecOf(object)
+  if (pod === undefined) throw new NotGraded(`a ${object.kind} mounts nothing; name a Pod or a workload`)
+  const volumes = valuesAt(pod, 'volumes').filter(isMapping)
+  const templates = stringsAt(object, 'spec.volumeClaimTemplates.metadata.name')
+  const sidecars = valuesAt(pod, 'initContainers').filter(one => fieldAt(one, ['restartPolicy']) === 'Always')
+  return [...valuesAt(pod, 'containers'), ...sidecars].filter(isMapping).flatMap(container =>
+    valuesAt(container, 'volumeMounts')
+      .filter(isMapping)
+      .map(mount => {
+        // A claim template takes the place of a volume with its name.
+        const template = templates.find(name => name === mount.name)
+        const volume = template ? undefined : volumes.find(({ name }) => name === mount.name)
+        const claim = template ?? fieldAt(volume, ['persistentVolumeClaim', 'claimName']) ?? null
+        return { ...volume, ...mount, container: container.name ?? null, claim }
+      }),
+  )
+}
