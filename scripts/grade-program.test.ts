@@ -56,6 +56,7 @@ test.each([
   [[], 'There is no rubric'],
   [['file-manager', '--kubeconfig', 'k', '--disturb'], 'exclude each other'],
   [['file-manager', '--namespace', '../a'], 'not the name of a namespace'],
+  [['--collect', '.', '--column', 'Grade'], 'goes with --roster'],
   [['file-manager', '--context', 'k'], 'goes with --kubeconfig'],
   [['file-manager', '--out', 'a', '--html', 'a'], 'the same file'],
   [['file-manager', '--out', 'package.json'], 'another file'],
@@ -132,7 +133,7 @@ describe('--kubeconfig', () => {
       expect(text).toContain('self-reported')
       expect(text).not.toMatch(/<script|<i>|<b>Ana/)
     }
-    expect((await grade('--collect', folder)).stdout).toMatch(/"<b>Ana","r.json",".*",,"context \w+",0,2.5,0.5,0,\r\n$/)
+    expect((await grade('--collect', folder)).stdout).toMatch(/"<b>Ana","r.json",".*",,"context \w+",0,2.5,0.5,0,\r\n/)
   })
 
   test('an API that does not answer, or refuses the user, is not graded', async () => {
@@ -196,7 +197,6 @@ describe('--collect', () => {
     student,
     rubric: { name: 'shop', sha256, ...other },
     time,
-    total: { earned: 99 },
     checks: [
       { id: 'web', points: 2, outcome },
       { id: 'disk', points: 0.5, outcome: 'not-graded' },
@@ -255,6 +255,15 @@ describe('--collect', () => {
     write('in/bo/result.html', '')
     const { exit, stderr } = await grade('--collect', at('in'))
     expect([exit, stderr]).toEqual([3, '  bo: there is no result as JSON\n1 self-reported result; 1 file left out\n'])
+  })
+
+  test('a roster in the folder is no submission, and is never overwritten', async () => {
+    write('in/ana.json', resultOf('Ana'))
+    const roster = write('in/roster.csv', '\uFEFF"Name"\nAna\nBo\n')
+    const collect = (out: string) => grade('--collect', at('in'), '--roster', roster, '--out', at(out))
+    const stderr = `  Bo: no submission\n1 self-reported result in ${at('in/class.csv')}; 1 student without points\n`
+    for (const _ of ['first', 'again']) expect(await collect('in/class.csv')).toEqual({ exit: 3, stdout: '', stderr })
+    expect(await collect('in/roster.csv')).toMatchObject({ exit: 64, stderr: expect.stringContaining('overwrite') })
   })
 
   test('joins 300 results, also a second time, and keeps the CSV if there are none', async () => {

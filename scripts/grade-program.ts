@@ -1,3 +1,4 @@
+import { existsSync, realpathSync } from 'node:fs'
 import { type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { type Options, optionsOf } from '../engine/play/options.ts'
 import type { Read } from '../engine/play/read-arguments.mjs'
@@ -8,6 +9,7 @@ import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
 import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
 import type { Graded } from '../lab/commands/grade/marks.ts'
 import * as results from '../lab/commands/grade/result.ts'
+import { loadRoster } from '../lab/commands/grade/roster.ts'
 import { loadRubric, namespacePattern, type Rubric } from '../lab/commands/grade/rubric.ts'
 import type { About } from '../lab/program/about.ts'
 import { describeCommand } from '../lab/program/commands.mjs'
@@ -29,7 +31,9 @@ const about: About = {
     { flags: '--kubeconfig <file>', help: 'grade the objects of any cluster, without an inventory' },
     { flags: '--context <name>', help: 'with --kubeconfig: another than its current context' },
     { flags: '--namespace <name>', help: "grade this namespace, in place of the rubric's or default" },
-    { flags: '--collect <folder>', help: 'join the results in a folder into one CSV' },
+    { flags: '--collect <folder>', help: 'join the results in a folder or ZIP into one CSV' },
+    { flags: '--roster <file>', help: 'with --collect: a CSV of the class; each of its students gets a row' },
+    { flags: '--column <name>', help: 'with --roster: write only the points, into this column, for an import' },
   ],
   examples: [
     'file-manager                                   the points of each check',
@@ -71,14 +75,17 @@ const excluded = {
   kubeconfig: ['inventory', 'disturb'],
 }
 
+const required = { context: 'kubeconfig', roster: 'collect', column: 'roster' }
+
 function refuseContradictions(read: Read): void {
   const has = (flag: string): boolean => 'values' in read && flag in read.values
   for (const [flag, others] of Object.entries(excluded)) {
     const other = has(flag) && others.find(has)
     if (other) throw usageError({ message: `--${flag} and --${other} exclude each other`, next: 'Leave out one.' })
   }
-  if (has('context') && !has('kubeconfig'))
-    throw usageError({ message: '--context goes with --kubeconfig', next: 'Add --kubeconfig FILE.' })
+  for (const [flag, other] of Object.entries(required))
+    if (has(flag) && !has(other))
+      throw usageError({ message: `--${flag} goes with --${other}`, next: `Add --${other}.` })
 }
 
 async function grade(
@@ -121,15 +128,23 @@ async function grade(
 async function collect(
   folder: string,
   rubric: Rubric | undefined,
-  { values: { out } }: Options,
+  { values: { out, roster: rosterFile, column }, args }: Options,
   { stdout, stderr }: ProgramSurroundings,
 ): Promise<ExitCode> {
-  if (out) await refuseUnwritable(out, csvStart)
-  const { csv, count, leftOut } = await collectResults(folder, rubric)
+  const roster = rosterFile === undefined ? undefined : await loadRoster(rosterFile)
+  if (out && rosterFile && existsSync(out) && realpathSync(out) === realpathSync(rosterFile))
+    throw usageError({ message: '--out would overwrite the roster', next: 'Give the CSV a name of its own.' })
+  if (out) await refuseUnwritable(out, csvStart(roster))
+  const ownFiles = [out, rosterFile, args.rubric].filter(file => file !== undefined)
+  const { csv, count, leftOut, unmarked, warnings } = await collectResults(folder, { rubric, roster, column, ownFiles })
   if (out) await writeReport(out, csv)
   else stdout.write(csv)
-  for (const line of leftOut) stderr.write(`  ${line}\n`)
-  const rest = leftOut.length > 0 ? `; ${counted(leftOut.length, 'file')} left out` : ''
-  stderr.write(`${counted(count, 'self-reported result')}${out ? ` in ${out}` : ''}${rest}\n`)
-  return leftOut.length > 0 ? exitCode.unknownsFound : exitCode.done
+  for (const line of [...leftOut, ...unmarked, ...warnings]) stderr.write(`  ${line}\n`)
+  const summary = [
+    `${counted(count, 'self-reported result')}${out ? ` in ${out}` : ''}`,
+    leftOut.length > 0 && `${counted(leftOut.length, 'file')} left out`,
+    unmarked.length > 0 && `${counted(unmarked.length, 'student')} without points`,
+  ]
+  stderr.write(`${summary.filter(Boolean).join('; ')}\n`)
+  return leftOut.length + unmarked.length > 0 ? exitCode.unknownsFound : exitCode.done
 }

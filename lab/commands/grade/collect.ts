@@ -1,34 +1,19 @@
-// Joins the results that students have handed in into one CSV.
-import { readdir } from 'node:fs/promises'
-import { join, sep } from 'node:path'
-import * as z from 'zod'
+// Joins the results that students have handed in into one CSV, with a row for every submission and every student.
 import { usageError } from '../../../engine/errors.ts'
-import { clip, oneLine, printable, shortened } from '../../../engine/report/text.ts'
-import { addUp, outcomes } from './marks.ts'
-import { resultFormat } from './result.ts'
-import type { Rubric } from './rubric.ts'
-import { readSmallFile } from './small-file.ts'
+import { shortened } from '../../../engine/report/text.ts'
+import { addUp } from './marks.ts'
+import { findStudent, type Roster, type Student } from './roster.ts'
+import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
+import { cleanText, type HandedIn, readSubmissions, type Submission } from './submissions.ts'
 
-/** The parts of a result that the CSV uses. Totals are added up again, and texts from clusters are left out. */
-const resultShape = z.object({
-  format: z.literal(resultFormat),
-  student: z
-    .string()
-    .default('')
-    .transform(name => cleanText(name)),
-  rubric: z.object({ name: z.string(), sha256: z.string() }),
-  target: z.string().default(''),
-  time: z.iso.datetime(),
-  checks: z.array(z.object({ id: z.string(), points: z.number().min(0), outcome: z.enum(outcomes) })).min(1),
-})
-
-type HandedIn = z.infer<typeof resultShape> & { readonly file: string }
-type Cell = string | number
-
-/** What must be equal for two results to be compared. */
-interface Edition {
-  readonly rubric: { readonly name: string; readonly sha256: string }
-  readonly checks: readonly { readonly id: string; readonly points: number }[]
+export interface CollectOptions {
+  /** Without it, the one that most results have counts. */
+  readonly rubric?: Rubric | undefined
+  readonly roster?: Roster | undefined
+  /** The heading of the only column to write into the roster. */
+  readonly column?: string | undefined
+  /** The teacher's, which are no submissions. */
+  readonly ownFiles: readonly string[]
 }
 
 export interface Collection {
@@ -37,114 +22,250 @@ export interface Collection {
   readonly count: number
   /** `FILE: reason`, for each file that has got no points. */
   readonly leftOut: readonly string[]
+  /** `STUDENT: reason`, for each student of the roster who has got none. */
+  readonly unmarked: readonly string[]
+  readonly warnings: readonly string[]
 }
 
-/** With the byte-order mark, by which spreadsheets recognize UTF-8. */
-export const csvStart = /^\uFEFF"student",/
+type Cell = string | number
 
-/** Without `rubric`, the one that most results have counts. Throws `no-results`. */
-export async function collectResults(folder: string, rubric?: Rubric): Promise<Collection> {
-  const { results, unreadable } = await readFolder(folder)
-  const edition = rubric ? { rubric, checks: rubric.checks } : findMostCommon(results)
+/** What must be equal for two results to be compared. */
+interface Edition {
+  readonly rubric: HandedIn['rubric'] & Pick<Rubric, 'replaces'>
+  readonly checks: readonly { readonly id: string; readonly points: number }[]
+}
+
+/** A result, or a submission that has none. */
+interface Row {
+  readonly submission: Submission
+  readonly student: string
+  readonly file: string
+  readonly result?: HandedIn
+  /** Whether it is a result of the rubric. */
+  readonly counts: boolean
+  readonly notes: readonly string[]
+}
+
+/** Throws `no-results`. */
+export async function collectResults(folder: string, options: CollectOptions): Promise<Collection> {
+  const { rubric, roster, column, ownFiles } = options
+  const submissions = await readSubmissions(folder, ownFiles)
+  const results = submissions.flatMap(submission => submission.results)
+  const unreadable = submissions.flatMap(({ problems }) => problems.map(({ file, why }) => `${file}: ${why}`))
+  const edition = rubric ? { rubric, checks: rubric.checks } : await findMostCommon(results)
   if (edition === undefined || results.length === 0)
     throw usageError({
       code: 'no-results',
       message: `${folder} has no result of grade`,
-      cause: shortened(unreadable, 10).join('\n'),
-      next: 'Name the folder with the JSON files that grade --out has written. Unpack archives first.',
+      cause: shortened(unreadable, 10).map(cleanText).join('\n'),
+      next: 'Name the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
     })
-  const others = results.filter(result => keyOf(result) !== keyOf(edition))
-  const describeOther = ({ rubric: { name } }: HandedIn): string =>
-    name === edition.rubric.name ? `another version of the rubric ${name}` : `another rubric: ${name}`
-  const rows = results.map((result): readonly Cell[] => {
-    const { student, file, time, target, checks } = result
-    const { length } = results.filter(other => student !== '' && nameOf(other) === nameOf(result))
-    const isOther = others.includes(result)
-    const notes = [isOther && describeOther(result), length > 1 && `${length} results of this student`]
-    const about = [student, file, time, notes.filter(Boolean).join('; '), target]
-    if (isOther) return about
-    const { earned, possible, notGraded } = addUp(checks)
-    const each = checks.map(({ outcome, points }) => ({ passed: points, failed: 0, 'not-graded': '' })[outcome])
-    return [...about, notGraded === possible ? '' : earned, possible, notGraded, ...each]
+  const rows = listRows(submissions, edition)
+  const others = rows.filter(({ result, counts }) => result && !counts)
+  const head = [...resultHead, ...edition.checks.map(({ id }) => id)]
+  const table = roster ? joinRoster(roster, rows, head, column) : undefined
+  const otherVersions = others.flatMap(({ result }) =>
+    result?.rubric.name === edition.rubric.name && keyOf(result) === keyOf(edition) && !result.rubric.scoring
+      ? `If ${result.rubric.sha256} is your own earlier version, add it to the rubric's list replaces.`
+      : [],
+  )
+  return {
+    csv: table?.csv ?? formatCsv([head, ...rows.map(cellsOf)]),
+    count: rows.filter(({ counts }) => counts).length,
+    leftOut: [
+      ...others.map(({ file, notes }) => `${file}: ${notes[0]}`),
+      ...unreadable,
+      ...(table?.unmatched ?? []),
+    ].map(cleanText),
+    unmarked: table?.unmarked.map(cleanText) ?? [],
+    warnings: [
+      ...results.flatMap(result => (describeEdit(result) ? `${result.file}: ${describeEdit(result)}` : [])),
+      ...new Set(otherVersions),
+      ...(table?.warnings ?? []),
+    ].map(cleanText),
+  }
+}
+
+const keyOf = ({ checks }: Edition): string => JSON.stringify(checks.map(({ id, points }) => [id, points]))
+
+const isReplaced = (result: Edition, { rubric }: Edition): boolean =>
+  rubric.replaces?.includes(result.rubric.sha256) === true
+
+function belongsTo(result: Edition, edition: Edition): boolean {
+  const [{ sha256, scoring }, wanted] = [result.rubric, edition.rubric]
+  const isSame = sha256 === wanted.sha256 || (scoring !== undefined && scoring === wanted.scoring)
+  return (isSame || isReplaced(result, edition)) && keyOf(result) === keyOf(edition)
+}
+
+/** A shipped rubric also stands for its earlier versions. */
+async function findMostCommon(results: readonly HandedIn[]): Promise<Edition | undefined> {
+  const names = listShippedRubrics().filter(name => results.some(({ rubric }) => rubric.name === name))
+  const shipped = (await Promise.all(names.map(loadRubric))).map(rubric => ({ rubric, checks: rubric.checks }))
+  const distinct = new Map(results.map(result => [JSON.stringify(result.rubric) + keyOf(result), result]))
+  return [...distinct.values(), ...shipped]
+    .map(edition => ({ edition, count: results.filter(result => belongsTo(result, edition)).length }))
+    .sort((a, b) => b.count - a.count)[0]?.edition
+}
+
+function describeEdit({ total, checks }: HandedIn): string {
+  const { earned } = addUp(checks)
+  return total && total.earned !== earned ? `edited: its total is ${total.earned}, but its checks give ${earned}` : ''
+}
+
+/** The results by student, then the submissions without one. */
+function listRows(submissions: readonly Submission[], edition: Edition): readonly Row[] {
+  const names = submissions.flatMap(({ results }) => results.map(({ student }) => student.toLowerCase()))
+  function describeVersion(result: HandedIn): string {
+    const { name } = result.rubric
+    if (belongsTo(result, edition)) return isReplaced(result, edition) ? 'an earlier version of the rubric' : ''
+    return name === edition.rubric.name ? `another version of the rubric ${name}` : `another rubric: ${name}`
+  }
+  const graded = submissions.flatMap(submission =>
+    submission.results.map(result => {
+      const { length } = names.filter(name => name !== '' && name === result.student.toLowerCase())
+      const notes = [
+        describeVersion(result),
+        describeEdit(result),
+        length > 1 ? `${length} results of this student` : '',
+      ]
+      const student = result.student || submission.sender?.name || ''
+      return { submission, student, file: result.file, result, counts: belongsTo(result, edition), notes }
+    }),
+  )
+  graded.sort(
+    (a, b) =>
+      a.student.toLowerCase().localeCompare(b.student.toLowerCase(), 'en') ||
+      a.result.time.localeCompare(b.result.time),
+  )
+  const empty = submissions
+    .filter(({ results }) => results.length === 0)
+    .map(submission => {
+      const notes = [...new Set(submission.problems.map(({ why }) => why))]
+      return { submission, student: submission.name, file: submission.path, counts: false, notes }
+    })
+  return [...graded, ...empty]
+}
+
+const resultHead = ['student', 'file', 'time', 'note', 'lab', 'self-reported points', 'possible', 'not graded']
+
+function cellsOf({ student, file, result, counts, notes }: Omit<Row, 'submission'>): readonly Cell[] {
+  const about = [student, file, result?.time ?? '', notes.filter(Boolean).join('; '), result?.target ?? '']
+  if (!result || !counts) return about.map(cleanText)
+  const { earned, possible, notGraded } = addUp(result.checks)
+  const each = result.checks.map(({ outcome, points }) => ({ passed: points, failed: 0, 'not-graded': '' })[outcome])
+  return [...about.map(cleanText), notGraded === possible ? '' : earned, possible, notGraded, ...each]
+}
+
+/** The roster's rows in their order. Without `column`, submissions that are nobody's for sure follow them. */
+function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[], column: string | undefined) {
+  const submissions = new Set(rows.map(({ submission }) => submission))
+  const matches = new Map([...submissions].map(submission => [submission, findStudent(roster, submission)]))
+  const matchOf = ({ submission }: Row) => matches.get(submission) ?? { candidates: [] }
+  const strays = rows
+    .filter(row => !matchOf(row).student)
+    .map(row => ({ ...row, notes: [describeDoubt(matchOf(row).candidates), ...row.notes] }))
+  const at = column === undefined ? undefined : findColumn(roster, column)
+  const unmarked: string[] = []
+  const warnings = at === roster.head.length ? [`The roster has no column ${column}, so it was added.`] : []
+
+  const lines = roster.rows.map(({ cells, student }): readonly Cell[] => {
+    if (student === undefined) return cells
+    const own = rows.filter(row => matchOf(row).student === student)
+    const row = chooseRow(
+      own,
+      strays.filter(stray => matchOf(stray).candidates.includes(student)),
+    )
+    const obstacle = findObstacle(row, at !== undefined)
+    if (obstacle) unmarked.push(`${student.label}: ${obstacle}`)
+    else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
+    if (at === undefined) return [...cells, ...cellsOf(row)]
+    if (obstacle || !row.result) return cells
+    return [...cells.slice(0, at), addUp(row.result.checks).earned, ...cells.slice(at + 1)]
   })
-  const head = ['student', 'file', 'time', 'note', 'lab', 'self-reported points', 'possible', 'not graded']
+  const table =
+    at === undefined
+      ? [[...roster.head, ...head], ...lines, ...strays.map(row => [...roster.head.map(() => ''), ...cellsOf(row)])]
+      : [at < roster.head.length ? roster.head : [...roster.head, `${column}`], ...lines]
   return {
-    csv: formatCsv([...head, ...edition.checks.map(({ id }) => id)], rows),
-    count: results.length - others.length,
-    leftOut: [...others.map(result => `${result.file}: ${describeOther(result)}`), ...unreadable].map(cleanText),
+    csv: formatCsv(table, roster.delimiter, findDecimalMark(roster)),
+    unmatched: strays.map(({ file, notes }) => `${file}: ${notes[0]}`),
+    unmarked,
+    warnings,
   }
 }
 
-const nameOf = ({ student }: HandedIn): string => student.toLowerCase()
-
-const keyOf = ({ rubric, checks }: Edition): string =>
-  JSON.stringify([rubric.sha256, checks.map(({ id, points }) => [id, points])])
-
-function findMostCommon(results: readonly HandedIn[]): Edition | undefined {
-  const groups = new Map<string, HandedIn[]>()
-  for (const result of results) groups.set(keyOf(result), [...(groups.get(keyOf(result)) ?? []), result])
-  return [...groups.values()].sort((a, b) => b.length - a.length)[0]?.[0]
+function describeDoubt(candidates: readonly Student[]): string {
+  const labels = shortened(
+    candidates.map(({ label }) => label),
+    3,
+  )
+  return labels.length === 0 ? 'not in the roster' : `not sure whose it is: ${labels.join(' or ')}`
 }
 
-async function readFolder(folder: string): Promise<{ results: readonly HandedIn[]; unreadable: readonly string[] }> {
-  const results: HandedIn[] = []
-  const unreadable: { readonly file: string; readonly why: string }[] = []
-  const submissions = new Set<string>()
-  async function visit(path: string): Promise<void> {
-    for (const entry of await readdir(join(folder, path), { withFileTypes: true })) {
-      if (/^(\..*|__MACOSX|node_modules)$/.test(entry.name)) continue
-      const file = join(path, entry.name)
-      if (path === '' && (entry.isDirectory() || /\.(html?|xml|pdf)$/i.test(file))) submissions.add(file)
-      try {
-        if (entry.isDirectory()) await visit(file)
-        else if (entry.isSymbolicLink()) throw new Error('it is a symbolic link')
-        else if (/\.(zip|tar|t?gz|rar|7z)$/i.test(file)) throw new Error('it is an archive; unpack it')
-        else if (/\.json(\.txt)?$/i.test(file)) results.push({ file, ...(await readResult(join(folder, file))) })
-      } catch (error) {
-        unreadable.push({ file, why: (error as Error).message })
-      }
+/** One row for all that a student has handed in. Of results that differ, none is chosen. */
+function chooseRow(own: readonly Row[], doubtful: readonly Row[]): Omit<Row, 'submission'> {
+  const counting = own.filter(({ counts }) => counts)
+  const row = counting.at(-1) ?? own[0]
+  const listFiles = (rows: readonly Row[]) => rows.map(({ file }) => file).join(', ')
+  if (row === undefined) {
+    const note = doubtful.length > 0 ? `no certain submission; see ${listFiles(doubtful)}` : 'no submission'
+    return { student: '', file: '', counts: false, notes: [note] }
+  }
+  // The roster tells apart two students with one name.
+  const notes = row.notes.filter(note => !note.endsWith('results of this student'))
+  if (new Set(counting.map(({ result }) => JSON.stringify(result?.checks))).size > 1)
+    return {
+      student: row.student,
+      file: '',
+      counts: false,
+      notes: [`results differ; keep one: ${listFiles(counting)}`],
     }
-  }
-  await visit('').catch((error: Error) => unreadable.push({ file: folder, why: error.message }))
-  results.sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en') || a.time.localeCompare(b.time))
-  const isIn = (list: readonly { readonly file: string }[], file: string): boolean =>
-    list.some(other => submissionOf(other.file) === submissionOf(file))
-  // A project beside a result has other JSON files.
-  const named = unreadable.filter(({ file, why }) => why !== otherFormat || !file.includes(sep) || !isIn(results, file))
-  const empty = [...submissions].filter(file => !isIn([...results, ...named], file))
-  return {
-    results,
-    unreadable: [
-      ...named.map(({ file, why }) => `${file}: ${why}`),
-      ...empty.map(file => `${file}: there is no result as JSON`),
-    ],
-  }
+  const rest = own.filter(other => other !== row)
+  return { ...row, notes: rest.length > 0 ? [...notes, `also handed in ${listFiles(rest)}`] : notes }
 }
 
-/** `ana` for ana/result.json, ana.json and ana.html. */
-const submissionOf = (file: string): string =>
-  (file.includes(sep) ? file.split(sep)[0] : file.replace(/\.\w+(\.txt)?$/, '')) ?? file
+/** A gradebook has no room for a note, so it gets only a total that needs none. */
+function findObstacle({ result, counts, notes }: Omit<Row, 'submission'>, isGradebook: boolean): string {
+  if (!result || !counts) return notes.filter(Boolean).join('; ')
+  const { earned, possible, notGraded } = addUp(result.checks)
+  if (notGraded === possible && notGraded > 0) return 'nothing was graded'
+  if (!isGradebook) return ''
+  return describeEdit(result) || (notGraded > 0 ? `${earned} points, but ${notGraded} more were not graded` : '')
+}
 
-const otherFormat = `it does not have the format ${resultFormat}`
+/** One past the last for a new column. Canvas adds an id to the name of an assignment. */
+function findColumn({ head, identifying }: Roster, column: string): number {
+  const wanted = column.trim().toLowerCase()
+  const at = head.findIndex(name => [name, name.replace(/ \(\d+\)$/, '')].some(one => one.toLowerCase() === wanted))
+  if (identifying.includes(at))
+    throw usageError({
+      message: `The column ${column} of the roster tells who a student is`,
+      next: 'Name the column for the points, such as Grade.',
+    })
+  return at < 0 ? head.length : at
+}
 
-async function readResult(path: string): Promise<z.infer<typeof resultShape>> {
-  const text = await readSmallFile(path)
-  try {
-    return resultShape.parse(JSON.parse(text))
-  } catch {
-    throw new Error(text.includes(resultFormat) ? 'the result is damaged' : otherFormat)
+/** That of the roster's own numbers. Spreadsheets save semicolons where the comma is the decimal mark. */
+function findDecimalMark({ rows, delimiter }: Roster): string {
+  const number = rows.flatMap(({ cells }) => cells).find(cell => /^\d+[.,]\d\d?$/.test(cell))
+  return number?.replace(/\d/g, '') ?? (delimiter === ';' ? ',' : '.')
+}
+
+/** An apostrophe keeps a spreadsheet from reading a text as a formula. */
+const quoteText = (text: string): string =>
+  `"${text.replace(/^(?!-$|[+-]?[\d.,]+$)[=+\-@]/, "'$&").replaceAll('"', '""')}"`
+
+/** RFC 4180, with the byte-order mark by which spreadsheets recognize UTF-8. The first row has the headings. */
+function formatCsv(rows: readonly (readonly Cell[])[], delimiter = ',', decimalMark = '.'): string {
+  function formatCell(cell: Cell = ''): string {
+    if (typeof cell === 'string') return cell && quoteText(cell)
+    const number = String(cell).replace('.', decimalMark)
+    return number.includes(delimiter) ? quoteText(number) : number
   }
+  const [head = []] = rows
+  return `\uFEFF${rows.map(row => `${head.map((_, i) => formatCell(row[i])).join(delimiter)}\r\n`).join('')}`
 }
 
-const cleanText = (text: string): string => oneLine(printable(clip(text, 300))).normalize()
-
-/** RFC 4180. An apostrophe keeps a spreadsheet from reading a text as a formula. */
-function formatCsv(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
-  const formatCell = (cell: Cell = ''): Cell =>
-    typeof cell === 'number' || cell === ''
-      ? cell
-      : `"${cleanText(cell)
-          .replace(/^[=+\-@]/, "'$&")
-          .replaceAll('"', '""')}"`
-  return `\uFEFF${[head, ...rows].map(row => `${head.map((_, i) => formatCell(row[i])).join(',')}\r\n`).join('')}`
-}
+/** How an earlier CSV of `--collect` begins, which may be overwritten. */
+export const csvStart = (roster: Roster | undefined): RegExp =>
+  roster ? /^\uFEFF("[^\n]*"|[,;\t|])/ : /^\uFEFF"student",/

@@ -108,7 +108,7 @@ export type Rubric = z.infer<typeof rubricShape> & {
 
 const shippedFolder = fileURLToPath(new URL('../../../rubrics/', import.meta.url))
 
-const listShippedRubrics = (): readonly string[] =>
+export const listShippedRubrics = (): readonly string[] =>
   readdirSync(shippedFolder).flatMap(file => /^(.*)\.yaml$/.exec(file)?.[1] ?? [])
 
 /** Reads a file, or the shipped rubric of this name. Throws `rubric-unreadable` and `rubric-invalid`. */

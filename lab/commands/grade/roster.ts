@@ -1,0 +1,176 @@
+// Reads the list of a class, as a platform or a spreadsheet has saved it, and finds the student of a submission in it.
+import { isUtf8 } from 'node:buffer'
+import { parse } from 'csv-parse/sync'
+import { usageError } from '../../../engine/errors.ts'
+import { textOfFile } from '../../../engine/inventory/text-file.ts'
+import { readBytes } from './small-file.ts'
+import type { Sender, Submission } from './submissions.ts'
+
+export interface Roster {
+  readonly delimiter: string
+  readonly head: readonly string[]
+  /** The indexes of the columns that tell who a student is. */
+  readonly identifying: readonly number[]
+  readonly rows: readonly RosterRow[]
+}
+
+export interface RosterRow {
+  readonly cells: readonly string[]
+  /** Undefined for another row, such as Canvas's "Points Possible". */
+  readonly student: Student | undefined
+}
+
+export interface Student {
+  /** For messages: `Ana Muñoz (00123)`. */
+  readonly label: string
+  /** The words of the name, if the roster has one. */
+  readonly words: readonly string[]
+  /** The `keyOf` each text that names this student. */
+  readonly keys: ReadonlySet<string>
+  readonly ids: Readonly<Record<Sender['platform'], string | undefined>>
+}
+
+/** Without case, accents, punctuation and leading zeros. */
+const wordsOf = (text: string): readonly string[] =>
+  text
+    .normalize('NFKD')
+    .replace(/[\p{M}'’]/gu, '')
+    .toLowerCase()
+    .match(/[\p{L}\p{N}]+/gu)
+    ?.map(word => word.replace(/^0+(?=\d+$)/, '')) ?? []
+
+/** Equal for `Muñoz, Ana` and `ana munoz`. The order of an address or an id counts. */
+const keyOf = (text: string): string => (/[@\d]/.test(text) ? wordsOf(text) : wordsOf(text).toSorted()).join(' ')
+
+/** By words of a column's heading, in English, Spanish, Portuguese, French and German; the first match counts. */
+const headings = {
+  other: /\b(group|team|section|course|file|grupo|curso|groupe|gruppe|list|roster|real|percentage|letter)\b| \d+$/,
+  id: /\b(id|identifier|e ?mail|login|user ?name|student (number|no)|identificador|correo|usuario|dni|ni[aup]|matricula|identifiant|courriel|matrikelnummer)\b/,
+  part: /\b((first|last|given|family|middle) ?names?|surnames?|apellidos?|sobrenome|prenom|nom de famille|vorname|nachname)\b/,
+  name: /\b(name|student|nombres?|alumn[oa]|estudiante|nome|nom)\b/,
+}
+
+const typeOf = (heading: string) =>
+  (['other', 'id', 'part', 'name'] as const).find(type => headings[type].test(wordsOf(heading).join(' '))) ?? 'other'
+
+/** Throws a usage error. */
+export async function loadRoster(file: string): Promise<Roster> {
+  try {
+    return parseRoster(await readBytes(file))
+  } catch (error) {
+    throw usageError({
+      message: 'The roster cannot be used',
+      place: file,
+      cause: (error as Error).message,
+      next: 'Save it as CSV, with one student in each row, below headings such as Name, Email or ID.',
+    })
+  }
+}
+
+function decode(bytes: Uint8Array): string {
+  if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) throw new Error('it is a workbook, not CSV')
+  if (isUtf8(bytes) || bytes.subarray(0, 4).includes(0)) return textOfFile(bytes)
+  // Without `stream`, some versions of Node decode this as Latin-1, which lacks Š and ’.
+  return textOfFile(Buffer.from(new TextDecoder('windows-1252').decode(bytes, { stream: true })))
+}
+
+function parseRoster(bytes: Uint8Array): Roster {
+  const text = decode(bytes)
+  // The right delimiter gives the most headings. A comma is the likeliest to be a part of one.
+  const [best] = ['\t', ';', '|', ',']
+    .map(delimiter => parseTable(text, delimiter))
+    .sort((a, b) => b.head.length - a.head.length)
+  const { delimiter = ',', head = [], records = [], error } = best ?? {}
+  if (error) throw error
+  if (head.length === 0) throw new Error('no line has the heading of a name, an email address or an id')
+  const rows = records.map(cells => {
+    if (cells.slice(head.length).some(isFilled)) throw new Error(`the row of ${cells[0]} has more cells than headings`)
+    return { cells: head.map((_, i) => cells[i] ?? ''), student: readStudent(head, cells) }
+  })
+  if (!rows.some(({ student }) => student)) throw new Error('it has no students')
+  const identifying = head.flatMap((heading, i) => (typeOf(heading) === 'other' ? [] : i))
+  return { delimiter: head.length > 1 ? delimiter : ',', head, identifying, rows }
+}
+
+const isHeading = (cell: string): boolean => typeOf(cell) !== 'other' && !cell.includes('@')
+const isFilled = (cell: string): boolean => cell.trim() !== ''
+
+/** Leaves out empty rows, and the titles above the headings: they fill fewer cells than a student's row. */
+function parseTable(text: string, delimiter: string) {
+  const all: string[][] = []
+  let error: Error | undefined
+  try {
+    const keep = (cells: string[]) => void (cells.some(isFilled) && all.push(cells))
+    parse(text, { delimiter, relax_column_count: true, relax_quotes: true, trim: true, on_record: keep })
+  } catch (thrown) {
+    error = thrown as Error
+  }
+  const widths = all.map(cells => cells.filter(isFilled).length)
+  const usual = widths.toSorted((a, b) => a - b)[Math.floor(widths.length / 2)] ?? 0
+  const at = all.findIndex((cells, i) => (widths[i] ?? 0) >= usual && cells.some(isHeading))
+  const head = all[at] ?? []
+  return { delimiter, head, records: all.slice(at + 1).filter(cells => `${cells}` !== `${head}`), error }
+}
+
+function readStudent(head: readonly string[], cells: readonly string[]): Student | undefined {
+  const cellsOf = (...types: readonly string[]) =>
+    cells.filter((cell, i) => types.includes(typeOf(head[i] ?? '')) && wordsOf(cell).length > 0)
+  const [ids, parts] = [cellsOf('id'), cellsOf('part', 'name')]
+  if (ids.length + parts.length === 0 || /^points possible$/i.test(parts[0] ?? '')) return undefined
+  // Beside a column of surnames, Name is only the first name, unless it repeats them.
+  const words = [...new Set(parts.flatMap(wordsOf))]
+  const names = head.some(heading => typeOf(heading) === 'part') ? [parts.join(' '), words.join(' ')] : parts
+  // Canvas joins the words of a name in its files: munozana.
+  const joined = [parts, parts.toReversed()].map(ordered => ordered.flatMap(wordsOf).join(''))
+  return {
+    label: parts.length > 0 ? `${parts.join(' ')}${ids[0] ? ` (${ids[0]})` : ''}` : (ids[0] ?? ''),
+    words,
+    keys: new Set([...ids, ...names, ...joined].map(keyOf).filter(Boolean)),
+    ids: {
+      moodle: ids.map(id => /^(?:Participante?|Teilnehmer\S*?) ?(\d+)$/.exec(id)?.[1]).find(Boolean),
+      canvas: head.includes('SIS Login ID') ? cells[head.indexOf('ID')] : undefined,
+    },
+  }
+}
+
+export interface Match {
+  /** Undefined unless all that the submission says of its author fits one student, and no other. */
+  readonly student?: Student
+  /** Otherwise: whose it may be. */
+  readonly candidates: readonly Student[]
+}
+
+/** By the platform's id, the name of the file or folder, and what the student has typed. */
+export function findStudent({ rows }: Roster, { name, sender, results }: Submission): Match {
+  const students = rows.flatMap(({ student }) => student ?? [])
+  const names = [name, ...results.map(({ student }) => student)]
+  const named = (text: string) => students.filter(({ keys }) => keys.has(keyOf(text)))
+  const byId = students.filter(({ ids }) => sender && ids[sender.platform] === sender.id)
+  const clues = [byId, ...names.flatMap(splitName).map(named)].filter(found => found.length > 0)
+  const fitting = clues.reduce((all, found) => all.filter(student => found.includes(student)), clues[0] ?? [])
+  const [student] = fitting
+  if (clues.length === 0) return { candidates: students.filter(one => names.some(text => resembles(text, one))) }
+  if (student === undefined) return { candidates: [...new Set(clues.flat())] }
+  if (fitting.length > 1 || (sender && !canBe(sender, student))) return { candidates: fitting }
+  return { student, candidates: [] }
+}
+
+/** `Ana Muñoz (00123)` has a name and an id. */
+function splitName(text: string): readonly string[] {
+  const ids = /[\w.+-]+@[\w.-]+|[a-z]*\d{3,}[a-z]?/gi
+  return [text, text.replace(ids, ' '), ...(text.match(ids) ?? [])]
+}
+
+/** The platform knows who has logged in. A result may be a copy of somebody else's. */
+function canBe({ platform, name, id }: Sender, student: Student): boolean {
+  if (student.ids[platform] !== undefined) return student.ids[platform] === id
+  return student.words.length === 0 || student.keys.has(keyOf(name)) || resembles(name, student)
+}
+
+/** One of the two names is a part of the other. */
+function resembles(text: string, { words }: Student): boolean {
+  const typed = wordsOf(text)
+  const isPart = (part: readonly string[], whole: readonly string[]) =>
+    part.length > 0 && part.every(word => whole.includes(word))
+  return isPart(typed, words) || isPart(words, typed)
+}
