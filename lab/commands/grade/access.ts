@@ -1,15 +1,9 @@
 // The form `as` of a check: it asks the API what a subject may do, as `kubectl auth can-i` does.
 import { expect } from '../../../engine/play/checks.ts'
 import { shortened } from '../../../engine/report/text.ts'
-import { didYouMean } from '../../../engine/suggest.ts'
 import { groupOf } from '../../../kube/api/objects.ts'
 import type { ClusterObjects } from './objects.ts'
-import type { CheckOf } from './rubric.ts'
-
-export const subjectPattern = /^(?:(?:serviceaccount|sa)\/(?:([a-z0-9-]+):)?([a-z0-9.-]+)|(user|group)\/(\S+))$/
-export const actionPattern = /^([a-z*]+(?:,[a-z*]+)*) ([A-Za-z*][\w.-]*)(?:\/(\S+))?(?: (-A|-n [a-z0-9-]+))?$/
-
-const verbs = 'get list watch create update patch delete deletecollection impersonate bind escalate approve sign use *'
+import { actionPattern, type CheckOf, subjectPattern } from './rubric.ts'
 
 /** After a slash, any other word is the name of an object. */
 const subresources = new Set(
@@ -17,16 +11,6 @@ const subresources = new Set(
     ' ',
   ),
 )
-
-/** A misspelled verb is denied to everybody, so `cannot` would always pass. */
-export function findUnknownVerb(action: string): { readonly verb: string; readonly hint: string } | undefined {
-  const known = verbs.split(' ')
-  const verb = actionPattern
-    .exec(action)?.[1]
-    ?.split(',')
-    .find(one => !known.includes(one))
-  return verb === undefined ? undefined : { verb, hint: didYouMean(verb, known, 'the verbs') }
-}
 
 /** Returns what it saw; throws `CheckFailed`. */
 export async function judgeAccess(check: CheckOf<'as'>, cluster: ClusterObjects): Promise<string> {

@@ -65,7 +65,7 @@ export async function collectResults(folder: string, options: CollectOptions): P
   const head = [...resultHead, ...edition.checks.map(({ id }) => id)]
   const table = roster ? joinRoster(roster, rows, head, column) : undefined
   const otherVersions = others.flatMap(({ result }) =>
-    result?.rubric.name === edition.rubric.name && keyOf(result) === keyOf(edition) && !result.rubric.scoring
+    result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(edition)
       ? `If ${result.rubric.sha256} is your own earlier version, add it to the rubric's list replaces.`
       : [],
   )

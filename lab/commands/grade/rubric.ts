@@ -8,7 +8,7 @@ import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
 import { listOf, only } from '../../../engine/inventory/provider-fields.ts'
 import { reportIssue } from '../../../engine/inventory/shape.ts'
-import { actionPattern, findUnknownVerb, subjectPattern } from './access.ts'
+import { didYouMean } from '../../../engine/suggest.ts'
 import { counts, expected, fields } from './expectations.ts'
 import { readSmallFile } from './small-file.ts'
 
@@ -21,6 +21,11 @@ const text = matching('a text', /\S/)
 const name = matching('a name of letters, digits, dots and dashes', /^[A-Za-z0-9][\w.-]{0,62}$/)
 export const namespacePattern = /^[a-z0-9][a-z0-9-]*$/
 const namespace = matching('a namespace', namespacePattern)
+export const subjectPattern = /^(?:(?:serviceaccount|sa)\/(?:([a-z0-9-]+):)?([a-z0-9.-]+)|(user|group)\/(\S+))$/
+export const actionPattern = /^([a-z*]+(?:,[a-z*]+)*) ([A-Za-z*][\w.-]*)(?:\/(\S+))?(?: (-A|-n [a-z0-9-]+))?$/
+
+const verbs = 'get list watch create update patch delete deletecollection impersonate bind escalate approve sign use *'
+
 const anAction = 'VERB RESOURCE, such as "get pods", "get pods/log" or "list secrets -A"'
 const action = matching(anAction, actionPattern)
 const actions = z.union([action, z.array(action).min(1, { error: 'at least one action' })], { error: anAction })
@@ -182,6 +187,16 @@ function validateCheck(document: InventoryDocument, checks: readonly unknown[], 
   for (const key of ['can', 'cannot'])
     for (const unknown of [check[key]].flat().flatMap(action => findUnknownVerb(String(action)) ?? []))
       document.problem([...path, key], `${unknown.verb} is no verb of RBAC`, unknown.hint)
+}
+
+/** A misspelled verb is denied to everybody, so `cannot` would always pass. */
+function findUnknownVerb(action: string): { readonly verb: string; readonly hint: string } | undefined {
+  const known = verbs.split(' ')
+  const verb = actionPattern
+    .exec(action)?.[1]
+    ?.split(',')
+    .find(one => !known.includes(one))
+  return verb === undefined ? undefined : { verb, hint: didYouMean(verb, known, 'the verbs') }
 }
 
 /** Of a union, reports the alternative that has the type of the value. */

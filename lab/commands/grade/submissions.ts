@@ -83,7 +83,7 @@ export async function readSubmissions(folder: string, ownFiles: readonly string[
   return [...groups.values()].map(toSubmission)
 }
 
-const clutter = /^(\.(?!\.$).*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
+const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
 const zipName = /\.zip$/i
 const jsonName = /\.json(\.txt)?$/i
 /** Of a ZIP file, and of all that is unpacked from it. */
