@@ -136,7 +136,7 @@ async function collect(
     throw usageError({ message: '--out would overwrite the roster', next: 'Give the CSV a name of its own.' })
   if (out) await refuseUnwritable(out, csvStart(roster))
   const ownFiles = [out, rosterFile, args.rubric].filter(file => file !== undefined)
-  const { csv, count, leftOut, unmarked, warnings } = await collectResults(folder, { rubric, roster, column, ownFiles })
+  const { csv, count, leftOut, unmarked, warnings } = await collectResults(folder, rubric, { roster, column, ownFiles })
   if (out) await writeReport(out, csv)
   else stdout.write(csv)
   for (const line of [...leftOut, ...unmarked, ...warnings]) stderr.write(`  ${line}\n`)

@@ -36,8 +36,8 @@ function write(files: Files): string {
 }
 
 /** `lines` has `STUDENT | POINTS | NOTE` of each row, where the student is the first cell. */
-async function collect(files: Files, options: Partial<CollectOptions> = { rubric: shop }) {
-  const collection = await collectResults(write(files), { ownFiles: [], ...options })
+async function collect(files: Files, options: CollectOptions & { rubric?: Rubric } = { rubric: shop }) {
+  const collection = await collectResults(write(files), options.rubric, options)
   const [head = [], ...rows] = parse(collection.csv, { bom: true, delimiter: options.roster?.delimiter ?? ',' })
   const columns = [0, head.indexOf('self-reported points'), head.indexOf('note')]
   return { ...collection, lines: rows.map(row => columns.map(at => row[at]).join(' | ')) }

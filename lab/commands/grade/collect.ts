@@ -7,13 +7,11 @@ import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
 import { cleanText, type HandedIn, readSubmissions, type Submission } from './submissions.ts'
 
 export interface CollectOptions {
-  /** Without it, the one that most results have counts. */
-  readonly rubric?: Rubric | undefined
   readonly roster?: Roster | undefined
   /** The heading of the only column to write into the roster. */
   readonly column?: string | undefined
   /** The teacher's, which are no submissions. */
-  readonly ownFiles: readonly string[]
+  readonly ownFiles?: readonly string[]
 }
 
 export interface Collection {
@@ -46,9 +44,13 @@ interface Row {
   readonly notes: readonly string[]
 }
 
-/** Throws `no-results`. */
-export async function collectResults(folder: string, options: CollectOptions): Promise<Collection> {
-  const { rubric, roster, column, ownFiles } = options
+/** Without `rubric`, the one that most results have counts. Throws `no-results`. */
+export async function collectResults(
+  folder: string,
+  rubric?: Rubric,
+  options: CollectOptions = {},
+): Promise<Collection> {
+  const { roster, column, ownFiles = [] } = options
   const submissions = await readSubmissions(folder, ownFiles)
   const results = submissions.flatMap(submission => submission.results)
   const unreadable = submissions.flatMap(({ problems }) => problems.map(({ file, why }) => `${file}: ${why}`))
