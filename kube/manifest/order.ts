@@ -5,6 +5,7 @@ import { isCustom, kindOf } from '../api/kinds.ts'
 import { type Bundle, type Catalog, type Declared, indexBy } from './catalog.ts'
 import { selects } from './lint/services.ts'
 import { managesCrds, podSpecOf, podTemplatePath, stringsAt } from './references.ts'
+import { needsOnlyOpenNodes } from './status.ts'
 
 /** Objects that are applied without a wait between them, and then waited for together. */
 export interface Stage {
@@ -52,7 +53,10 @@ function batchOf(declared: Declared): string {
 function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog): readonly Stage[] {
   const split = (some: readonly Declared[], nameOf: (declared: Declared) => string): readonly Stage[] =>
     [...indexBy(some, declared => [nameOf(declared)])].map(([name, objects]) => ({ name, bundle, objects }))
-  if (bundle.numbered) return split(objects, ({ file }) => file)
+  // The probe holds up nothing.
+  const canWait = (stage: Stage): boolean => stage.objects.some(({ object }) => needsOnlyOpenNodes(object))
+  if (bundle.numbered)
+    return split(objects, ({ file }) => file).map(stage => ({ ...stage, isAwaitedLast: canWait(stage) }))
 
   const ranked = objects.toSorted((one, other) => rankOf(one) - rankOf(other))
   const hooks = (phase: 'pre' | 'post') =>

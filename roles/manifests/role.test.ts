@@ -14,9 +14,9 @@ test('applies files in the order of their names, waits for each, and prunes obje
     'manifest PersistentVolumeClaim probe/probe-claim',
     'manifest-ready probe/20-volume.yaml',
     'manifest Deployment probe/probe',
-    'manifest-ready probe/30-deployment.yaml',
     'manifest Service probe/probe',
     'manifest Service probe/probe-local',
+    'manifest-ready probe/30-deployment.yaml',
     'manifests-pruned demo',
   ])
 })
