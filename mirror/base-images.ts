@@ -11,7 +11,7 @@ import {
   recipeFolder,
   recipeOf,
 } from '../kube/images/base-images.ts'
-import { buildDockerfile } from '../kube/images/dockerfile-build.ts'
+import { buildDockerfile, removeStore } from '../kube/images/dockerfile-build.ts'
 import { versions } from '../kube/versions.ts'
 import { bootstrapDebian } from './debian-image.ts'
 import { compressLayer, configOf, type Layer, manifestOf, mediaType } from './images/image.ts'
@@ -103,7 +103,7 @@ async function writeLayout(out: string, { reference }: MadeImage, layer: Layer):
 async function buildOn(image: MadeImage, below: MadeImage, folder: string, work: StepWork): Promise<void> {
   const [context, scratch] = ['context', 'build'].map(name => join(work.scratch, name)) as [string, string]
   for (const path of [context, scratch]) {
-    await rm(path, { recursive: true, force: true })
+    await removeStore(path)
     await mkdir(path)
   }
   if (image.kind === 'node') await gatherNode(image, context, work)

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { readdir, readFile, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { runProgram } from '../../engine/process/run.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { madeImage, mirrorAdvice } from './base-images.ts'
 import { outputOf, pullFailed, retryPull } from './build-failures.ts'
@@ -66,8 +67,15 @@ export async function buildDockerfile(
     await refuseSecrets(into, sources.secrets, file, shared)
   } finally {
     await rm(settings, { recursive: true, force: true })
+    await removeStore(join(scratch, 'store'))
   }
-  await rm(join(scratch, 'store'), { recursive: true, force: true })
+}
+
+/** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */
+export async function removeStore(folder: string): Promise<void> {
+  if (process.getuid?.() !== 0 && existsSync(folder))
+    await runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder])
+  await rm(folder, { recursive: true, force: true })
 }
 
 const nameInStore = ({ layerCache }: DockerfileOrder): string =>

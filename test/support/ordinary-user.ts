@@ -28,7 +28,7 @@ mknod -m 0666 /dev/net/tun c 10 200
 mount --bind ${project} ${checkout}
 cd ${checkout}
 exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
-  const variables = [`HOME=${home}`, `PATH=${dirname(process.execPath)}:/usr/bin:/bin`, 'LANG=C.UTF-8']
+  const variables = [`HOME=${home}`, `PATH=${dirname(process.execPath)}:/usr/local/bin:/usr/bin:/bin`, 'LANG=C.UTF-8']
   const quiet = ['AWS_EC2_METADATA_DISABLED=true', 'npm_config_update_notifier=false', 'DOCKER_HOST=unix:///none']
   // How this machine reaches the package registries.
   const inherited = Object.entries(process.env)
