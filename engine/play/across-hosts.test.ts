@@ -268,7 +268,7 @@ describe('fetchFile', () => {
   it('refuses a missing file, and one destination for two hosts', async () => {
     expect((await run(fetching('a'))).failure?.code).toBe('prerequisite-missing')
     writeFileSync(at('dump.gz'), dump)
-    expect((await run(fetching('web'))).failure?.message).toMatch(/is fetched from both [ab] and [ab]/)
+    expect((await run(fetching('web'))).failure?.message).toMatch(/is fetched from both [ab]:\S+ and [ab]:/)
   })
 
   it.each(['../x', '/etc/x', 'a/../..', '', '../got-2/x'])('refuses the name %j', name => {
@@ -286,4 +286,9 @@ it('firstSelected is the first host of a group within --limit', async () => {
     host === lab.firstSelected('web') && file({ path: at(host), content: '' }),
   ])
   expect([(await run(once, { limit: ['b'] })).changed, (await run(once)).changed]).toEqual([['b b'], ['a a']])
+})
+
+it('refuses a firewall that would replace the one of other roles', () => {
+  const before = [resources.firewall({ allow: [{ port: 22 }] })]
+  expect(() => resources.around([], { on: 'a', before, afterwards: [] })).toThrow('would replace that of other roles')
 })

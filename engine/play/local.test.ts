@@ -68,6 +68,11 @@ test('a failure shows its output without secrets, and stops the run', async () =
   expect(ends[0]?.failure).toMatchObject({ cause: 'a command ended with status 3', stderr: ['bad token ***'] })
 })
 
+test('a command that is not awaited is no success', async () => {
+  const { ends } = await run([local('Build', { cwd, sources: ['src'] }, $ => void $`sleep 1`)])
+  expect(ends[0]?.failure?.cause).toContain('await each command')
+})
+
 test('a secret within a command is refused, and not passed as stars', async () => {
   const step = local('Log in', { cwd, creates: 'out' }, $ => $`echo ${new Secret('hunter22')} >out`)
   expect((await run([step])).ends[0]?.failure?.cause).toContain('a secret was converted')

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { createReadStream, existsSync } from 'node:fs'
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import type { Shell } from 'zx'
+import { setImmediate } from 'node:timers/promises'
 import { lastLines } from '../connection/failures.ts'
 import { AndamioError } from '../errors.ts'
 import { onOperator, present, type Resource } from '../resource/resource.ts'
@@ -16,6 +16,20 @@ import { sharedTarget } from './hosts.ts'
 import { playResources } from './play.ts'
 import { calledFrom, PlaybookError } from './playbook-error.ts'
 import { defineStep, type Step } from './step.ts'
+
+/** zx's `$`. Its own declarations need types that a project may not have, so these name the usual members. */
+export interface Shell {
+  (pieces: TemplateStringsArray, ...values: unknown[]): ShellCommand
+  (options: { readonly cwd?: string; readonly input?: string; readonly nothrow?: boolean }): Shell
+}
+
+interface ShellCommand extends Promise<{ ok: boolean; exitCode: number | null; stdout: string; stderr: string }> {
+  nothrow(): ShellCommand
+  pipe(pieces: TemplateStringsArray, ...values: unknown[]): ShellCommand
+  text(): Promise<string>
+  lines(): Promise<string[]>
+  json<T = unknown>(): Promise<T>
+}
 
 /** It needs `creates`, `sources` or `done`, and runs unless all that it has are satisfied. */
 export interface LocalOptions {
@@ -127,7 +141,11 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
   const chunks: Buffer[] = []
   const output = () => Buffer.concat(chunks).toString().trimEnd()
   try {
-    await work(await shellFor(options, chunk => chunks.push(chunk)))
+    const running = new Set<string>()
+    await work(await shellFor(options, chunk => chunks.push(chunk), running))
+    // zx starts a command at the next turn of the event loop.
+    await setImmediate()
+    if (running.size > 0) throw new Error('its function returned while a command was running: await each command')
   } catch (error) {
     throw new AndamioError({
       code: 'command-failed',
@@ -153,7 +171,11 @@ function describeEnd(error: unknown): string {
 }
 
 /** A `$` that prints nothing itself, so that its output is redacted like all other. */
-async function shellFor(options: LocalOptions, onOutput: (chunk: Buffer) => void): Promise<Shell> {
+async function shellFor(
+  options: LocalOptions,
+  onOutput: (chunk: Buffer) => void,
+  running = new Set<string>(),
+): Promise<Shell> {
   // Named at run time, so that zx stays out of the bundle that every run loads.
   const name: string = 'zx'
   const { $, quote }: typeof import('zx') = await import(name)
@@ -166,6 +188,8 @@ async function shellFor(options: LocalOptions, onOutput: (chunk: Buffer) => void
       return quote(word)
     },
     log(entry) {
+      if (entry.kind === 'cmd') running.add(entry.id)
+      if (entry.kind === 'end') running.delete(entry.id)
       if (entry.kind === 'stdout' || entry.kind === 'stderr') onOutput(entry.data)
     },
   })

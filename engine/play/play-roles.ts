@@ -241,17 +241,18 @@ function requirePlanned(run: Run, target: string, candidates: readonly Ref[]): v
   throw refusals[0]
 }
 
-/** The files of two hosts would replace each other, in every run. */
+/** Two files with one copy would replace each other, in every run. */
 function refuseSharedFetches({ fetchedFrom }: Run, host: string, list: readonly AnyResource[]): void {
   for (const resource of list.filter(({ kind }) => kind === 'fetch')) {
-    const other = fetchedFrom.get(resource.id) ?? host
-    if (other !== host)
+    const source = `${host}:${resource.after?.[0]?.id}`
+    const other = fetchedFrom.get(resource.id) ?? source
+    if (other !== source)
       throw new PlaybookError(
-        `${resource.id} is fetched from both ${other} and ${host}`,
-        "Give each host its own folder: into: 'fetched/' + host.",
+        `${resource.id} is fetched from both ${other} and ${source}`,
+        "Give each its own name, or each host its own folder: into: 'fetched/' + host.",
         resource,
       )
-    fetchedFrom.set(resource.id, host)
+    fetchedFrom.set(resource.id, source)
   }
 }
 

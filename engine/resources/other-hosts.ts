@@ -95,7 +95,10 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
     expand(is) {
       const values = Object.fromEntries(readingsOf(is).map(({ host, value }) => [host, value]))
       const output = (typeof hosts === 'string' ? values[hosts] : values) as Parameters<typeof then>[0]
-      return resourcesWithin(id, Object.values(values), () => then(output))
+      return refuseJoined(
+        resourcesWithin(id, Object.values(values), () => then(output)),
+        'readFrom',
+      )
     },
     apply: neverApplied,
   }
@@ -155,12 +158,19 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   const listOf = (list: ResourceList) => flatResources([list], 'around')
   const surround: Surround = {
     on: hostNames(on, 'around: on must be a host, or a list of hosts'),
-    before: listOf(before),
-    afterwards: listOf(afterwards),
+    before: refuseJoined(listOf(before), 'before'),
+    afterwards: refuseJoined(listOf(afterwards), 'afterwards'),
   }
   if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
     throw new TypeError('before and afterwards cannot contain another around')
   return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
+}
+
+/** Here a firewall would not be joined with those of other roles, and would close their ports. */
+function refuseJoined(list: readonly AnyResource[], where: string): readonly AnyResource[] {
+  const joined = list.find(resource => resource.joinsAcrossPlays)
+  if (joined) throw new TypeError(`${where} cannot contain a ${joined.kind}: it would replace that of other roles`)
+  return list
 }
 
 function hostNames(hosts: string | readonly string[], mistake: string): readonly string[] {
