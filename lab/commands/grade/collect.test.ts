@@ -45,6 +45,11 @@ async function collect(files: Files, options: CollectOptions & { rubric?: Rubric
 
 const none = 'there is no result as JSON'
 
+test("the teacher's README and an earlier CSV are no submissions", async () => {
+  const { lines } = await collect({ 'ana.json': ana, 'README.md': '', 'grades.csv': '' })
+  expect(lines).toEqual((await collect({ 'ana.json': ana })).lines)
+})
+
 // The names are those of Moodle's "Download all submissions" and of Canvas's "Download Submissions".
 describe('every submission has a row', () => {
   test.each<[string, Files]>([

@@ -79,9 +79,16 @@ export async function readSubmissions(folder: string, ownFiles: readonly string[
     .catch((error: Error): Entry => ({ path: '', problem: error.message }))
   const entries = root.children ? unwrap(root.children) : [{ ...root, path: folder }]
   const groups = new Map<string, Entry[]>()
-  for (const entry of entries) groups.set(ownerOf(entry), [...(groups.get(ownerOf(entry)) ?? []), entry])
+  for (const entry of entries.filter(entry => !root.children || !isTeachers(entry)))
+    groups.set(ownerOf(entry), [...(groups.get(ownerOf(entry)) ?? []), entry])
   return [...groups.values()].map(toSubmission)
 }
+
+/** A README, or the CSV of an earlier collection. */
+const isTeachers = (entry: Entry): boolean =>
+  !entry.children &&
+  !senderOf(entry) &&
+  /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods|md|ya?ml|log))$/i.test(basename(entry.path))
 
 const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
 const zipName = /\.zip$/i
