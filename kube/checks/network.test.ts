@@ -49,7 +49,7 @@ function check({ hosts = nodes, dns = ['cp', 'worker1'], routes, reply, withoutA
     })),
     Pod: nodes.flatMap(nodeName => (nodeName === withoutAgents ? [] : { spec: { nodeName }, status: { conditions } })),
     EndpointSlice: [{ endpoints }],
-    NetworkPolicy: hasPolicy ? [{}] : [],
+    NetworkPolicy: [{ spec: { podSelector: hasPolicy ? {} : { matchLabels: { app: 'other' } } } }],
   }
   const reader = {
     list: async ({ kind }: { kind: string }, _: Where) => lists[kind],

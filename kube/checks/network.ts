@@ -5,10 +5,11 @@
 import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Answer } from '../../engine/resource/probe.ts'
-import type { EndpointSlice, Node, Pod, Service } from '../api/objects.ts'
+import type { EndpointSlice, KubeObject, Node, Pod, Service } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { isReady } from '../api/readiness.ts'
 import { addons } from '../kubeadm/addons.ts'
+import { matches } from '../manifest/lint/selectors.ts'
 import { flannelPods } from '../nodes/pod-network.ts'
 import { clusterName, lookUp, type Reply } from './dns.ts'
 
@@ -89,11 +90,14 @@ export async function checkNetwork(
   const results = await Promise.all(ready.flatMap(({ name }) => targets.map(to => request(access, name, to))))
   const verdict = judgeResults(results)
   // A policy that admits all pods to the DNS servers still refuses other nodes, so their requests prove nothing.
-  const isClosed = verdict.faults.length > 0 && (await reader.list(networkPolicies, { namespace })).length > 0
+  const isClosed = verdict.faults.length > 0 && (await reader.list(networkPolicies, { namespace })).some(selectsDns)
   return isClosed ? { faults: [], unready } : { ...verdict, unready }
 }
 
 const networkPolicies = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }
+
+const selectsDns = (policy: KubeObject): boolean =>
+  matches((policy as { spec?: { podSelector?: unknown } }).spec?.podSelector ?? {}, { 'k8s-app': 'kube-dns' })
 
 interface Member {
   readonly name: string

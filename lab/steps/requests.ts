@@ -28,7 +28,8 @@ export async function requestNetwork(run: Run, reader: ClusterReader): Promise<r
 
 /** andamio never deletes a webhook: it may guard something. */
 export async function requestAdmission(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
-  const webhook = await findFailingWebhook(reader)
+  // A single dropped connection is no outage.
+  const webhook = await findFailingWebhook(reader).catch(() => findFailingWebhook(reader))
   if (!webhook) return []
   const { name, configuration, why } = webhook
   const remove = commandOf(run, 'kubectl', 'delete', configuration.kind.toLowerCase(), configuration.name)
