@@ -11,7 +11,7 @@ import { buildOptions, withProgress } from './buildah.ts'
 import { compressed } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
-import { buildDockerfile } from './dockerfile-build.ts'
+import { buildDockerfile, removeStore } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
 import type { GoSupply } from './program.ts'
 import { askTool, runTool } from './tool.ts'
@@ -48,7 +48,7 @@ export async function withBuiltImage(
     await environment.cache?.keep(context, image).catch(() => undefined)
     await use(image)
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await removeStore(folder)
   }
 }
 

@@ -73,9 +73,8 @@ export async function buildDockerfile(
 
 /** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */
 export async function removeStore(folder: string): Promise<void> {
-  if (process.getuid?.() !== 0 && existsSync(folder))
-    await runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder])
-  await rm(folder, { recursive: true, force: true })
+  const remove = () => rm(folder, { recursive: true, force: true })
+  await remove().catch(() => runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder]).then(remove))
 }
 
 const nameInStore = ({ layerCache }: DockerfileOrder): string =>
