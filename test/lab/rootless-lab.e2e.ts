@@ -23,12 +23,14 @@ async function succeed(playbook: string, ...args: readonly string[]) {
   return result
 }
 
-/** Runs the shipped client as `up` advises, through `forward`. */
+/** Runs the shipped client as `up` advises, through `forward`. npx cannot link it, because the checkout is root's. */
 async function runClient(script: string): Promise<string> {
-  const forward = startCommand('forward', [...user.within, 'npx', 'andamio', 'forward', '--json'])
+  const forward = startCommand('forward', [...user.within, 'npx', 'zx', 'playbooks/forward.mjs', '--json'])
   try {
     await forward.until(event => event.type === 'notice' && event.text.includes('Ctrl-C'))
-    return await user.sh(`client() { npx clienteFileManager --lab lab 127.0.0.1 "$@"; }\n${script}`)
+    return await user.sh(
+      `client() { node images/file-manager/client/clienteFileManager.mjs --lab lab 127.0.0.1 "$@"; }\n${script}`,
+    )
   } finally {
     forward.kill('SIGINT')
     await forward.done
