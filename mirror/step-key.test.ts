@@ -1,8 +1,8 @@
 import { mkdir } from 'node:fs/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { hashOf } from '../engine/state/hash.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { folderOf, isBuilt, keyOf } from './step-key.ts'
 import { stepOf } from './testing/fixtures.ts'
 

@@ -2,8 +2,8 @@ import { chmod, cp, mkdir, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { sha256 } from '../../engine/resources/content.ts'
-import type { StepWork } from '../step.ts'
 import { hashOf } from '../../engine/state/hash.ts'
+import type { StepWork } from '../step.ts'
 
 /** A container image as data: its layers and its entry point. */
 export interface Image {

@@ -4,8 +4,8 @@ import { request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
-import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { httpStatus } from '../../engine/process/daemon.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 
 const program = fileURLToPath(new URL('./static-server.mjs', import.meta.url))
 // An address of loopback that no other test uses.
