@@ -18,6 +18,7 @@ const spareBytes = 2 ** 26
  * one capability, for the raw socket of its network interface, is of use only inside the lab's network namespace.
  */
 export const renderSandbox = (kernel: string, memoryBytes: number): string => sh`
+PATH=/usr/sbin:/usr/bin:/sbin:/bin
 uid=$((${firstUid} + $$))
 chgrp $uid disk.img 2>/dev/null || uid=$((${containerUids.first} + $$ % ${containerUids.count}))
 chgrp $uid disk.img seed.tar
