@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { SharedValues } from '../../engine/play/host-values.ts'
 import { LossGate } from '../../engine/play/loss-gate.ts'
 import { ReadAhead } from '../../engine/play/read-ahead.ts'
 import { inventoryView } from '../../engine/play/role.ts'
@@ -189,6 +190,7 @@ export class FakeLab {
       count: () => undefined,
       changedOn: () => changed,
       ahead: new ReadAhead(),
+      values: new SharedValues(this.#readOn.bind(this)),
       remind: (text: string) => reminders.push(text),
       emit: (event: Event) => this.events.push(event),
       session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
