@@ -32,7 +32,7 @@ import { hostResolver } from '../../providers/local/resolver.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { resolverFact } from '../../roles/base/resolver.ts'
 import { builderFact } from '../../roles/images/builder.ts'
-import { healthOnlyFact, movingVolumesFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
+import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/offer.ts'
 import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
@@ -59,7 +59,6 @@ const labFacts = [
   upgradeFact,
   fillsExportFact,
   healthOnlyFact,
-  movingVolumesFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */

@@ -60,7 +60,7 @@ export async function replaceStaleMounts(run: Run, play: string): Promise<void> 
 }
 
 /** Only pods that come back: by their controller, or by their manifest. */
-export async function listUsers(
+async function listUsers(
   reader: ClusterReader,
   server: string | undefined,
   volumes: readonly PersistentVolume[],

@@ -5,7 +5,7 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
-import type { AnyObject, ObjectRef } from '../../kube/api/objects.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
 import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
@@ -26,9 +26,6 @@ export const writesFact = defineFact<boolean>('writes')
 
 /** True if only the health of the resources is probed, for which the tags of images do not matter. */
 export const healthOnlyFact = defineFact<boolean>('health only')
-
-/** In check mode, the volumes that an earlier step would create again with another server. */
-export const movingVolumesFact = defineFact<readonly ObjectRef[]>('moving volumes')
 
 export const manifests = defineRole({
   name: 'manifests',
